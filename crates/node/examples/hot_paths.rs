@@ -6,8 +6,8 @@ mod cluster;
 
 use cluster::Cluster;
 use cluster::lines::words;
+use datatypes::apply;
 use node::coordinator::plan::plan;
-use node::state_machine::apply::apply;
 use proto::command::{Command, Request};
 use proto::commands::parse_request;
 use proto::frame::Frame;

@@ -5,7 +5,7 @@
 //! stays equal, digests and byte counts included. Frozen slots do not change.
 
 use bytes::Bytes;
-use node::state_machine::apply::apply;
+use datatypes::apply;
 use node::state_machine::query::read;
 use proptest::prelude::*;
 use proto::hlc::Timestamp;

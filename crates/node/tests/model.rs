@@ -4,7 +4,7 @@
 //! them is frozen for a snapshot on the way, or restored from one.
 
 use bytes::Bytes;
-use node::state_machine::apply::apply;
+use datatypes::apply;
 use node::state_machine::query::read;
 use proptest::prelude::*;
 use proto::hlc::Timestamp;

@@ -9,9 +9,9 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
+use datatypes::apply;
 use goldenscript::{Command, Context};
 use node::coordinator::plan::{Gather, gather};
-use node::state_machine::apply::apply;
 use node::state_machine::query::{needs_empty_entry, read};
 use proto::command::Command as DataCommand;
 use proto::commands;

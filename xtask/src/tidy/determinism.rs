@@ -9,7 +9,7 @@ use super::{Finding, Tree, modules};
 use crate::source;
 
 /// The deterministic crates (`ARCHITECTURE.md`).
-pub(super) const CRATES: &[&str] = &["proto", "storage", "metadata", "checker", "node"];
+pub(super) const CRATES: &[&str] = &["proto", "storage", "metadata", "checker", "datatypes", "node"];
 
 const BANS: &str = "deterministic.clippy.toml";
 

@@ -6,8 +6,8 @@
 use super::{Chosen, EvictionContext};
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::types::random::SeededRandom;
 use bytes::Bytes;
+use datatypes::random::SeededRandom;
 use proto::database::Database;
 use proto::eviction::{EvictionSettings, Order};
 use proto::ids::GroupId;

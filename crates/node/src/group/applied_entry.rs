@@ -2,9 +2,9 @@
 
 use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::batch::BatchProgress;
-use crate::state_machine::history::summary_of;
 use crate::state_machine::{Applied, StateMachine};
 use bytes::Bytes;
+use datatypes::keys::summary_of;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::log_entry::LogEntry;

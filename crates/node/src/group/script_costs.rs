@@ -8,11 +8,11 @@
 //! one would reject scripts that are fast. The limit on CPU time covers the difference.
 
 use crate::state_machine::arbitration::keys_of;
-use crate::state_machine::growth::{Growth, weigh};
-use crate::state_machine::types::effort::effort;
-use crate::state_machine::types::sorted_set_unions::members;
-use crate::state_machine::types::work;
 use bytes::Bytes;
+use datatypes::effort::effort;
+use datatypes::growth::{Growth, weigh};
+use datatypes::sorted_sets::unions::members;
+use datatypes::work;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_COUNT};
 use proto::ops::{
     BitRange, BitmapRead, BitmapWrite, HashRead, HashWrite, KeyRead, KeyWrite, ListRead, ListWrite, Read,

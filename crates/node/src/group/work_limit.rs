@@ -1,11 +1,11 @@
-//! Applies the work limit (`state_machine::types::work`) to the writes that a leader proposes.
+//! Applies the work limit (`datatypes::work`) to the writes that a leader proposes.
 //!
 //! An estimate uses the sizes of values, which earlier writes of the same pipeline or transaction
 //! can change. If that could carry a write over the limit, it waits for the entries before it, and
 //! a transaction is first run on a copy of the state.
 
 use super::scripts::Sandbox;
-use crate::state_machine::types::work;
+use datatypes::work;
 use proto::limits::MAX_COMMAND_WORK;
 use proto::log_entry::EntryAction;
 use proto::ops::Step;

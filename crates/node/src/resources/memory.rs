@@ -25,8 +25,8 @@
 
 use super::displaced::{Displaced, Usage};
 use crate::small_map::SmallMap;
-use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
+use datatypes::growth::{Growth, weigh};
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::{MAX_HELD_BYTES, MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;

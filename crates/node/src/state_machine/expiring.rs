@@ -1,6 +1,6 @@
 //! Expires the keys and fields that are due at an entry's timestamp, before the entry is applied.
 //!
-//! The commands that set an expiry are in `types::expiry` and `types::field_expiry`.
+//! The commands that set an expiry are in `datatypes::keys` and `datatypes::hashes`.
 
 use super::arbitration::KeptValue;
 use super::{ShardMachine, arbitration, written_by};

@@ -13,7 +13,6 @@
 //! The state machine has no notion of leadership, waiting clients or clocks.
 
 pub(crate) mod access_table;
-pub mod apply;
 pub mod arbitration;
 pub mod batch;
 pub mod bookkeeping;
@@ -27,7 +26,6 @@ mod expiring;
 mod filter;
 pub(crate) mod followed;
 mod frozen;
-pub(crate) mod growth;
 pub(crate) mod history;
 pub(crate) mod images;
 mod imaging;
@@ -45,7 +43,6 @@ mod safe_time;
 pub(crate) mod split;
 mod together;
 pub mod two_phase;
-pub mod types;
 mod written;
 
 pub use frozen::Frozen;

@@ -10,10 +10,8 @@
 use crate::planted::Planted;
 use crate::state_machine::Committed;
 use crate::state_machine::arbitration::Conflict;
-use crate::state_machine::types::{
-    bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings, work,
-};
 use bytes::Bytes;
+use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyRead, Read, ReadScope, StringRead, scope_of};
 use proto::outcome::Lookups;
@@ -103,17 +101,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
         lookups.add(true);
         return ReadResult { reply, version: *version, seen: *version, dots: Dots::NONE, lookups };
     }
-    let reply = match read {
-        Read::String(read) => strings::read(state, read),
-        Read::Key(read) => keys::read(state, now_ms, read),
-        Read::Set(read) => sets::read(state, read),
-        Read::Hash(read) => hashes::read(state, now_ms, read),
-        Read::List(read) => lists::read(state, read),
-        Read::SortedSet(read) => sorted_sets::read(state, read),
-        Read::Stream(read) => streams::read(state, now_ms, read),
-        Read::Bitmap(read) => bitmaps::read(state, read),
-        Read::Selection(read) => selections::read(state, read),
-    };
+    let reply = datatypes::read(state, now_ms, read);
     let mut lookups = Lookups::default();
     let mut version_of = |key: &Bytes| {
         let item = state.get(key);

@@ -1,14 +1,15 @@
 //! Executes a write on copies of keys from several shards, and expresses the result as writes of
 //! one key each. Each shard can apply its own writes if the keys have not changed since.
 
-use super::apply::{apply, grows, single_key};
 use super::arbitration::keys_of;
 use bytes::Bytes;
+use datatypes::{apply, grows};
 use proto::batch::{BatchPart, Effect};
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::ops::{
     KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
+    single_key,
 };
 use proto::reply::Reply;
 use proto::stream_id::StreamId;

@@ -3,9 +3,9 @@
 //!
 //! Each write follows the rules for strong writes (`arbitration::strong`), as if it were alone.
 
-use super::apply::Applied;
 use super::{ShardMachine, arbitration, query};
 use bytes::Bytes;
+use datatypes::Applied;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};

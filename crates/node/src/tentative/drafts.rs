@@ -10,9 +10,9 @@
 //!   failed.
 
 use crate::state_machine::arbitration::{REPLY_IS_VALUE, is_there};
-use crate::state_machine::types::work;
-use crate::state_machine::{apply, query};
+use crate::state_machine::query;
 use bytes::Bytes;
+use datatypes::work;
 use proto::lifetime::{Details, Found, Lifetime};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
 use proto::ops::{
@@ -115,7 +115,7 @@ impl<'a> Trial<'a> {
             }
             _ => false,
         };
-        let reply = apply::apply(&mut self.state, at, &write).reply;
+        let reply = datatypes::apply(&mut self.state, at, &write).reply;
         let after = expiry(&self.state);
         if reply.is_error() || write.is_decided_by_origin() && before == after {
             return reply;

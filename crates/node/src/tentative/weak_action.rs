@@ -1,7 +1,7 @@
 //! What a causal or eventual write request asks for: one command, or a transaction on one key.
 
-use crate::state_machine::apply::grows;
 use bytes::Bytes;
+use datatypes::grows;
 use proto::error::{ErrorKind, Failure};
 use proto::log_entry::EntryAction;
 use proto::ops::{ReadScope, Step, Transaction, Write, scope_of, single_key};

@@ -2,7 +2,7 @@
 //!
 //! An integer must be in canonical form: no plus sign, leading zeros or spaces. A float is any text
 //! that C's `strtold` consumes entirely, except hexadecimal numbers and NaN. The state machine
-//! computes its value (`node::state_machine::types`), because it must be the same on every machine.
+//! computes its value (`datatypes`), because it must be the same on every machine.
 
 /// Parses a signed integer in canonical form.
 pub fn parse_i64(text: &[u8]) -> Option<i64> {

@@ -1,4 +1,4 @@
-//! Bitmap and HyperLogLog operations. `node::state_machine::types::{bitmaps, hyperloglog}` execute
+//! Bitmap and HyperLogLog operations. `datatypes::bitmaps` executes
 //! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name

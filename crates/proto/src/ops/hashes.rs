@@ -1,4 +1,4 @@
-//! Operations on hashes: fields with values under one key. `node::state_machine::types::hashes`
+//! Operations on hashes: fields with values under one key. `datatypes::hashes`
 //! executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name

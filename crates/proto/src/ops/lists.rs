@@ -1,4 +1,4 @@
-//! Operations on lists. `node::state_machine::types::lists` executes them.
+//! Operations on lists. `datatypes::lists` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 

@@ -1,5 +1,5 @@
 //! Geospatial operations (on sorted sets whose scores are geohashes) and SORT.
-//! `node::state_machine::types::{geo, sort}` execute them.
+//! `datatypes::selections` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 

@@ -1,4 +1,4 @@
-//! Operations on sets, and on several sets at once. `node::state_machine::types::sets` executes
+//! Operations on sets, and on several sets at once. `datatypes::sets` executes
 //! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name

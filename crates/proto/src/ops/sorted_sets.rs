@@ -1,5 +1,5 @@
 //! Operations on sorted sets: members with scores, selected by rank, score or name.
-//! `node::state_machine::types::sorted_sets` executes them.
+//! `datatypes::sorted_sets` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 

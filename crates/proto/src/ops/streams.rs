@@ -1,4 +1,4 @@
-//! Operations on streams and their consumer groups. `node::state_machine::types::streams` executes
+//! Operations on streams and their consumer groups. `datatypes::streams` executes
 //! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name

@@ -1,5 +1,5 @@
 //! Operations on strings, among them counters and compare-and-set.
-//! `node::state_machine::types::strings` executes them.
+//! `datatypes::strings` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 

@@ -259,7 +259,7 @@ fn a_value_is_shown_as_the_commands_that_restore_it() {
             let Ok(Command::Write { write, .. }) = parse_in(Database::MAIN, &words(line)) else {
                 panic!("{line}")
             };
-            node::state_machine::apply::apply(&mut state, Timestamp(at), &write);
+            datatypes::apply(&mut state, Timestamp(at), &write);
         }
         let item = encode_item(b"k", state.get(b"k").expect("a value"));
         commands::of(&record(1, Loss::NotRestored(item))).expect("commands")

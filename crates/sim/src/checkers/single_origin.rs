@@ -11,7 +11,7 @@ use super::lifetimes::{Contents, Lifetimes};
 use super::records::Records;
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
-use node::state_machine::{apply, query};
+use node::state_machine::query;
 use proto::command::Command;
 use proto::hlc::Timestamp;
 use proto::reply::Reply;
@@ -111,7 +111,7 @@ fn execute(state: &mut ShardState, command: &Command) -> Reply {
     let now = state.last();
     match command {
         Command::Read { read, .. } => query::read(state, now.wall_ms(), read).reply,
-        Command::Write { write, .. } => apply::apply(state, now, write).reply,
+        Command::Write { write, .. } => datatypes::apply(state, now, write).reply,
         Command::Transaction { commands, .. } => {
             Reply::Array(commands.iter().map(|command| execute(state, command)).collect())
         }

@@ -16,7 +16,7 @@
 //! * An *overdue* item has expired but is not yet removed. No reply about a key reveals it, but
 //!   `bytes`, the digests and the size of a `scan` batch do.
 //!
-//! `node::state_machine::types` implements the commands, and `snapshot` the files.
+//! `datatypes` implements the commands, and `snapshot` the files.
 
 mod blob;
 mod copies;

@@ -15,7 +15,7 @@
 //! pending   | 5  | group | consumer | id | delivered at ms u64 le | delivery count u64 le
 //! ```
 //!
-//! `stream_group` implements consumer groups, and `node::state_machine::types` the commands.
+//! `stream_group` implements consumer groups, and `datatypes` the commands.
 
 use super::blob::Blob;
 use super::elements::{ELEMENT_OVERHEAD_BYTES, put_piece};

@@ -12,7 +12,7 @@ use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, libraries, now_ms, words};
-use node::state_machine::apply::apply;
+use datatypes::apply;
 use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;

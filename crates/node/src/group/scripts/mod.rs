@@ -26,12 +26,12 @@ use super::script_costs;
 use crate::small_map::SmallMap;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::{Cause, apply_split};
-use crate::state_machine::types::keys::too_large;
-use crate::state_machine::types::work;
-use crate::state_machine::{apply, arbitration, query};
+use crate::state_machine::{arbitration, query};
 use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use calls::ScriptData;
+use datatypes::keys::too_large;
+use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{
@@ -198,10 +198,10 @@ impl Sandbox {
     /// Applies a write to the copy.
     pub(super) fn write(&mut self, write: &Write) -> Reply {
         if let Write::Key(KeyWrite::FlushDatabase { .. }) = write {
-            apply::flush_copy(&mut self.state, self.at, write);
+            datatypes::flush_copy(&mut self.state, self.at, write);
             return Reply::OK;
         }
-        apply::apply(&mut self.state, self.at, write).reply
+        datatypes::apply(&mut self.state, self.at, write).reply
     }
 
     /// Runs a program. With `originals`, each write of the result stays within one shard.
@@ -334,7 +334,7 @@ struct Run<'a> {
     causes: Vec<(usize, Cause)>,
     steps: Vec<Step>,
     budget: Budget,
-    /// The estimated work of its commands outside of scripts (`state_machine::types::work`).
+    /// The estimated work of its commands outside of scripts (`datatypes::work`).
     work: u64,
     /// The writes and messages of its scripts.
     effect_bytes: usize,
@@ -478,7 +478,7 @@ impl Run<'_> {
                 keys.extend(query::keys_of(read).into_iter().flatten().cloned())
             }
             (Step::Write(write), _) if self.first_write_grows.is_none() => {
-                self.first_write_grows = Some(apply::grows(write))
+                self.first_write_grows = Some(datatypes::grows(write))
             }
             _ => {}
         }

@@ -2,8 +2,8 @@
 //! with patterns, the commands that list or count keys, and the flushes.
 
 use super::Run;
-use crate::state_machine::types::sort;
 use bytes::Bytes;
+use datatypes::selections::sort;
 use proto::database::Database;
 use proto::limits::MAX_SCRIPT_KEY_BYTES;
 use proto::ops::{KeyWrite, SortQuery, Step, Write};

@@ -16,12 +16,11 @@ use super::rules::{Context, Resolution, Resolver};
 use super::{Arbitration, Verdict};
 use crate::marks::Mark;
 use crate::planted::Planted;
-use crate::state_machine::apply;
 use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, ValueCopy};
-use proto::ops::{HashWrite, SetExpiry, StringWrite, WeakSemantics, Write};
+use proto::ops::{HashWrite, SetExpiry, StringWrite, WeakSemantics, Write, single_key};
 use proto::tentative::{Operation, Stamp, SupersedeReason};
 use std::borrow::Cow;
 use storage::state::{Item, Past, ShardState, encode_item};
@@ -61,7 +60,7 @@ pub(super) fn forecast(
     operation: &Operation,
     lifetime: Lifetime,
 ) -> Forecast {
-    let Some(key) = apply::single_key(&operation.write) else { return Forecast::NoEffect };
+    let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
     let known = Known::of(state, arbitration, key);
     let contest = Contest { state, arbitration, filters, place: Context::Overlay(at), operation, key, known };
     match contest.plan(lifetime) {
@@ -298,7 +297,7 @@ impl Resolver<'_> {
         }
         let writes = || self.operation.writes();
         let reply =
-            writes().map(|write| apply::apply(&mut trial, at, write).reply).find(|it| it.is_error())?;
+            writes().map(|write| datatypes::apply(&mut trial, at, write).reply).find(|it| it.is_error())?;
         Some(Resolution { reply, ..Resolution::superseded(writes(), SupersedeReason::Rejected) })
     }
 

@@ -16,8 +16,8 @@ use super::resolving::{Attempt, attempt_at};
 use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
 use crate::planted::Planted;
+use crate::state_machine::Committed;
 use crate::state_machine::followed::KeyChange;
-use crate::state_machine::{Committed, apply};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
@@ -245,7 +245,7 @@ impl KeyView {
                 self.only_effects
                     && write.is_effect()
                     && self.item().is_some()
-                    && !apply::apply(&mut self.state, at, write).reply.is_error()
+                    && !datatypes::apply(&mut self.state, at, write).reply.is_error()
             }
             KeyChange::Other => false,
         };

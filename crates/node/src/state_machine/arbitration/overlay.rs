@@ -9,9 +9,9 @@
 use super::expiry_rules::Supply;
 use super::key_view::KeyView;
 use crate::planted::Planted;
-use crate::state_machine::types::work;
 use crate::state_machine::{Committed, ShardMachine, query};
 use bytes::Bytes;
+use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;

@@ -13,13 +13,12 @@ use super::marks::{ElementMark, KeyHistory, Winner, newest};
 use super::{Arbitration, Verdict};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::state_machine::apply;
 use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
-use proto::ops::{WeakSemantics, Write};
+use proto::ops::{WeakSemantics, Write, single_key};
 use proto::reply::Reply;
 use proto::tentative::{Dots, Operation, SupersedeReason};
 use std::collections::BTreeSet;
@@ -103,7 +102,7 @@ pub(super) fn rule(
     lifetime: Option<Lifetime>,
     copy: &mut dyn FnMut() -> Supply,
 ) -> Resolution {
-    let Some(key) = apply::single_key(&operation.write) else { return Resolution::nothing() };
+    let Some(key) = single_key(&operation.write) else { return Resolution::nothing() };
     let known = Known::of(state, arbitration, key);
     let removes = match &operation.details {
         Some(details) => details.removes,
@@ -154,7 +153,7 @@ impl Resolver<'_> {
     }
 
     pub(super) fn apply(&mut self, write: &Write) -> Resolution {
-        let applied = apply::apply(self.state, self.place.at(), write);
+        let applied = datatypes::apply(self.state, self.place.at(), write);
         Resolution { reply: applied.reply, version: applied.version, ..Resolution::nothing() }
     }
 

@@ -20,13 +20,13 @@
 use super::Arbitration;
 use super::elements::named;
 use super::marks::{ElementMark, KeyHistory};
-use crate::state_machine::apply::{self, Applied};
 use bytes::Bytes;
+use datatypes::Applied;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{
     Condition, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StreamWrite, StringWrite,
-    Write,
+    Write, single_key,
 };
 use proto::reply::Reply;
 use proto::tentative::Dots;
@@ -92,7 +92,7 @@ fn touch(write: &Write) -> Touch<'_> {
         Write::Stream(StreamWrite::ReadGroup { keys, .. }) if keys.len() != 1 => {
             Touch::Several(keys.iter().collect())
         }
-        other => Touch::Key(apply::single_key(other).expect("all other writes have a single key")),
+        other => Touch::Key(single_key(other).expect("all other writes have a single key")),
     }
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn apply(
 ) -> (Applied, Dots) {
     if let Some((key, _)) = write.as_plain_set() {
         arbitration.keys.take(key);
-        return (apply::apply(state, at, write), Dots::NONE);
+        return (datatypes::apply(state, at, write), Dots::NONE);
     }
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
@@ -154,10 +154,10 @@ fn apply_to_keys(
 ) -> (Applied, Dots) {
     // Most others are of one key, in a shard without histories.
     if arbitration.keys.is_empty()
-        && let Some(key) = apply::single_key(write)
+        && let Some(key) = single_key(write)
     {
         let len = state.len();
-        let applied = apply::apply(state, at, write);
+        let applied = datatypes::apply(state, at, write);
         if state.len() < len {
             arbitration.keys.put(key, KeyHistory::strongly(at));
         } else if !was_changed(state, key, at) && counts_as_write(state, key, write, &applied) {
@@ -176,7 +176,7 @@ fn apply_to_keys(
             arbitration.note_flush(state, at);
             arbitration.flushed = at;
             arbitration.keys = super::Marks::default();
-            (apply::apply(state, at, write), Dots::NONE)
+            (datatypes::apply(state, at, write), Dots::NONE)
         }
         Touch::Blindly(key) => several(state, arbitration, at, write, &[key], false),
         Touch::SeveralBlindly(keys) => several(state, arbitration, at, write, &keys, false),
@@ -206,7 +206,7 @@ fn flush_database(
         arbitration.note_flush(state, at);
         let names = arbitration.keys.names().filter(|key| Database::of(key) == database);
         names.cloned().collect::<Vec<_>>().iter().for_each(|key| drop(arbitration.keys.take(key)));
-        return (apply::apply(state, at, &flush), Dots::NONE);
+        return (datatypes::apply(state, at, &flush), Dots::NONE);
     }
     let keys = state.iter_database(database).map(|(key, _)| Bytes::copy_from_slice(key)).collect();
     let (applied, dots) = apply(state, arbitration, at, &Write::Key(KeyWrite::Del { keys }));
@@ -222,7 +222,7 @@ fn one(
     key: &Bytes,
 ) -> (Applied, Dots) {
     let len = state.len();
-    let applied = apply::apply(state, at, write);
+    let applied = datatypes::apply(state, at, write);
     let mut dots = Dots::NONE;
     arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
     if state.len() < len {
@@ -316,7 +316,7 @@ fn several(
     looks: bool,
 ) -> (Applied, Dots) {
     let were_there: Vec<bool> = keys.iter().map(|key| state.get(key).is_some()).collect();
-    let applied = apply::apply(state, at, write);
+    let applied = datatypes::apply(state, at, write);
     let (mut dots, mut folded, mut answered) = (Dots::NONE, Timestamp::ZERO, Dots::NONE);
     for key in keys {
         if looks || reveals_presence(write) {

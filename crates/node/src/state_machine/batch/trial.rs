@@ -6,7 +6,7 @@
 use super::PreparedPart;
 use super::locks::keys_of_write;
 use crate::planted::Planted;
-use crate::state_machine::{ShardMachine, apply, arbitration, query};
+use crate::state_machine::{ShardMachine, arbitration, query};
 use bytes::Bytes;
 use proto::batch::{Effect, Vote};
 use proto::database::Database;
@@ -54,7 +54,7 @@ impl<'a> Trial<'a> {
         let at = self.copies.last();
         self.pending.push(write);
         let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {
-            return apply::apply(&mut self.copies, at, write).reply;
+            return datatypes::apply(&mut self.copies, at, write).reply;
         };
         for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
             self.copies.remove(key, at);
@@ -80,7 +80,7 @@ impl<'a> Trial<'a> {
         for write in self.pending.drain(..) {
             match write {
                 Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) => {
-                    apply::flush_copy(state, at, write)
+                    datatypes::flush_copy(state, at, write)
                 }
                 _ => keys.extend(arbitration::keys_of(write)),
             }

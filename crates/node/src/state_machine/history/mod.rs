@@ -15,7 +15,6 @@ mod stored;
 mod tests;
 
 pub(crate) use changes::Account;
-pub(crate) use recording::summary_of;
 pub(crate) use scopes::Recording;
 pub(crate) use stored::StoredHistory;
 

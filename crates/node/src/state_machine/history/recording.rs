@@ -13,22 +13,13 @@ use crate::state_machine::batch::locks::keys_of_write;
 use crate::state_machine::batch::trial::Trial;
 use crate::state_machine::key_events::Before;
 use bytes::Bytes;
+use datatypes::keys::summary_of;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_WATCH_VALUE_BYTES;
 use proto::log_entry::LogEntry;
 use proto::ops::{KeyWrite, Step, Write};
-use proto::watch::{ItemSummary, Scope, StoredChange};
+use proto::watch::{Scope, StoredChange};
 use std::collections::BTreeSet;
-use storage::state::{Item, ShardState, Value};
-
-/// What a watch reports about an item.
-pub(crate) fn summary_of(item: &Item) -> ItemSummary {
-    let value = match &item.value {
-        Value::String(text) if text.as_slice().len() <= MAX_WATCH_VALUE_BYTES => Some(text.to_bytes()),
-        _ => None,
-    };
-    ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
-}
+use storage::state::{Item, ShardState};
 
 /// The change that has left a key as it is in `state`.
 fn change_of(state: &ShardState, key: &[u8], event: &'static str) -> StoredChange {

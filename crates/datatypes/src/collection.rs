@@ -1,0 +1,212 @@
+//! Helpers for collection commands: lookup, in-place edits, storing a result, and reply size
+//! limits.
+//!
+//! Invariants:
+//! * A change is made in place ([`ShardState::edit`]), so its cost does not grow with the
+//!   collection.
+//! * No key holds an empty collection.
+//! * A reply larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the limit is
+//!   `MAX_POPPED_BYTES`, and it is checked before anything is removed.
+
+use proto::glob::Pattern;
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
+use proto::ops::{ElementScan, SetOperation};
+use proto::reply::Reply;
+use storage::state::{Blob, Collection, Element, Elements, Item, ShardState};
+
+/// The collection of a key; `None` if the key is absent, and an error if it holds something else.
+pub(crate) fn look<'a, C: Collection + 'a>(
+    state: &'a ShardState,
+    key: &[u8],
+) -> Result<Option<&'a C>, Reply> {
+    match state.get(key) {
+        None => Ok(None),
+        Some(item) => C::of(&item.value).map(Some).ok_or_else(Reply::wrong_type),
+    }
+}
+
+/// The collections of several keys; `None` for those that are absent.
+pub(crate) fn look_all<'a, C: Collection + 'a>(
+    state: &'a ShardState,
+    keys: &[bytes::Bytes],
+) -> Result<Vec<Option<&'a C>>, Reply> {
+    keys.iter().map(|key| look(state, key)).collect()
+}
+
+/// Changes a key's collection, or makes one. `change` also returns whether it changed anything. The
+/// key must not hold anything else.
+///
+/// # Panics
+/// If it does. [`look`] checks that.
+pub(crate) fn edit<C: Collection, R>(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    change: impl FnOnce(&mut C) -> (R, bool),
+) -> R {
+    if state.get(key).is_none() {
+        let mut collection = C::default();
+        let (result, changed) = change(&mut collection);
+        if changed {
+            state.put(key, Item::new(collection.into_value(), ts, None));
+        }
+        return result;
+    }
+    state
+        .edit(key, ts, |value| change(C::of_mut(value).expect("the caller checked the type")))
+        .expect("the key exists")
+}
+
+/// Stores a collection in place of whatever the key holds, expiry included. An empty one deletes
+/// the key. Returns the number of elements as a reply.
+pub(crate) fn store<C: Collection>(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    collection: C,
+    len: usize,
+) -> Reply {
+    if len == 0 {
+        state.remove(key, ts);
+    } else {
+        state.put(key, Item::new(collection.into_value(), ts, None));
+    }
+    count(len)
+}
+
+pub(crate) fn count(count: usize) -> Reply {
+    Reply::Int(i64::try_from(count).expect("a count fits in i64"))
+}
+
+pub(crate) fn bulk(blob: &Blob) -> Reply {
+    Reply::Bulk(blob.to_bytes())
+}
+
+fn too_large(max_bytes: usize) -> Reply {
+    Reply::error(format!(
+        "ERR the answer would be larger than {max_bytes} bytes; ask for a part, with a range, a count or a scan"
+    ))
+}
+
+fn within<T>(
+    answers: impl Iterator<Item = T>,
+    weight_bytes: impl Fn(&T) -> usize,
+    max_bytes: usize,
+) -> Result<Vec<T>, Reply> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for answer in answers {
+        bytes += weight_bytes(&answer);
+        if bytes > max_bytes {
+            return Err(too_large(max_bytes));
+        }
+        all.push(answer);
+    }
+    Ok(all)
+}
+
+fn weight_of_pair((first, second): &(Reply, Reply)) -> usize {
+    first.weight_bytes() + second.weight_bytes()
+}
+
+/// Collects the replies, unless they are too large together.
+pub(crate) fn bounded(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
+    within(replies, Reply::weight_bytes, MAX_COLLECTION_REPLY_BYTES)
+}
+
+/// The same for replies that come in pairs.
+pub(crate) fn bounded_pairs(
+    pairs: impl Iterator<Item = (Reply, Reply)>,
+) -> Result<Vec<(Reply, Reply)>, Reply> {
+    within(pairs, weight_of_pair, MAX_COLLECTION_REPLY_BYTES)
+}
+
+/// The same for popped elements. Replies to writes are replicated state and are included in
+/// snapshots.
+pub(crate) fn bounded_pops(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
+    within(replies, Reply::weight_bytes, MAX_POPPED_BYTES)
+}
+
+/// The same in pairs.
+pub(crate) fn bounded_popped_pairs(
+    pairs: impl Iterator<Item = (Reply, Reply)>,
+) -> Result<Vec<(Reply, Reply)>, Reply> {
+    within(pairs, weight_of_pair, MAX_POPPED_BYTES)
+}
+
+/// Rejects a pop of so many elements that the reply must exceed the limit, without reading them.
+pub(crate) fn check_pop_size(elements: usize) -> Result<(), Reply> {
+    let least_bytes = elements.saturating_mul(Reply::Nil.weight_bytes());
+    if least_bytes > MAX_POPPED_BYTES { Err(too_large(MAX_POPPED_BYTES)) } else { Ok(()) }
+}
+
+/// Rejects a combination of collections of these sizes if it would take too long. The result
+/// depends only on the state, so it is the same on every replica.
+pub(crate) fn check_combination_size(sizes: &[usize], operation: SetOperation) -> Result<(), Reply> {
+    let smallest = sizes.iter().copied().min().unwrap_or(0);
+    let first = sizes.first().copied().unwrap_or(0);
+    let elements = match operation {
+        SetOperation::Union => sizes.iter().fold(0usize, |sum, size| sum.saturating_add(*size)),
+        SetOperation::Intersection => smallest.saturating_mul(sizes.len()),
+        SetOperation::Difference => first.saturating_mul(sizes.len()),
+    };
+    if elements <= MAX_COMBINED_ELEMENTS {
+        return Ok(());
+    }
+    Err(Reply::error(format!(
+        "ERR this would look at {elements} elements, and one command may at {MAX_COMBINED_ELEMENTS}; combine fewer or smaller ones, or scan them"
+    )))
+}
+
+/// One step of SSCAN, HSCAN or ZSCAN: `[next cursor, [what each element shows…]]`. Elements that
+/// would make the step too long are left for the next one.
+pub(crate) fn scan<E: Element>(
+    elements: Option<&Elements<E>>,
+    scan: &ElementScan,
+    show: impl Fn(&E) -> Vec<Reply>,
+) -> Result<Reply, Reply> {
+    let pattern = scan.pattern.as_deref().map(Pattern::new);
+    let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
+    let (found, next) = elements.map_or((Vec::new(), None), |elements| {
+        elements.scan(scan.cursor, scan.count.max(1) as usize, max_bytes)
+    });
+    let matching = found
+        .into_iter()
+        .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(element.name().as_slice())));
+    let shown = bounded(matching.flat_map(show))?;
+    Ok(Reply::Array(vec![Reply::bulk(next.unwrap_or(0).to_string()), Reply::Array(shown)]))
+}
+
+/// The reply in either case: an error is a reply too.
+pub(crate) fn either(result: Result<Reply, Reply>) -> Reply {
+    result.unwrap_or_else(|error| error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_million_elements_are_combined_and_no_more() {
+        let half = MAX_COMBINED_ELEMENTS / 2;
+        assert_eq!(check_combination_size(&[half, half], SetOperation::Union), Ok(()));
+        assert!(check_combination_size(&[half, half, 1], SetOperation::Union).is_err());
+        // Repeated keys count each time.
+        assert!(check_combination_size(&[20; 65_536], SetOperation::Union).is_err());
+        assert!(check_combination_size(&[usize::MAX, usize::MAX], SetOperation::Union).is_err());
+        assert_eq!(check_combination_size(&[10 * half, 3], SetOperation::Intersection), Ok(()));
+        assert!(check_combination_size(&[half, half, half], SetOperation::Intersection).is_err());
+        assert_eq!(check_combination_size(&[3, 10 * half], SetOperation::Difference), Ok(()));
+        assert!(check_combination_size(&[10 * half, 3], SetOperation::Difference).is_err());
+        assert_eq!(check_combination_size(&[], SetOperation::Union), Ok(()));
+    }
+
+    #[test]
+    fn a_pop_whose_reply_exceeds_the_limit_is_rejected() {
+        assert_eq!(check_pop_size(1), Ok(()));
+        assert!(check_pop_size(usize::MAX).is_err());
+        let element = || Reply::bulk(vec![b'x'; 1024 * 1024]);
+        assert!(bounded_pops(std::iter::repeat_with(element).take(8)).is_ok());
+        assert!(bounded_pops(std::iter::repeat_with(element).take(10)).is_err());
+    }
+}

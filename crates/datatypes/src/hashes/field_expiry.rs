@@ -1,0 +1,146 @@
+//! Sets and reads the expiry of hash fields. An expiry at or before the entry's timestamp deletes
+//! the field immediately.
+//!
+//! `state_machine::expiring` removes fields when they are due.
+
+use crate::collection::{bounded_pops, bulk, edit, look};
+use crate::keys::expiry::is_met;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
+use proto::reply::Reply;
+use storage::state::{Field, Hash, ShardState};
+
+const NO_FIELD: i64 = -2;
+const NO_EXPIRY: i64 = -1;
+const NOT_MET: i64 = 0;
+const DONE: i64 = 1;
+const DELETED: i64 = 2;
+
+/// Changes each of the fields that is there.
+fn each(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[Bytes],
+    change: impl Fn(&mut Hash, &[u8]) -> i64,
+) -> Result<Reply, Reply> {
+    look::<Hash>(state, key)?;
+    Ok(edit(state, ts, key, |hash: &mut Hash| {
+        let one = |field: &Bytes| if hash.contains(field) { change(hash, field) } else { NO_FIELD };
+        let answers: Vec<i64> = fields.iter().map(one).collect();
+        let is_changed = answers.iter().any(|answer| matches!(*answer, DONE | DELETED));
+        (Reply::Array(answers.into_iter().map(Reply::Int).collect()), is_changed)
+    }))
+}
+
+pub(super) fn expire(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[Bytes],
+    at_ms: u64,
+    condition: ExpireCondition,
+) -> Result<Reply, Reply> {
+    each(state, ts, key, fields, |hash, field| {
+        if !is_met(condition, hash.expiry_ms(field), at_ms) {
+            NOT_MET
+        } else if at_ms <= ts.wall_ms() {
+            hash.remove(field);
+            DELETED
+        } else {
+            hash.expire(field, at_ms);
+            DONE
+        }
+    })
+}
+
+pub(super) fn persist(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[Bytes],
+) -> Result<Reply, Reply> {
+    each(state, ts, key, fields, |hash, field| if hash.persist(field) { DONE } else { NO_EXPIRY })
+}
+
+/// Gives an existing field an expiry. Returns whether that is a change.
+fn assign(hash: &mut Hash, ts: Timestamp, field: &[u8], expiry: SetExpiry) -> bool {
+    let at_ms = match expiry {
+        SetExpiry::Keep => return false,
+        SetExpiry::Never => return hash.persist(field),
+        SetExpiry::AfterMs(ms) => ts.wall_ms().saturating_add(ms),
+        SetExpiry::AtMs(ms) => ms,
+    };
+    if at_ms <= ts.wall_ms() {
+        hash.remove(field);
+    } else {
+        hash.expire(field, at_ms);
+    }
+    true
+}
+
+/// HSETEX.
+pub(super) fn set(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[(Bytes, Bytes)],
+    expiry: SetExpiry,
+    presence: Presence,
+) -> Result<Reply, Reply> {
+    let old = look::<Hash>(state, key)?;
+    if !fields.iter().all(|(field, _)| presence.allows(old.is_some_and(|hash| hash.contains(field)))) {
+        return Ok(Reply::Int(0));
+    }
+    let existed = old.is_some();
+    Ok(edit(state, ts, key, |hash: &mut Hash| {
+        for (field, value) in fields {
+            hash.update(Field::new(field, value));
+            assign(hash, ts, field, expiry);
+        }
+        (Reply::Int(1), existed || !hash.is_empty())
+    }))
+}
+
+/// HGETEX, and HGETDEL as an expiry in the past.
+pub(super) fn get(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[Bytes],
+    expiry: SetExpiry,
+) -> Result<Reply, Reply> {
+    let old = look::<Hash>(state, key)?;
+    let value =
+        |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, |field| bulk(&field.value));
+    let mut values = bounded_pops(fields.iter().map(value))?;
+    Ok(edit(state, ts, key, |hash: &mut Hash| {
+        let mut is_changed = false;
+        for (field, value) in fields.iter().zip(&mut values) {
+            // A repeated field may have just been deleted.
+            if hash.contains(field) {
+                is_changed |= assign(hash, ts, field, expiry);
+            } else {
+                *value = Reply::Nil;
+            }
+        }
+        (Reply::Array(values), is_changed)
+    }))
+}
+
+/// HTTL and related commands. Unlike TTL, they round seconds up.
+pub(super) fn time_to_live(hash: Option<&Hash>, now_ms: u64, fields: &[Bytes], unit: TtlUnit) -> Reply {
+    let one = |field: &Bytes| {
+        let Some(hash) = hash.filter(|hash| hash.contains(field)) else { return NO_FIELD };
+        let Some(at_ms) = hash.expiry_ms(field) else { return NO_EXPIRY };
+        let answer = match unit {
+            TtlUnit::Seconds => at_ms.saturating_sub(now_ms).div_ceil(1_000),
+            TtlUnit::Milliseconds => at_ms.saturating_sub(now_ms),
+            TtlUnit::UnixSeconds => at_ms.div_ceil(1_000),
+            TtlUnit::UnixMilliseconds => at_ms,
+        };
+        answer as i64
+    };
+    Reply::Array(fields.iter().map(one).map(Reply::Int).collect())
+}

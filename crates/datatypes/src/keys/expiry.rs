@@ -1,0 +1,106 @@
+//! Sets and reads the expiry of keys. An expiry at or before the entry's timestamp deletes the key
+//! immediately.
+
+use proto::hlc::Timestamp;
+use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
+use proto::reply::Reply;
+use storage::state::{Item, ShardState};
+
+/// An expiry, evaluated at the entry that sets it.
+pub(crate) enum Due {
+    Never,
+    /// Milliseconds since the Unix epoch, later than the entry.
+    At(u64),
+    /// Already due.
+    Past,
+}
+
+/// Evaluates an expiry at an entry's timestamp.
+pub(crate) fn due(ts: Timestamp, at_ms: u64) -> Due {
+    if at_ms <= ts.wall_ms() { Due::Past } else { Due::At(at_ms) }
+}
+
+/// The expiry that an option gives to a present key.
+pub(crate) fn resolve(expiry: SetExpiry, item: &Item, ts: Timestamp) -> Due {
+    match expiry {
+        SetExpiry::Never => Due::Never,
+        SetExpiry::Keep => item.expires_at_ms().map_or(Due::Never, Due::At),
+        SetExpiry::AfterMs(ms) => due(ts, ts.wall_ms().saturating_add(ms)),
+        SetExpiry::AtMs(ms) => due(ts, ms),
+    }
+}
+
+/// Sets the expiry of a present key. If that changes it, this is a write of the key, and its
+/// version moves.
+pub(crate) fn replace(state: &mut ShardState, ts: Timestamp, key: &[u8], due: Due) {
+    let Some(item) = state.get(key) else { return };
+    let expires_at_ms = match due {
+        Due::Never => None,
+        Due::At(at_ms) => Some(at_ms),
+        Due::Past => {
+            state.remove(key, ts);
+            return;
+        }
+    };
+    if item.expires_at_ms() != expires_at_ms {
+        let item = Item::new(item.value.clone(), ts, expires_at_ms);
+        state.put_changed(key, item);
+    }
+}
+
+pub(crate) fn expire_after(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    after_ms: i64,
+    condition: ExpireCondition,
+) -> Reply {
+    let now_ms = i64::try_from(ts.wall_ms()).expect("timestamps have 48 bits of milliseconds");
+    expire_at(state, ts, key, now_ms.saturating_add(after_ms), condition)
+}
+
+pub(crate) fn expire_at(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    at_ms: i64,
+    condition: ExpireCondition,
+) -> Reply {
+    let Some(item) = state.get(key) else { return Reply::Int(0) };
+    let at_ms = u64::try_from(at_ms).unwrap_or(0);
+    if !is_met(condition, item.expires_at_ms(), at_ms) {
+        return Reply::Int(0);
+    }
+    replace(state, ts, key, due(ts, at_ms));
+    Reply::Int(1)
+}
+
+/// Whether a new expiry may replace the current one.
+pub(crate) fn is_met(condition: ExpireCondition, present_ms: Option<u64>, at_ms: u64) -> bool {
+    match present_ms {
+        None => !condition.xx && !condition.gt,
+        Some(present_ms) => {
+            !condition.nx && (!condition.gt || at_ms > present_ms) && (!condition.lt || at_ms < present_ms)
+        }
+    }
+}
+
+pub(crate) fn persist(state: &mut ShardState, ts: Timestamp, key: &[u8]) -> Reply {
+    let had_one = state.get(key).is_some_and(|item| item.expires_at_ms().is_some());
+    replace(state, ts, key, Due::Never);
+    Reply::Int(i64::from(had_one))
+}
+
+/// TTL and its family: -2 for no key, -1 for no expiry.
+pub(crate) fn time_to_live(state: &ShardState, now_ms: u64, key: &[u8], unit: TtlUnit) -> Reply {
+    let Some(item) = state.get(key) else { return Reply::Int(-2) };
+    let Some(at_ms) = item.expires_at_ms() else { return Reply::Int(-1) };
+    let rounded = |ms: u64| ms.saturating_add(500) / 1000;
+    let answer = match unit {
+        TtlUnit::Seconds => rounded(at_ms.saturating_sub(now_ms)),
+        TtlUnit::Milliseconds => at_ms.saturating_sub(now_ms),
+        TtlUnit::UnixSeconds => rounded(at_ms),
+        TtlUnit::UnixMilliseconds => at_ms,
+    };
+    Reply::Int(i64::try_from(answer).unwrap_or(i64::MAX))
+}

@@ -1,0 +1,230 @@
+//! Commands on keys of any type: deletion, expiry, RENAME, COPY and introspection.
+
+mod encoding;
+pub(crate) mod expiry;
+mod scan;
+
+use crate::collection::bounded;
+use crate::strings::{content, holds};
+use bytes::Bytes;
+use proto::commands::number::parse_i64;
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_COPIED_BYTES, MAX_WATCH_VALUE_BYTES};
+use proto::ops::{ItemPart, KeyRead, KeyWrite};
+use proto::reply::Reply;
+use proto::sequencer::Excerpt;
+use proto::slots::slot_of;
+use proto::watch::ItemSummary;
+use std::borrow::Cow;
+use storage::state::{
+    Blob, Collection, Elements, Item, List, ListEnd, Member, ShardState, Value, decode_item, encode_item,
+};
+
+pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> Reply {
+    match write {
+        KeyWrite::Del { keys } => {
+            Reply::Int(keys.iter().filter(|key| state.remove(key, ts).is_some()).count() as i64)
+        }
+        KeyWrite::Delete { key, condition } => {
+            if !holds(condition, state.get(key)) {
+                return Reply::Nil;
+            }
+            Reply::Int(i64::from(state.remove(key, ts).is_some()))
+        }
+        KeyWrite::ExpireAfter { key, after_ms, condition } => {
+            expiry::expire_after(state, ts, key, *after_ms, *condition)
+        }
+        KeyWrite::ExpireAt { key, at_ms, condition } => expiry::expire_at(state, ts, key, *at_ms, *condition),
+        KeyWrite::Persist { key } => expiry::persist(state, ts, key),
+        KeyWrite::Rename { from, to, only_if_absent } => {
+            if state.get(from).is_none() {
+                return Reply::error("ERR no such key");
+            }
+            if *only_if_absent && state.get(to).is_some() {
+                return Reply::Int(0);
+            }
+            if from != to {
+                let item = state.remove(from, ts).expect("the key exists");
+                state.put(to, again(&item, ts));
+            }
+            if *only_if_absent { Reply::Int(1) } else { Reply::OK }
+        }
+        KeyWrite::Copy { from, to, replace } => {
+            let Some(item) = state.get(from) else { return Reply::Int(0) };
+            if from == to || !replace && state.get(to).is_some() {
+                return Reply::Int(0);
+            }
+            let copy = again(item, ts);
+            state.put(to, copy);
+            Reply::Int(1)
+        }
+        KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
+        KeyWrite::Move { from, to } => {
+            let Some(item) = state.remove(from, ts) else { return Reply::Int(0) };
+            state.put(to, again(&item, ts));
+            Reply::Int(1)
+        }
+        KeyWrite::Restore { key, item } => match decode_item(item) {
+            Ok(item) => {
+                state.put(key, again(&item, ts));
+                Reply::OK
+            }
+            Err(error) => Reply::error(format!("ERR this is no value: {error}")),
+        },
+        // `arbitration::strong` deletes the keys of one database alone.
+        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => {
+            state.flush(ts);
+            Reply::OK
+        }
+    }
+}
+
+/// The same content and expiry for another key, as a write of this entry.
+fn again(item: &Item, ts: Timestamp) -> Item {
+    Item::new(item.value.clone(), ts, item.expires_at_ms())
+}
+
+pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
+    match read {
+        KeyRead::Exists { keys } => {
+            Reply::Int(keys.iter().filter(|key| state.get(key).is_some()).count() as i64)
+        }
+        KeyRead::Type { key } => Reply::Simple(state.get(key).map_or("none", |item| item.value.type_name())),
+        KeyRead::Ttl { key, unit } => expiry::time_to_live(state, now_ms, key, *unit),
+        KeyRead::Object { key, subcommand } => {
+            state.get(key).map_or(Reply::Nil, |item| object(item, subcommand))
+        }
+        KeyRead::RevisedEncoding { key } => {
+            state.get(key).map_or(Reply::Nil, |item| Reply::bulk(encoding::revised_name(item)))
+        }
+        KeyRead::MemoryUsage { key } => {
+            state.bytes_of(key).map_or(Reply::Nil, |bytes| Reply::Int(bytes as i64))
+        }
+        KeyRead::Count => Reply::Int(state.len_in(Database::MAIN) as i64),
+        KeyRead::Keys { pattern } => scan::keys(state, Database::MAIN, pattern),
+        KeyRead::Scan { cursor, count, pattern, type_filter } => {
+            let step = scan::Step { cursor: *cursor, count: *count, pattern, type_filter };
+            scan::scan(state, Database::MAIN, &step)
+        }
+        KeyRead::RandomKey { seed } => scan::random_key(state, *seed),
+        KeyRead::Versions { keys } => {
+            let as_of = Reply::Int(state.last().0 as i64);
+            let version = |key| state.get(key).map_or(Reply::Nil, |item| Reply::Int(item.version.0 as i64));
+            Reply::Array(keys.iter().map(|key| Reply::Array(vec![version(key), as_of.clone()])).collect())
+        }
+        KeyRead::Items { keys, part: ItemPart::Summary } => describe(state, keys),
+        KeyRead::Items { keys, part } => items(state, keys, part),
+        KeyRead::Database { database, read } => scan::database(state, *database, read),
+        KeyRead::CountInSlot { slot } => Reply::Int(state.len_of_main(*slot) as i64),
+        KeyRead::KeysInSlot { slot, count } => scan::keys_in_slot(state, *slot, *count),
+        // `query::answer` serves this one: the conflict log is not among the values.
+        KeyRead::Conflicts { .. } => Reply::Array(Vec::new()),
+    }
+}
+
+/// What a watch reports about an item.
+pub fn summary_of(item: &Item) -> ItemSummary {
+    let value = match &item.value {
+        Value::String(text) if text.as_slice().len() <= MAX_WATCH_VALUE_BYTES => Some(text.to_bytes()),
+        _ => None,
+    };
+    ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
+}
+
+fn describe(state: &ShardState, keys: &[Bytes]) -> Reply {
+    let fields =
+        |item: &Item| Reply::Map(ItemSummary::fields(Some(&summary_of(item)), item.version).collect());
+    let items = keys.iter().map(|key| state.get(key).map_or(Reply::Nil, fields));
+    bounded(items).map_or_else(|error| error, Reply::Array)
+}
+
+/// The error for a cross-shard command whose values are too large to transfer.
+pub fn too_large(limit_bytes: usize) -> Reply {
+    Reply::error(format!(
+        "ERR these values are in several shards and have more than {limit_bytes} bytes together; give the keys one {{hash tag}}"
+    ))
+}
+
+/// The versions of some keys, and a part of their values.
+fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
+    let (as_of, mut left) = (Reply::Int(state.last().0 as i64), MAX_COPIED_BYTES);
+    let mut all = Vec::with_capacity(keys.len());
+    for key in keys {
+        let item = state.get(key);
+        // A collection needs less space in memory than in its bytes, but not by much.
+        let content = match (item, part) {
+            (None, _) | (_, ItemPart::Nothing) => Reply::Nil,
+            (Some(item), part) => {
+                let held =
+                    if *part == ItemPart::Whole { state.bytes_of(key).unwrap_or(0) as usize } else { 0 };
+                let Some(rest) = left.checked_sub(held) else {
+                    return too_large(MAX_COPIED_BYTES);
+                };
+                left = rest;
+                Reply::Bulk(encode_item(key, &part_of(item, part)))
+            }
+        };
+        let version = item.map_or(Reply::Nil, |item| Reply::Int(item.version.0 as i64));
+        let deletion = Reply::Int(state.newest_deletion(slot_of(key)).0 as i64);
+        all.push(Reply::Array(vec![version, deletion, as_of.clone(), content]));
+    }
+    Reply::Array(all)
+}
+
+fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
+    match part {
+        ItemPart::Whole => Cow::Borrowed(item),
+        ItemPart::Member(member) => excerpt_of(item, &Excerpt { ends: 1, members: vec![member.clone()] }),
+        ItemPart::Ends | ItemPart::Nothing | ItemPart::Summary => {
+            excerpt_of(item, &Excerpt { ends: 1, members: Vec::new() })
+        }
+    }
+}
+
+/// The item with as much of its value as LMOVE, SMOVE and MSETNX need. An empty string represents
+/// every type but lists and sets, because these commands treat them all alike.
+pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Cow<'a, Item> {
+    let ends = (*ends as usize).max(1);
+    let value = match &item.value {
+        Value::List(list) if list.len() <= 2 * ends => return Cow::Borrowed(item),
+        Value::List(list) => {
+            let mut both = List::default();
+            let elements = list.range(0..ends).chain(list.range(list.len() - ends..list.len()));
+            elements.for_each(|element| both.push(ListEnd::Back, element.clone()));
+            both.into_value()
+        }
+        Value::Set(set) => {
+            let mut some = Elements::<Member>::default();
+            // With one member more than are named, the set cannot become empty too early.
+            let named = members.iter().filter_map(|member| set.get(member));
+            named
+                .chain(set.iter().take(members.len() + 1))
+                .for_each(|member| drop(some.insert(member.clone())));
+            some.into_value()
+        }
+        _ => Value::String(Blob::from(&b""[..])),
+    };
+    Cow::Owned(Item::new(value, item.version, item.expires_at_ms()))
+}
+
+/// OBJECT. The encodings are those that Redis would choose. Access times and frequencies are not
+/// in the state (`access_table`).
+fn object(item: &Item, subcommand: &[u8]) -> Reply {
+    /// Redis keeps one copy of each of these integers, and does not count its references.
+    const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
+    let is_shared = match &item.value {
+        Value::String(_) if !item.is_edited() => {
+            parse_i64(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer))
+        }
+        _ => false,
+    };
+    match subcommand {
+        b"encoding" => Reply::bulk(encoding::name(item)),
+        b"refcount" => Reply::Int(if is_shared { i32::MAX.into() } else { 1 }),
+        b"idletime" => Reply::Int(0),
+        _ => Reply::error(
+            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+        ),
+    }
+}

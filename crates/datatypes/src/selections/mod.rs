@@ -1,0 +1,32 @@
+//! Dispatches the geospatial commands (`geo`) and SORT (`sort`).
+
+pub(crate) mod geo;
+pub mod sort;
+
+use crate::collection::either;
+use proto::hlc::Timestamp;
+use proto::ops::{SelectionRead, SelectionWrite};
+use proto::reply::Reply;
+use storage::state::ShardState;
+
+pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SelectionWrite) -> Reply {
+    either(match write {
+        SelectionWrite::GeoSearch { to, from, query, by_distance } => {
+            geo::store_places(state, ts, (to, from), query, *by_distance)
+        }
+        SelectionWrite::Sorted { to, from, query } => sort::store_sorted(state, ts, (to, from), query),
+    })
+}
+
+pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
+    either(match read {
+        SelectionRead::Positions { key, members } => geo::positions(state, key, members, false),
+        SelectionRead::RevisedPositions { key, members } => geo::positions(state, key, members, true),
+        SelectionRead::Hashes { key, members } => geo::hashes(state, key, members),
+        SelectionRead::Distance { key, first, second, unit_m } => {
+            geo::distance_of(state, key, (first, second), *unit_m)
+        }
+        SelectionRead::GeoSearch { key, query } => geo::places(state, key, query),
+        SelectionRead::Sorted { key, query } => sort::answer(state, key, query),
+    })
+}

@@ -1,0 +1,430 @@
+//! Consumer group commands: delivering, acknowledging and claiming entries.
+//!
+//! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
+
+use super::{as_many_as_fit, at_most, id_reply, shown};
+use crate::collection::{count, edit, look};
+use bytes::Bytes;
+use proto::database::plain;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_POPPED_BYTES;
+use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor, StreamWrite};
+use proto::reply::Reply;
+use proto::stream_id::StreamId;
+use std::collections::BTreeMap;
+use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
+
+pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Result<Reply, Reply> {
+    let now_ms = ts.wall_ms();
+    match write {
+        StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
+            create(state, ts, (key, group), *from, *entries_read, *make_stream)
+        }
+        StreamWrite::SetGroup { key, group, from, entries_read } => {
+            let last = start(of_group(state, key, group)?.0, *from);
+            let read = *entries_read;
+            edit_group(state, ts, key, group, |group| (group.last, group.read) = (last, read));
+            Ok(Reply::OK)
+        }
+        StreamWrite::DestroyGroup { key, group } => {
+            look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
+            let there = edit(state, ts, key, |stream: &mut Stream| {
+                let there = stream.remove_group(group);
+                (there, there)
+            });
+            Ok(Reply::Int(there.into()))
+        }
+        StreamWrite::CreateConsumer { key, group, consumer } => {
+            let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
+            if !is_there {
+                edit_group(state, ts, key, group, |group| group.touch_consumer(consumer, now_ms, false));
+            }
+            Ok(Reply::Int((!is_there).into()))
+        }
+        StreamWrite::DeleteConsumer { key, group, consumer } => {
+            let (_, known) = of_group(state, key, group)?;
+            if known.consumer(consumer).is_none() {
+                return Ok(Reply::Int(0));
+            }
+            Ok(count(edit_group(state, ts, key, group, |group| group.remove_consumer(consumer)).unwrap_or(0)))
+        }
+        StreamWrite::ReadGroup { keys, after, group, consumer, count, no_ack } => {
+            let reader = Reader { group, consumer, most: at_most(*count), no_ack: *no_ack };
+            read(state, ts, keys, after, &reader)
+        }
+        StreamWrite::Acknowledge { key, group, ids } => {
+            if look::<Stream>(state, key)?.and_then(|stream| stream.group(group)).is_none() {
+                return Ok(Reply::Int(0));
+            }
+            let done = edit(state, ts, key, |stream: &mut Stream| {
+                let take_back =
+                    |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
+                let done = stream.edit_group(group, take_back).unwrap_or(0);
+                (done, done > 0)
+            });
+            Ok(count(done))
+        }
+        StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
+            claim(state, ts, (key, group, consumer), *min_idle_ms, ids, options)
+        }
+        StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
+            auto_claim(state, ts, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+        }
+        _ => unreachable!("`streams` handles the other writes"),
+    }
+}
+
+fn needs_stream() -> Reply {
+    Reply::error(
+        "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
+    )
+}
+
+fn text(name: &[u8]) -> String {
+    String::from_utf8_lossy(plain(name)).into_owned()
+}
+
+/// A stream and its group, for XGROUP and XINFO.
+pub(super) fn of_group<'a>(
+    state: &'a ShardState,
+    key: &[u8],
+    group: &[u8],
+) -> Result<(&'a Stream, &'a Group), Reply> {
+    let stream = look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
+    let known = stream.group(group).ok_or_else(|| {
+        let (group, key) = (text(group), text(key));
+        Reply::error(format!("NOGROUP No such consumer group '{group}' for key name '{key}'"))
+    })?;
+    Ok((stream, known))
+}
+
+/// The same for commands that need both.
+pub(super) fn of_both<'a>(
+    state: &'a ShardState,
+    key: &[u8],
+    group: &[u8],
+    suffix: &str,
+) -> Result<(&'a Stream, &'a Group), Reply> {
+    let stream = look::<Stream>(state, key)?;
+    let both = stream.and_then(|stream| stream.group(group).map(|group| (stream, group)));
+    both.ok_or_else(|| {
+        let (group, key) = (text(group), text(key));
+        Reply::error(format!("NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"))
+    })
+}
+
+fn edit_group<R>(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    group: &[u8],
+    change: impl FnOnce(&mut Group) -> R,
+) -> R {
+    edit(state, ts, key, |stream: &mut Stream| {
+        (stream.edit_group(group, change).expect("the caller checked that the group exists"), true)
+    })
+}
+
+fn start(stream: &Stream, from: StreamCursor) -> StreamId {
+    match from {
+        StreamCursor::After(id) => id,
+        StreamCursor::End | StreamCursor::Last => stream.counters().last,
+    }
+}
+
+fn create(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group): (&[u8], &[u8]),
+    from: StreamCursor,
+    entries_read: Option<u64>,
+    make_stream: bool,
+) -> Result<Reply, Reply> {
+    let stream = look::<Stream>(state, key)?;
+    if stream.is_none() && !make_stream {
+        return Err(needs_stream());
+    }
+    if stream.is_some_and(|stream| stream.group(group).is_some()) {
+        return Err(Reply::error("BUSYGROUP Consumer Group name already exists"));
+    }
+    edit(state, ts, key, |stream: &mut Stream| {
+        let last = start(stream, from);
+        (stream.add_group(Group::new(Blob::from(group), last, entries_read)), true)
+    });
+    Ok(Reply::OK)
+}
+
+/// Whether XDEL removed an entry at or after this ID. If so, the stream's counters cannot count the
+/// entries.
+fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
+    let deleted = stream.counters().newest_deleted;
+    let first = stream.first().map(|entry| entry.id);
+    deleted != StreamId::ZERO && first.is_some_and(|first| first <= deleted) && id <= deleted
+}
+
+/// The number of entries up to this ID, if the counters determine it.
+fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
+    let (counters, len) = (stream.counters(), stream.len() as u64);
+    if counters.added == 0 {
+        return Some(0);
+    }
+    let Some(first) = stream.first().map(|entry| entry.id).filter(|_| id < counters.last) else {
+        return (id <= counters.last).then_some(counters.added);
+    };
+    let before = counters.added.saturating_sub(len);
+    let is_whole = counters.newest_deleted == StreamId::ZERO || counters.newest_deleted < first;
+    match id.cmp(&first) {
+        std::cmp::Ordering::Less if is_whole => Some(before),
+        std::cmp::Ordering::Equal if is_whole => Some(before + 1),
+        _ => None,
+    }
+}
+
+/// The same, but unknown before a deleted entry.
+fn revised_entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
+    let precedes_gap = !stream.is_empty() && id != StreamId::ZERO && id < stream.counters().newest_deleted;
+    entries_up_to(stream, id).filter(|_| !precedes_gap)
+}
+
+/// Whether no entry at or after this ID was deleted.
+fn is_intact_from(stream: &Stream, id: StreamId) -> bool {
+    let deleted = stream.counters().newest_deleted;
+    deleted == StreamId::ZERO || deleted < id
+}
+
+/// Like `lag`, without the entries that were trimmed before the group read them.
+pub(super) fn revised_lag(stream: &Stream, group: &Group) -> Option<u64> {
+    let Some(first) = stream.first().map(|entry| entry.id) else { return Some(0) };
+    if group.last < first && is_intact_from(stream, first) {
+        return Some(stream.len() as u64);
+    }
+    let counted = group.read.filter(|_| is_intact_from(stream, group.last));
+    let read = counted.or_else(|| revised_entries_up_to(stream, group.last))?;
+    Some(stream.counters().added.saturating_sub(read))
+}
+
+/// The number of entries not yet delivered to a group, if known.
+pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
+    let added = stream.counters().added;
+    let read = match group.read {
+        _ if added == 0 => Some(0),
+        Some(read) if !has_gap_from(stream, group.last) => Some(read),
+        _ => entries_up_to(stream, group.last),
+    };
+    read.map(|read| added.saturating_sub(read))
+}
+
+/// The consumer and options of an XREADGROUP.
+struct Reader<'a> {
+    group: &'a Bytes,
+    consumer: &'a Bytes,
+    most: usize,
+    no_ack: Flag,
+}
+
+fn read(
+    state: &mut ShardState,
+    ts: Timestamp,
+    keys: &[Bytes],
+    after: &[Option<StreamId>],
+    reader: &Reader<'_>,
+) -> Result<Reply, Reply> {
+    for key in keys {
+        of_both(state, key, reader.group, " in XREADGROUP with GROUP option")?;
+    }
+    let (mut found, mut left_bytes) = (Vec::new(), MAX_POPPED_BYTES);
+    for (key, after) in keys.iter().zip(after) {
+        let entries = match after {
+            Some(after) => read_held(state, ts, key, *after, reader, left_bytes)?,
+            None => read_new(state, ts, key, reader, left_bytes)?,
+        };
+        if let Some(entries) = entries {
+            let entries = Reply::Array(entries);
+            left_bytes = left_bytes.saturating_sub(entries.weight_bytes());
+            found.push((Reply::Bulk(key.slice_ref(plain(key))), entries));
+        }
+    }
+    Ok(if found.is_empty() { Reply::NilArray } else { Reply::ByKey(found) })
+}
+
+/// Delivers entries that are new to the group.
+fn read_new(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    reader: &Reader<'_>,
+    left_bytes: usize,
+) -> Result<Option<Vec<Reply>>, Reply> {
+    let (stream, group) = of_both(state, key, reader.group, "")?;
+    let first = group.last.next().map_or(stream.len(), |next| stream.place(next));
+    let entries = as_many_as_fit(stream.entries().range(first..usize::MAX).take(reader.most), left_bytes);
+    let is_revised = reader.no_ack.is_revised();
+    if entries.is_empty() || left_bytes == 0 {
+        if is_revised {
+            edit_group(state, ts, key, reader.group, |group| {
+                group.touch_consumer(reader.consumer, ts.wall_ms(), false)
+            });
+        }
+        return Ok(None);
+    }
+    let (mut read, mut last, oldest) = (group.read, group.last, stream.first().map(|entry| entry.id));
+    for entry in &entries {
+        read = match (read, is_revised) {
+            (Some(read), false) if !has_gap_from(stream, entry.id) => Some(read + 1),
+            (Some(read), true) if Some(last) >= oldest && is_intact_from(stream, last) => Some(read + 1),
+            (_, false) => entries_up_to(stream, entry.id),
+            (_, true) => revised_entries_up_to(stream, entry.id),
+        };
+        last = entry.id;
+    }
+    let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
+    let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
+    edit_group(state, ts, key, reader.group, |group| {
+        group.touch_consumer(reader.consumer, ts.wall_ms(), reader.no_ack != Flag::RevisedOn);
+        if !reader.no_ack.is_on() {
+            ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
+        }
+        (group.last, group.read) = (last, read);
+    });
+    Ok(Some(shown))
+}
+
+/// Redelivers a consumer's pending entries.
+fn read_held(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    after: StreamId,
+    reader: &Reader<'_>,
+    left_bytes: usize,
+) -> Result<Option<Vec<Reply>>, Reply> {
+    let (stream, group) = of_both(state, key, reader.group, "")?;
+    let held = group.consumer(reader.consumer).map(|consumer| consumer.pending_ids());
+    let first = held.map_or(0, |held| held.partition_point(|id| *id <= after));
+    let ids = held.into_iter().flat_map(|held| held.range(first..usize::MAX)).take(reader.most);
+    let (mut shown_entries, mut again, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for id in ids {
+        let entry = stream.get(*id);
+        let reply = entry.map_or_else(|| Reply::Array(vec![id_reply(*id), Reply::NilArray]), shown);
+        bytes += reply.weight_bytes();
+        if bytes > left_bytes && !shown_entries.is_empty() {
+            break;
+        }
+        shown_entries.push(reply);
+        again.extend(entry.and(group.pending_entry(*id)).map(|given| (*id, given.times + 1)));
+    }
+    edit_group(state, ts, key, reader.group, |group| {
+        group.touch_consumer(reader.consumer, ts.wall_ms(), false);
+        again.into_iter().for_each(|(id, times)| group.deliver(id, reader.consumer, ts.wall_ms(), times));
+    });
+    Ok(Some(shown_entries))
+}
+
+fn claimed(entry: &Entry, only_ids: Flag) -> Reply {
+    if only_ids.is_on() { id_reply(entry.id) } else { shown(entry) }
+}
+
+fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
+    now_ms.saturating_sub(given.at_ms)
+}
+
+fn claim(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, name, consumer): (&[u8], &[u8], &[u8]),
+    min_idle_ms: u64,
+    ids: &[StreamId],
+    options: &ClaimOptions,
+) -> Result<Reply, Reply> {
+    let now_ms = ts.wall_ms();
+    let (stream, group) = of_both(state, key, name, "")?;
+    let is_revised = options.only_ids.is_revised();
+    let at_ms = match options.delivered {
+        Delivered::Now => None,
+        Delivered::MsAgo(ms) => i64::try_from(now_ms).ok().and_then(|now| now.checked_sub(ms)),
+        Delivered::AtMs(ms) => Some(ms),
+    };
+    // An impossible time is replaced by the current time, because clients use their own clocks.
+    let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
+    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), BTreeMap::new(), 0);
+    for id in ids {
+        let given = group.pending_entry(*id);
+        let Some(entry) = stream.get(*id) else {
+            gone.extend(given.map(|given| given.id));
+            continue;
+        };
+        // A repeated ID sees its earlier claim.
+        let repeated = taken.get(id).filter(|_| is_revised).map(|times| (now_ms - at_ms, *times));
+        let pending = repeated.or(given.map(|given| (idle_ms(given, now_ms), given.times)));
+        if pending.map_or(!options.force, |(idle_ms, _)| idle_ms < min_idle_ms) {
+            continue;
+        }
+        let times =
+            pending.map_or(is_revised.into(), |(_, times)| times) + u64::from(!options.only_ids.is_on());
+        let reply = claimed(entry, options.only_ids);
+        bytes += reply.weight_bytes();
+        if bytes > MAX_POPPED_BYTES {
+            return Err(Reply::error("ERR the answer would be too large; claim fewer entries at once"));
+        }
+        replies.push(reply);
+        taken.insert(*id, options.deliveries.unwrap_or(times));
+    }
+    let last = group.last.max(options.last);
+    if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
+        edit_group(state, ts, key, name, |group| {
+            group.last = last;
+            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
+            if is_revised || !taken.is_empty() {
+                group.touch_consumer(consumer, now_ms, !taken.is_empty());
+            }
+            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, at_ms, *times));
+        });
+    }
+    Ok(Reply::Array(replies))
+}
+
+fn auto_claim(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, name, consumer): (&[u8], &[u8], &[u8]),
+    min_idle_ms: u64,
+    (from, most): (StreamId, u64),
+    only_ids: Flag,
+) -> Result<Reply, Reply> {
+    /// The number of pending entries examined per requested entry.
+    const SCAN_FACTOR: u64 = 10;
+    let now_ms = ts.wall_ms();
+    let (stream, group) = of_both(state, key, name, "")?;
+    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let mut next = StreamId::ZERO;
+    let is_revised = only_ids.is_revised();
+    let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
+    for (nth, given) in group.pending().range(group.place(from)..usize::MAX).enumerate() {
+        let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
+        if nth >= looked_at || is_full {
+            next = given.id;
+            break;
+        }
+        let Some(entry) = stream.get(given.id) else {
+            gone.push(given.id);
+            continue;
+        };
+        if idle_ms(given, now_ms) >= min_idle_ms {
+            let reply = claimed(entry, only_ids);
+            bytes += reply.weight_bytes();
+            replies.push(reply);
+            taken.push((given.id, given.times + u64::from(!only_ids.is_on())));
+        }
+    }
+    if is_revised || !gone.is_empty() || !taken.is_empty() {
+        edit_group(state, ts, key, name, |group| {
+            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
+            if is_revised || !taken.is_empty() {
+                group.touch_consumer(consumer, now_ms, !taken.is_empty());
+            }
+            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, now_ms, *times));
+        });
+    }
+    let gone = gone.into_iter().map(id_reply).collect();
+    Ok(Reply::Array(vec![id_reply(next), Reply::Array(replies), Reply::Array(gone)]))
+}

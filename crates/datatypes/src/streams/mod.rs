@@ -1,0 +1,331 @@
+//! Commands on stream entries.
+//!
+//! Consumer groups are in `groups`; XINFO and XPENDING are in `info`.
+
+mod groups;
+mod info;
+
+use crate::collection::{bounded, count, edit, either, look};
+use bytes::Bytes;
+use proto::database::plain;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_COLLECTION_REPLY_BYTES;
+use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
+use proto::reply::Reply;
+use proto::stream_id::StreamId;
+use storage::state::{Entry, Group, ShardState, Stream};
+
+/// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
+pub(crate) const NODE_ENTRIES: usize = 100;
+/// The bytes at which such a node ends, however few entries it has.
+const NODE_BYTES: usize = 4_096;
+/// If more entries than this are cut off, their memory is freed later.
+const FREED_AT_ONCE: usize = 1_024;
+
+pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Reply {
+    either(match write {
+        StreamWrite::Add { key, id, fields, trim, only_if_present } => {
+            add(state, ts, key, *id, fields, *trim, *only_if_present)
+        }
+        StreamWrite::Delete { key, ids } => delete(state, ts, key, ids),
+        StreamWrite::DeleteEx { key, group, ids, references } => {
+            delete_each(state, ts, key, group.as_deref(), ids, *references)
+        }
+        StreamWrite::Trim { key, trim } => cut(state, ts, key, *trim),
+        StreamWrite::RevisedSetId { key, last, .. } if matches!(look::<Stream>(state, key), Ok(Some(stream)) if *last < stream.counters().newest_deleted) => {
+            Err(Reply::error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"))
+        }
+        StreamWrite::RevisedSetId { key, last, newest_deleted } => {
+            set_id(state, ts, key, *last, None, *newest_deleted)
+        }
+        StreamWrite::SetId { key, last, added, newest_deleted } => {
+            set_id(state, ts, key, *last, *added, *newest_deleted)
+        }
+        of_groups => groups::apply(state, ts, of_groups),
+    })
+}
+
+pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply {
+    either(match read {
+        StreamRead::Range { key, first, last, count, is_reverse } => {
+            range(state, key, (*first, *last), *count, *is_reverse)
+        }
+        StreamRead::Len { key } => look(state, key).map(|stream| count(stream.map_or(0, Stream::len))),
+        StreamRead::Read { keys, after, count } => read_new(state, keys, after, *count),
+        StreamRead::LastIds { keys } => {
+            let last = |key: &Bytes| {
+                look(state, key).map(|stream: Option<&Stream>| {
+                    id_reply(stream.map_or(StreamId::ZERO, |stream| stream.counters().last))
+                })
+            };
+            keys.iter().map(last).collect::<Result<_, _>>().map(Reply::Array)
+        }
+        about => info::read(state, now_ms, about),
+    })
+}
+
+pub(crate) fn id_reply(id: StreamId) -> Reply {
+    Reply::bulk(id.to_string())
+}
+
+/// `[id, [name, value, …]]`
+pub(crate) fn shown(entry: &Entry) -> Reply {
+    let pieces = entry.pieces().map(|piece| Reply::Bulk(Bytes::copy_from_slice(piece))).collect();
+    Reply::Array(vec![id_reply(entry.id), Reply::Array(pieces)])
+}
+
+/// As many entries as fit in a reply, and at least one. The reader continues after the last one.
+pub(crate) fn as_many_as_fit<'a>(
+    entries: impl Iterator<Item = &'a Entry>,
+    max_bytes: usize,
+) -> Vec<&'a Entry> {
+    let mut bytes = 0;
+    let fits = |entry: &&Entry| {
+        let is_first = bytes == 0;
+        bytes += entry.content_bytes() * 5 + 64;
+        is_first || bytes <= max_bytes
+    };
+    entries.take_while(fits).collect()
+}
+
+/// 0 means all.
+pub(crate) fn at_most(count: u64) -> usize {
+    if count == 0 { usize::MAX } else { usize::try_from(count).unwrap_or(usize::MAX) }
+}
+
+fn new_id(wanted: NewId, last: StreamId, now_ms: u64) -> Result<StreamId, Reply> {
+    let smaller =
+        || Reply::error("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+    let Some(next) = last.next() else {
+        return Err(Reply::error(
+            "ERR The stream has exhausted the last possible ID, unable to add more items",
+        ));
+    };
+    match wanted {
+        NewId::Next => Ok(next.max(StreamId { ms: now_ms, number: 0 })),
+        NewId::NextIn(ms) if ms == last.ms => Some(next).filter(|next| next.ms == ms).ok_or_else(smaller),
+        NewId::NextIn(ms) => Some(StreamId { ms, number: 0 }).filter(|id| *id > last).ok_or_else(smaller),
+        NewId::Given(id) => Some(id).filter(|id| *id > last).ok_or_else(smaller),
+    }
+}
+
+fn add(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    id: NewId,
+    fields: &[(Bytes, Bytes)],
+    trim: Option<Trim>,
+    only_if_present: bool,
+) -> Result<Reply, Reply> {
+    let stream = look::<Stream>(state, key)?;
+    if stream.is_none() && only_if_present {
+        return Ok(Reply::Nil);
+    }
+    let last = stream.map_or(StreamId::ZERO, |stream| stream.counters().last);
+    let id = new_id(id, last, ts.wall_ms())?;
+    if let (Some(stream), Some(trim)) = (stream, trim)
+        && excess(stream, trim) > FREED_AT_ONCE
+    {
+        state.keep_until_freed(key);
+    }
+    edit(state, ts, key, |stream: &mut Stream| {
+        stream.add(Entry::new(id, fields.iter().map(|(name, value)| (&name[..], &value[..]))));
+        if let Some(trim) = trim {
+            stream.trim(excess(stream, trim));
+        }
+        ((), true)
+    });
+    Ok(id_reply(id))
+}
+
+/// How many entries a trim cuts off.
+fn excess(stream: &Stream, trim: Trim) -> usize {
+    let all = match trim.kept {
+        TrimStrategy::Newest(kept) => {
+            stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX))
+        }
+        TrimStrategy::From(id) => stream.place(id),
+    };
+    if !trim.roughly.is_on() {
+        return all;
+    }
+    let gone = stream.counters().added.saturating_sub(stream.len() as u64);
+    let in_first_node = (gone % NODE_ENTRIES as u64) as usize;
+    let allowed = all.min(at_most(trim.limit));
+    let whole_nodes = ((in_first_node + allowed) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(in_first_node);
+    let surplus_bytes =
+        || stream.entries().range(whole_nodes..allowed).map(Entry::content_bytes).sum::<usize>();
+    if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
+}
+
+fn cut(state: &mut ShardState, ts: Timestamp, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
+    let Some(stream) = look::<Stream>(state, key)? else { return Ok(Reply::Int(0)) };
+    let excess = excess(stream, trim);
+    if excess > FREED_AT_ONCE {
+        state.keep_until_freed(key);
+    }
+    if excess > 0 {
+        edit(state, ts, key, |stream: &mut Stream| (stream.trim(excess), true));
+    }
+    Ok(count(excess))
+}
+
+fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], ids: &[StreamId]) -> Result<Reply, Reply> {
+    if look::<Stream>(state, key)?.is_none() {
+        return Ok(Reply::Int(0));
+    }
+    let deleted = edit(state, ts, key, |stream: &mut Stream| {
+        let deleted = ids.iter().filter(|id| stream.remove(**id)).count();
+        (deleted, deleted > 0)
+    });
+    Ok(count(deleted))
+}
+
+/// XDELEX, and XACKDEL, which affects only the IDs that are pending in its group.
+fn delete_each(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    group: Option<&[u8]>,
+    ids: &[StreamId],
+    references: References,
+) -> Result<Reply, Reply> {
+    const NOT_FOUND: Reply = Reply::Int(-1);
+    const DELETED: Reply = Reply::Int(1);
+    const STILL_NEEDED: Reply = Reply::Int(2);
+    look::<Stream>(state, key)?;
+    Ok(edit(state, ts, key, |stream: &mut Stream| {
+        let mut is_changed = false;
+        let one = |&id: &StreamId| {
+            let acknowledge = |stream: &mut Stream, name: &[u8]| {
+                stream.edit_group(name, |group| group.remove_pending(id)).flatten().is_some()
+            };
+            if group.is_some_and(|name| !acknowledge(stream, name)) {
+                return NOT_FOUND;
+            }
+            is_changed |= group.is_some();
+            let holds = |group: &&Group| group.pending_entry(id).is_some();
+            match references {
+                References::Respect if stream.groups().any(|group| group.last < id || holds(&group)) => {
+                    return STILL_NEEDED;
+                }
+                References::Delete => {
+                    let names: Vec<_> = stream.groups().filter(holds).map(Group::name).cloned().collect();
+                    names.iter().for_each(|name| is_changed |= acknowledge(stream, name.as_slice()));
+                }
+                References::Keep | References::Respect => {}
+            }
+            let existed = stream.remove(id);
+            is_changed |= existed;
+            if existed || group.is_some() { DELETED } else { NOT_FOUND }
+        };
+        let replies = ids.iter().map(one).collect();
+        (Reply::Array(replies), is_changed)
+    }))
+}
+
+fn set_id(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    last: StreamId,
+    added: Option<u64>,
+    newest_deleted: Option<StreamId>,
+) -> Result<Reply, Reply> {
+    let stream = look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
+    if stream.last().is_some_and(|entry| entry.id > last) {
+        return Err(Reply::error(
+            "ERR The ID specified in XSETID is smaller than the target stream top item",
+        ));
+    }
+    if added.is_some_and(|added| added < stream.len() as u64) {
+        return Err(Reply::error(
+            "ERR The entries_added specified in XSETID is smaller than the target stream length",
+        ));
+    }
+    let mut counters = stream.counters();
+    counters.last = last;
+    counters.added = added.unwrap_or(counters.added);
+    counters.newest_deleted = newest_deleted.unwrap_or(counters.newest_deleted);
+    edit(state, ts, key, |stream: &mut Stream| (stream.set_counters(counters), true));
+    Ok(Reply::OK)
+}
+
+fn range(
+    state: &ShardState,
+    key: &[u8],
+    (first, last): (StreamId, StreamId),
+    count: Option<u64>,
+    is_reverse: bool,
+) -> Result<Reply, Reply> {
+    let Some(stream) = look::<Stream>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
+    if count == Some(0) {
+        return Ok(Reply::NilArray);
+    }
+    let end = last.next().map_or(stream.len(), |behind| stream.place(behind));
+    let entries = stream.entries().range(stream.place(first)..end.max(stream.place(first)));
+    let most = at_most(count.unwrap_or(0));
+    if is_reverse {
+        bounded(entries.rev().take(most).map(shown)).map(Reply::Array)
+    } else {
+        bounded(entries.take(most).map(shown)).map(Reply::Array)
+    }
+}
+
+fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u64) -> Result<Reply, Reply> {
+    let (mut found, mut left_bytes) = (Vec::new(), MAX_COLLECTION_REPLY_BYTES);
+    for (key, after) in keys.iter().zip(after) {
+        let Some(stream) = look::<Stream>(state, key)? else { continue };
+        let first = match after {
+            StreamCursor::After(id) => id.next().map(|next| stream.place(next)),
+            StreamCursor::Last => stream.len().checked_sub(1),
+            StreamCursor::End => None,
+        };
+        let Some(first) = first else { continue };
+        let entries = stream.entries().range(first..usize::MAX).take(at_most(count));
+        let entries = as_many_as_fit(entries, left_bytes);
+        if !entries.is_empty() && left_bytes > 0 {
+            let entries = Reply::Array(entries.into_iter().map(shown).collect());
+            left_bytes = left_bytes.saturating_sub(entries.weight_bytes());
+            found.push((Reply::Bulk(key.slice_ref(plain(key))), entries));
+        }
+    }
+    Ok(if found.is_empty() { Reply::NilArray } else { Reply::ByKey(found) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(ms: u64, number: u64) -> StreamId {
+        StreamId { ms, number }
+    }
+
+    #[test]
+    fn ids_increase_regardless_of_the_clock() {
+        assert_eq!(new_id(NewId::Next, id(5, 3), 9), Ok(id(9, 0)));
+        assert_eq!(new_id(NewId::Next, id(9, 0), 9), Ok(id(9, 1)));
+        assert_eq!(new_id(NewId::Next, id(12, u64::MAX), 9), Ok(id(13, 0)));
+        assert_eq!(new_id(NewId::NextIn(0), StreamId::ZERO, 9), Ok(id(0, 1)));
+        assert_eq!(new_id(NewId::NextIn(7), id(5, 3), 9), Ok(id(7, 0)));
+        for wanted in [NewId::NextIn(4), NewId::Given(id(5, 3)), NewId::Given(id(5, 2))] {
+            assert!(new_id(wanted, id(5, 3), 9).is_err(), "{wanted:?}");
+        }
+        assert!(new_id(NewId::NextIn(5), id(5, u64::MAX), 9).is_err());
+        assert!(new_id(NewId::Next, StreamId::MAX, 9).is_err());
+    }
+
+    #[test]
+    fn an_approximate_trim_removes_whole_nodes() {
+        let mut stream = Stream::default();
+        (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
+        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true.into(), limit };
+        assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
+        assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
+        let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false.into(), limit: 0 };
+        assert_eq!(excess(&stream, from(10)), 9);
+        stream.trim(55);
+        assert_eq!((excess(&stream, trim(456, 0)), excess(&stream, trim(455, 0))), (0, 45));
+    }
+}
