@@ -125,12 +125,6 @@ def number(value: Reply) -> float | None:
 # Quartet behaves as Redis 7.0 does, although it reports a later version.
 
 
-@effect
-def xsetid_below_deleted(case: Case) -> bool:
-    """With ENTRIESADDED, XSETID accepts an ID below that of a deleted entry."""
-    return case.named("XSETID") and case.command.has("ENTRIESADDED") and error(case.redis, "smaller than current max_deleted_entry_id")
-
-
 @hidden
 def restored_active_time(case: Case) -> PartPredicate | None:
     """DUMP writes streams in the format of Redis 7.0, which has no active time. RESTORE uses the seen time for it."""

@@ -55,7 +55,7 @@ impl StateMachine {
     /// every slot.
     fn run(&mut self, mut command: DataCommand) -> String {
         if self.revises {
-            command.revise();
+            command.revise(proto::versions::Versions::OURS.newest);
         }
         let key = |read| Read::Key(read);
         match command {

@@ -44,6 +44,8 @@ impl Versions {
     pub const SHIPPED_CALLS: u8 = 14;
     /// Nodes report their slow peers, and leaders avoid a node that a majority reports.
     pub const SLOW_PEERS: u8 = 14;
+    /// `XSETID` has a revised form with `ENTRIESADDED` too.
+    pub const REVISED_XSETID: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

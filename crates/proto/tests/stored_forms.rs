@@ -354,9 +354,9 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("decided".to_owned(), LogEntry::Decided { proposed, id, committed: Some(at(5)) }));
     all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
-    for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5"] {
+    for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5", "XSETID s 5 ENTRIESADDED 7"] {
         let mut command = proto::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
-        command.revise();
+        command.revise(proto::versions::Versions::OURS.newest);
         let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };
         all.push((format!("revised {line}"), write(None, EntryAction::Apply(revised))));
     }

@@ -137,14 +137,10 @@ fn set_counters(key: &Bytes, Counters { last, more }: Counters, is_first: bool) 
         step.push(command("XADD", key, ["0-1", "", ""].map(word)));
         step.extend(reset(key));
     }
-    if let Some((added, deleted)) = more {
-        // One XSETID cannot set a last ID below the highest deleted one, but a stream can have it.
-        let arguments = [word("ENTRIESADDED"), text(added), word("MAXDELETEDID"), text(deleted)];
-        step.push(command("XSETID", key, [text(last.max(deleted))].into_iter().chain(arguments)));
-    }
-    // Only with ENTRIESADDED does XSETID accept such an ID.
-    let added =
-        more.filter(|(_, deleted)| last < *deleted).map(|(added, _)| [word("ENTRIESADDED"), text(added)]);
-    step.push(command("XSETID", key, [text(last)].into_iter().chain(added.into_iter().flatten())));
+    // Redis 7.0 allowed a last ID below the highest deleted one. XSETID cannot recreate that.
+    let counters = more.map(|(added, deleted)| {
+        [word("ENTRIESADDED"), text(added), word("MAXDELETEDID"), text(deleted.min(last))]
+    });
+    step.push(command("XSETID", key, [text(last)].into_iter().chain(counters.into_iter().flatten())));
     step
 }

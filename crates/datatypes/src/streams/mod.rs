@@ -32,11 +32,11 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
             delete_each(state, ts, key, group.as_deref(), ids, *references)
         }
         StreamWrite::Trim { key, trim } => cut(state, ts, key, *trim),
-        StreamWrite::RevisedSetId { key, last, .. } if matches!(look::<Stream>(state, key), Ok(Some(stream)) if *last < stream.counters().newest_deleted) => {
-            Err(Reply::error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"))
-        }
-        StreamWrite::RevisedSetId { key, last, newest_deleted } => {
-            set_id(state, ts, key, *last, None, *newest_deleted)
+        StreamWrite::RevisedSetId { key, last, newest_deleted } => check_above_deleted(state, key, *last)
+            .and_then(|()| set_id(state, ts, key, *last, None, *newest_deleted)),
+        StreamWrite::RevisedSetCounters { key, last, added, newest_deleted } => {
+            check_above_deleted(state, key, *last)
+                .and_then(|()| set_id(state, ts, key, *last, Some(*added), *newest_deleted))
         }
         StreamWrite::SetId { key, last, added, newest_deleted } => {
             set_id(state, ts, key, *last, *added, *newest_deleted)
@@ -223,6 +223,16 @@ fn delete_each(
         let replies = ids.iter().map(one).collect();
         (Reply::Array(replies), is_changed)
     }))
+}
+
+/// Rejects a last ID after which the ID of a deleted entry could be assigned again.
+fn check_above_deleted(state: &ShardState, key: &[u8], last: StreamId) -> Result<(), Reply> {
+    if look::<Stream>(state, key)?.is_some_and(|stream| last < stream.counters().newest_deleted) {
+        return Err(Reply::error(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
+        ));
+    }
+    Ok(())
 }
 
 fn set_id(

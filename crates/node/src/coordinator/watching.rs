@@ -196,7 +196,7 @@ impl Coordinator {
         else {
             return impossible();
         };
-        command.revise();
+        command.revise(routing.protocol());
         let timeout = Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
         let mut body = Request { command, ..body };
         if !blocks {

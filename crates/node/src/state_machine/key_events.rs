@@ -399,7 +399,9 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         StreamWrite::Delete { .. } => "xdel",
         StreamWrite::DeleteEx { .. } if after?.entries < before?.entries => "xdel",
         StreamWrite::Trim { .. } => "xtrim",
-        StreamWrite::SetId { .. } | StreamWrite::RevisedSetId { .. } => "xsetid",
+        StreamWrite::SetId { .. }
+        | StreamWrite::RevisedSetId { .. }
+        | StreamWrite::RevisedSetCounters { .. } => "xsetid",
         StreamWrite::CreateGroup { .. } => "xgroup-create",
         StreamWrite::SetGroup { .. } => "xgroup-setid",
         StreamWrite::DestroyGroup { .. } => "xgroup-destroy",

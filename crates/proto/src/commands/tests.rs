@@ -408,7 +408,17 @@ fn the_operations_of_a_transaction_are_revised() {
     for line in ["zscan z 0", "xtrim s maxlen ~ 1", "xreadgroup group g c block 1 streams s >"] {
         let original = Command::Transaction { watches: Vec::new(), commands: vec![command(line)] };
         let mut revised = original.clone();
-        revised.revise();
+        revised.revise(crate::versions::Versions::OURS.oldest);
         assert_ne!(revised, original);
+    }
+}
+
+#[test]
+fn an_operation_keeps_its_original_form_until_all_nodes_can_decode_the_revised_one() {
+    let original = command("xsetid s 5 entriesadded 7");
+    for (protocol, is_revised) in [(13, false), (14, true)] {
+        let mut revised = original.clone();
+        revised.revise(protocol);
+        assert_eq!(revised != original, is_revised, "protocol {protocol}");
     }
 }

@@ -9,6 +9,7 @@ use super::{
     KeyRead, Read, SelectionRead, SelectionWrite, SortedSetRead, Step, StreamRead, StreamWrite, Write,
 };
 use crate::command::Command;
+use crate::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::mem::take;
 
@@ -49,25 +50,29 @@ impl From<bool> for Flag {
 }
 
 impl Command {
-    /// Converts its operations to their revised forms.
+    /// Converts its operations to the revised forms that this peer protocol version has.
     #[inline]
-    pub fn revise(&mut self) {
+    pub fn revise(&mut self, protocol: u8) {
         match self {
             Command::Read { read, .. } => read.revise(),
-            Command::Write { write, .. } => write.revise(),
-            Command::Across(across) => across.step.revise(),
-            Command::Blocking(blocking) => blocking.tries.iter_mut().for_each(|(_, step)| step.revise()),
-            Command::Transaction { commands, .. } => commands.iter_mut().for_each(Command::revise),
+            Command::Write { write, .. } => write.revise(protocol),
+            Command::Across(across) => across.step.revise(protocol),
+            Command::Blocking(blocking) => {
+                blocking.tries.iter_mut().for_each(|(_, step)| step.revise(protocol))
+            }
+            Command::Transaction { commands, .. } => {
+                commands.iter_mut().for_each(|command| command.revise(protocol))
+            }
             _ => {}
         }
     }
 }
 
 impl Step {
-    fn revise(&mut self) {
+    fn revise(&mut self, protocol: u8) {
         match self {
             Step::Read(read) => read.revise(),
-            Step::Write(write) => write.revise(),
+            Step::Write(write) => write.revise(protocol),
             Step::Publish(_) => {}
         }
     }
@@ -98,13 +103,22 @@ impl Read {
 }
 
 impl Write {
-    fn revise(&mut self) {
+    fn revise(&mut self, protocol: u8) {
         match self {
             Write::Stream(StreamWrite::Add { trim: Some(trim), .. } | StreamWrite::Trim { trim, .. }) => {
                 trim.roughly.revise()
             }
             &mut Write::Stream(StreamWrite::SetId { ref mut key, last, added: None, newest_deleted }) => {
                 *self = Write::Stream(StreamWrite::RevisedSetId { key: take(key), last, newest_deleted });
+            }
+            &mut Write::Stream(StreamWrite::SetId {
+                ref mut key,
+                last,
+                added: Some(added),
+                newest_deleted,
+            }) if protocol >= Versions::REVISED_XSETID => {
+                let key = take(key);
+                *self = Write::Stream(StreamWrite::RevisedSetCounters { key, last, added, newest_deleted });
             }
             Write::Stream(StreamWrite::ReadGroup { no_ack, .. }) => no_ack.revise(),
             Write::Stream(StreamWrite::Claim { options, .. }) => options.only_ids.revise(),

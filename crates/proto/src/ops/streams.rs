@@ -138,9 +138,10 @@ pub enum StreamWrite {
     },
     /// XDELEX, or XACKDEL if it has a group.
     DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
-    /// The revised XSETID, which also rejects an ID below that of a deleted entry. With
-    /// ENTRIESADDED it is not revised, so that an import can recreate a stream in that state.
+    /// The revised XSETID, which also rejects an ID below that of a deleted entry.
     RevisedSetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
+    /// The same with ENTRIESADDED, from `Versions::REVISED_XSETID` on.
+    RevisedSetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
 }
 
 /// A read of streams.
@@ -190,6 +191,7 @@ impl StreamWrite {
             | StreamWrite::Trim { key, .. }
             | StreamWrite::SetId { key, .. }
             | StreamWrite::RevisedSetId { key, .. }
+            | StreamWrite::RevisedSetCounters { key, .. }
             | StreamWrite::CreateGroup { key, .. }
             | StreamWrite::SetGroup { key, .. }
             | StreamWrite::DestroyGroup { key, .. }

@@ -147,7 +147,10 @@ fn stream_write(write: &StreamWrite) -> usize {
         StreamWrite::DeleteEx { group, ids, .. } => {
             group.as_ref().map_or(0, Bytes::len) + ids.len() * ID_BYTES
         }
-        StreamWrite::Trim { .. } | StreamWrite::SetId { .. } | StreamWrite::RevisedSetId { .. } => 0,
+        StreamWrite::Trim { .. }
+        | StreamWrite::SetId { .. }
+        | StreamWrite::RevisedSetId { .. }
+        | StreamWrite::RevisedSetCounters { .. } => 0,
         StreamWrite::CreateGroup { group, .. }
         | StreamWrite::SetGroup { group, .. }
         | StreamWrite::DestroyGroup { group, .. } => group.len(),

@@ -18,6 +18,7 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{MAX_IMPORT_DATABASES, SLOT_COUNT};
 use proto::ops::{Delivered, NewId, References, Step, StreamWrite, Write};
+use proto::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Collection, Group, ShardState, Stream};
@@ -224,7 +225,8 @@ fn text(reply: Reply) -> String {
 /// The write of a command, in the form that behaves like Redis 8. `None` if it changes nothing.
 fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
     let mut command = proto::commands::parse(command).map_err(text)?;
-    command.revise();
+    // Redis 7.0 may have logged an XSETID that later versions reject.
+    command.revise(Versions::REVISED_XSETID - 1);
     match command.into_step() {
         Some(Step::Write(write)) => Ok(Some(write)),
         Some(Step::Read(_) | Step::Publish(_)) => Ok(None),

@@ -69,7 +69,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             self.run.budget.exceed(Exceeded::Stopped);
             return Reply::error(ELSEWHERE);
         }
-        command.revise();
+        command.revise(self.run.sandbox.protocol);
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);
         };

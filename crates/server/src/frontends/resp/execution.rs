@@ -445,7 +445,7 @@ impl RespFrontend {
         if let Some(account) = &connection.session.account {
             account.sign(&mut parsed.request);
         }
-        parsed.request.command.revise();
+        parsed.request.command.revise(core.routing().protocol());
         parsed.request.orders_writes = connection.port.standalone.is_some();
         parsed.request.touches = match table()[meta.row].name {
             "touch" => true,
