@@ -135,6 +135,7 @@ fn external_tests() -> Vec<Step> {
             commands: &[
                 "python3 tests/differential/self_test.py",
                 "python3 tests/differential/command_table.py",
+                "python3 tests/differential/config_values.py",
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
                 "python3 tests/differential/offline.py --seed 1 --windows 3",

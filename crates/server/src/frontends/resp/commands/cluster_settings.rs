@@ -8,6 +8,7 @@ use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::connection::{Awaited, Connection};
+use crate::frontends::resp::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
 use metadata::state::Change;
 use node::core::Core;
@@ -123,11 +124,10 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
                 .ok_or_else(|| INVALID_FLAGS.to_owned()),
             _ => eviction::stored_form(name, value),
         };
-        let value = value.map_err(|why| {
-            Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))
-        })?;
-        settings.retain(|(earlier, _)| earlier != name);
-        settings.push((name.to_owned(), value));
+        if settings.iter().any(|(earlier, _)| earlier == name) {
+            return Err(rejection(name, DUPLICATE));
+        }
+        settings.push((name.to_owned(), value.map_err(|why| rejection(name, &why))?));
     }
     Ok(settings)
 }

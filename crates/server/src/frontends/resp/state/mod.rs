@@ -11,5 +11,6 @@ pub(super) mod context;
 pub(super) mod latency;
 pub(super) mod rates;
 pub(super) mod script_diagnostics;
+mod setting_values;
 pub(super) mod settings;
 pub(super) mod slow_log;

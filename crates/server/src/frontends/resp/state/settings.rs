@@ -2,15 +2,18 @@
 //!
 //! * Most parameters are Redis tuning options that do not apply here. They can be set and keep
 //!   their value until the node stops, but have no effect. Their initial values describe this node.
+//!   They accept the values that Redis accepts (`setting_values`).
 //! * Read-only parameters describe this node. Setting one to another value fails with a reason.
 //! * `commands::cluster_settings` has those that apply to the whole cluster.
 //! * `script-budget` is shared with the interpreters of all workers.
 //! * For any other name, GET returns nothing and SET returns an error.
 
+use super::setting_values::Values::{
+    self, Boolean, BufferLimits, Integer, Memory, MemoryOrPercentage, OneOf, Percentiles, SavePoints,
+};
 use crate::frontends::resp::commands::tracking::MAX_KEYS_SETTING;
 use crate::security::users::log::MAX_LEN_SETTING;
 use bytes::Bytes;
-use proto::commands::number::parse_i64;
 use proto::glob;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_SCRIPT_BUDGET, MAX_VALUE_BYTES, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
@@ -18,89 +21,89 @@ use scripts::BudgetSetting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The writable parameters, with their initial values.
-const WRITABLE: &[(&str, &str)] = &[
-    (MAX_LEN_SETTING, "128"),
-    ("active-expire-effort", "1"),
-    ("activedefrag", "no"),
-    ("activerehashing", "yes"),
-    ("aof-use-rdb-preamble", "yes"),
-    ("auto-aof-rewrite-min-size", "67108864"),
-    ("auto-aof-rewrite-percentage", "100"),
-    ("busy-reply-threshold", "5000"),
-    ("client-output-buffer-limit", "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"),
-    ("cluster-allow-reads-when-down", "no"),
-    ("cluster-node-timeout", "15000"),
-    ("cluster-require-full-coverage", "no"),
-    ("dynamic-hz", "yes"),
-    ("hash-max-listpack-entries", "512"),
-    ("hash-max-listpack-value", "64"),
-    ("hash-max-ziplist-entries", "512"),
-    ("hash-max-ziplist-value", "64"),
-    ("hll-sparse-max-bytes", "3000"),
-    ("hz", "10"),
-    ("latency-monitor-threshold", "0"),
-    ("latency-tracking", "yes"),
-    ("latency-tracking-info-percentiles", "50 99 99.9"),
-    ("lazyfree-lazy-eviction", "no"),
-    ("lazyfree-lazy-expire", "no"),
-    ("lazyfree-lazy-server-del", "no"),
-    ("lazyfree-lazy-user-del", "no"),
-    ("lazyfree-lazy-user-flush", "no"),
-    ("lfu-decay-time", "1"),
-    ("lfu-log-factor", "10"),
-    ("list-compress-depth", "0"),
-    ("list-max-listpack-size", "-2"),
-    ("list-max-ziplist-size", "-2"),
-    ("loglevel", "notice"),
-    ("lua-time-limit", "5000"),
-    ("maxmemory-clients", "0"),
-    ("maxmemory-eviction-tenacity", "10"),
-    ("maxmemory-samples", "5"),
-    ("min-replicas-max-lag", "10"),
-    ("min-replicas-to-write", "0"),
-    ("no-appendfsync-on-rewrite", "no"),
-    ("rdb-key-save-delay", "0"),
-    ("rdbcompression", "yes"),
-    ("repl-backlog-size", "1048576"),
-    ("repl-diskless-sync", "yes"),
-    ("repl-diskless-sync-delay", "5"),
-    ("repl-ping-replica-period", "10"),
-    ("repl-timeout", "60"),
-    ("sanitize-dump-payload", "yes"),
-    ("save", ""),
-    ("set-max-intset-entries", "512"),
-    ("set-max-listpack-entries", "128"),
-    ("set-max-listpack-value", "64"),
-    ("slowlog-log-slower-than", "10000"),
-    ("slowlog-max-len", "128"),
-    ("stop-writes-on-bgsave-error", "yes"),
-    ("stream-node-max-bytes", "4096"),
-    ("stream-node-max-entries", "100"),
-    ("tcp-keepalive", "300"),
-    ("timeout", "0"),
-    (MAX_KEYS_SETTING, "1000000"),
-    ("zset-max-listpack-entries", "128"),
-    ("zset-max-listpack-value", "64"),
-    ("zset-max-ziplist-entries", "128"),
-    ("zset-max-ziplist-value", "64"),
+/// The writable parameters, with their initial values and those that they accept.
+const WRITABLE: &[(&str, &str, Values)] = &[
+    (MAX_LEN_SETTING, "128", Integer(0, i64::MAX)),
+    ("active-expire-effort", "1", Integer(1, 10)),
+    ("activedefrag", "no", Boolean),
+    ("activerehashing", "yes", Boolean),
+    ("aof-use-rdb-preamble", "yes", Boolean),
+    ("auto-aof-rewrite-min-size", "67108864", Memory(0)),
+    ("auto-aof-rewrite-percentage", "100", Integer(0, INT_MAX)),
+    ("busy-reply-threshold", "5000", Integer(0, i64::MAX)),
+    (
+        "client-output-buffer-limit",
+        "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
+        BufferLimits,
+    ),
+    ("cluster-allow-reads-when-down", "no", Boolean),
+    ("cluster-node-timeout", "15000", Integer(0, i64::MAX)),
+    ("cluster-require-full-coverage", "no", Boolean),
+    ("dynamic-hz", "yes", Boolean),
+    ("hash-max-listpack-entries", "512", Integer(0, i64::MAX)),
+    ("hash-max-listpack-value", "64", Memory(0)),
+    ("hash-max-ziplist-entries", "512", Integer(0, i64::MAX)),
+    ("hash-max-ziplist-value", "64", Memory(0)),
+    ("hll-sparse-max-bytes", "3000", Memory(0)),
+    ("hz", "10", Integer(0, INT_MAX)),
+    ("latency-monitor-threshold", "0", Integer(0, i64::MAX)),
+    ("latency-tracking", "yes", Boolean),
+    ("latency-tracking-info-percentiles", "50 99 99.9", Percentiles),
+    ("lazyfree-lazy-eviction", "no", Boolean),
+    ("lazyfree-lazy-expire", "no", Boolean),
+    ("lazyfree-lazy-server-del", "no", Boolean),
+    ("lazyfree-lazy-user-del", "no", Boolean),
+    ("lazyfree-lazy-user-flush", "no", Boolean),
+    ("lfu-decay-time", "1", Integer(0, INT_MAX)),
+    ("lfu-log-factor", "10", Integer(0, INT_MAX)),
+    ("list-compress-depth", "0", Integer(0, INT_MAX)),
+    ("list-max-listpack-size", "-2", Integer(INT_MIN, INT_MAX)),
+    ("list-max-ziplist-size", "-2", Integer(INT_MIN, INT_MAX)),
+    ("loglevel", "notice", OneOf(&["debug", "verbose", "notice", "warning", "nothing"])),
+    ("lua-time-limit", "5000", Integer(0, i64::MAX)),
+    ("maxmemory-clients", "0", MemoryOrPercentage),
+    ("maxmemory-eviction-tenacity", "10", Integer(0, 100)),
+    ("maxmemory-samples", "5", Integer(1, 64)),
+    ("min-replicas-max-lag", "10", Integer(0, INT_MAX)),
+    ("min-replicas-to-write", "0", Integer(0, INT_MAX)),
+    ("no-appendfsync-on-rewrite", "no", Boolean),
+    ("rdb-key-save-delay", "0", Integer(INT_MIN, INT_MAX)),
+    ("rdbcompression", "yes", Boolean),
+    ("repl-backlog-size", "1048576", Memory(1)),
+    ("repl-diskless-sync", "yes", Boolean),
+    ("repl-diskless-sync-delay", "5", Integer(0, INT_MAX)),
+    ("repl-ping-replica-period", "10", Integer(1, INT_MAX)),
+    ("repl-timeout", "60", Integer(1, INT_MAX)),
+    ("sanitize-dump-payload", "yes", OneOf(&["no", "yes", "clients"])),
+    ("save", "", SavePoints),
+    ("set-max-intset-entries", "512", Integer(0, i64::MAX)),
+    ("set-max-listpack-entries", "128", Integer(0, i64::MAX)),
+    ("set-max-listpack-value", "64", Integer(0, i64::MAX)),
+    ("slowlog-log-slower-than", "10000", Integer(-1, i64::MAX)),
+    ("slowlog-max-len", "128", Integer(0, i64::MAX)),
+    ("stop-writes-on-bgsave-error", "yes", Boolean),
+    ("stream-node-max-bytes", "4096", Memory(0)),
+    ("stream-node-max-entries", "100", Integer(0, i64::MAX)),
+    ("tcp-keepalive", "300", Integer(0, INT_MAX)),
+    ("timeout", "0", Integer(0, INT_MAX)),
+    (MAX_KEYS_SETTING, "1000000", Integer(0, i64::MAX)),
+    ("zset-max-listpack-entries", "128", Integer(0, i64::MAX)),
+    ("zset-max-listpack-value", "64", Memory(0)),
+    ("zset-max-ziplist-entries", "128", Integer(0, i64::MAX)),
+    ("zset-max-ziplist-value", "64", Memory(0)),
 ];
-/// Durations that have an effect: after this many seconds, an idle client is probed
-/// (`tcp-keepalive`) or closed (`timeout`).
-const DURATIONS: [&str; 2] = ["tcp-keepalive", "timeout"];
-/// Numbers that have an effect: the slow log's threshold (microseconds; -1 disables it) and length,
-/// LATENCY's threshold (milliseconds; 0 disables it), the size of the tracking table (0 for the
-/// node's maximum), and the length of `ACL LOG`.
-const NUMBERS: [&str; 5] = [
-    MAX_LEN_SETTING,
-    "latency-monitor-threshold",
-    "slowlog-log-slower-than",
-    "slowlog-max-len",
-    MAX_KEYS_SETTING,
+/// The writable parameters whose initial values are limits of this node, in bytes.
+const LIMITS: [(&str, usize, Values); 2] = [
+    ("client-query-buffer-limit", MAX_COMMAND_BYTES, Memory(1 << 20)),
+    ("proto-max-bulk-len", MAX_VALUE_BYTES, Memory(1 << 20)),
 ];
+const INT_MIN: i64 = i32::MIN as i64;
+const INT_MAX: i64 = i32::MAX as i64;
 const SCRIPT_BUDGET: &str = "script-budget";
-const MAX_VALUE_SHOWN_BYTES: usize = 1024;
+const MAX_PARAMETER_BYTES: usize = 1024;
 
+/// Why a command that names a parameter twice is rejected.
+pub(crate) const DUPLICATE: &str = "duplicate parameter";
 const STARTUP_ONLY: &str = "this parameter can be set only at startup (see quartet start --help)";
 const ALWAYS_DURABLE: &str = "writes are always fsynced before they are acknowledged";
 
@@ -143,13 +146,11 @@ impl Settings {
             ),
         ];
         let fixed = FIXED.iter().map(|(name, value, why)| (*name, (*value).to_owned(), *why));
-        let limits =
-            [("client-query-buffer-limit", MAX_COMMAND_BYTES), ("proto-max-bulk-len", MAX_VALUE_BYTES)];
-        let limits = limits.map(|(name, bytes)| (name, bytes.to_string()));
+        let limits = LIMITS.map(|(name, bytes, _)| (name, bytes.to_string()));
         Settings {
             writable: WRITABLE
                 .iter()
-                .map(|(name, value)| (*name, (*value).to_owned()))
+                .map(|(name, value, _)| (*name, (*value).to_owned()))
                 .chain(limits)
                 .collect(),
             read_only: read_only
@@ -166,12 +167,13 @@ impl Settings {
         &self.script_budget
     }
 
-    /// A parameter of `DURATIONS`. 0 means never.
+    /// `tcp-keepalive` or `timeout`: after this time an idle client is probed or closed. 0 means
+    /// never.
     pub(crate) fn seconds(&self, name: &str) -> Duration {
         Duration::from_secs(self.writable[name].parse().unwrap_or(0)) // `set` accepts only numbers
     }
 
-    /// A parameter of `NUMBERS`.
+    /// A parameter that is an integer.
     pub(crate) fn number(&self, name: &str) -> i64 {
         self.writable[name].parse().unwrap_or(-1) // `set` accepts only numbers
     }
@@ -210,58 +212,55 @@ impl Settings {
 
     /// CONFIG SET name value…: all or nothing.
     pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
-        let (mut changes, mut budget) = (Vec::new(), None);
-        if !pairs.len().is_multiple_of(2) {
+        let (pairs, []) = pairs.as_chunks::<2>() else {
             return Reply::error("ERR wrong number of arguments for 'config|set' command");
-        }
-        for pair in pairs.chunks(2) {
-            let name = String::from_utf8_lossy(&pair[0]).to_ascii_lowercase();
-            if name == SCRIPT_BUDGET {
-                let units = parse_i64(&pair[1]).and_then(|units| u64::try_from(units).ok());
-                budget = units.filter(|units| (MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(units));
-                if budget.is_none() {
-                    return Reply::error(format!(
-                        "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be between {MIN_SCRIPT_BUDGET} and {MAX_SCRIPT_BUDGET} inclusive"
-                    ));
-                }
-                continue;
-            }
-            if let Some(ReadOnly { value, why }) = self.read_only.get(name.as_str()) {
+        };
+        let mut changes = BTreeMap::new();
+        for [name, value] in pairs {
+            let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+            if let Some(ReadOnly { value: fixed, why }) = self.read_only.get(name.as_str()) {
                 // Some tools set a value that already holds: that succeeds.
-                if value.as_bytes().eq_ignore_ascii_case(&pair[1]) {
+                if fixed.as_bytes().eq_ignore_ascii_case(value) {
                     continue;
                 }
-                return Reply::error(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
-                ));
+                return rejection(&name, why);
             }
-            let Some((known, _)) = self.writable.get_key_value(name.as_str()) else {
+            let Some((known, values)) = values_of(&name) else {
                 let shown: String = name.chars().take(64).collect();
                 return Reply::error(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{shown}'"
                 ));
             };
-            if DURATIONS.contains(known)
-                && !parse_i64(&pair[1]).is_some_and(|n| (0..=i64::from(i32::MAX)).contains(&n))
-            {
-                return Reply::error(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be a number of seconds, 0 for never"
-                ));
+            if value.len() > MAX_PARAMETER_BYTES {
+                return rejection(known, &format!("argument must have at most {MAX_PARAMETER_BYTES} bytes"));
             }
-            if NUMBERS.contains(known) && parse_i64(&pair[1]).is_none_or(|n| n < -1) {
-                return Reply::error(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be a number, -1 for none"
-                ));
+            let value = String::from_utf8_lossy(value).into_owned();
+            if let Err(why) = values.check(&value) {
+                return rejection(known, &why);
             }
-            let value = &pair[1][..pair[1].len().min(MAX_VALUE_SHOWN_BYTES)];
-            changes.push((*known, String::from_utf8_lossy(value).into_owned()));
+            if changes.insert(known, value).is_some() {
+                return rejection(known, DUPLICATE);
+            }
         }
-        self.writable.extend(changes);
-        if let Some(units) = budget {
+        if let Some(units) = changes.remove(SCRIPT_BUDGET).and_then(|units| units.parse().ok()) {
             self.script_budget.set(units);
         }
+        self.writable.extend(changes);
         Reply::OK
     }
+}
+
+/// A writable parameter of this node, and the values that it accepts.
+fn values_of(name: &str) -> Option<(&'static str, Values)> {
+    let budget = Integer(MIN_SCRIPT_BUDGET.cast_signed(), MAX_SCRIPT_BUDGET.cast_signed());
+    let tuning = WRITABLE.iter().map(|(name, _, values)| (*name, *values));
+    let limits = LIMITS.map(|(name, _, values)| (name, values));
+    tuning.chain(limits).chain([(SCRIPT_BUDGET, budget)]).find(|(known, _)| *known == name)
+}
+
+/// The error of CONFIG SET for a parameter.
+pub(crate) fn rejection(name: &str, why: &str) -> Reply {
+    Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))
 }
 
 #[cfg(test)]
@@ -287,9 +286,28 @@ mod tests {
     }
 
     #[test]
+    fn an_invalid_value_or_a_repeated_name_changes_nothing() {
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
+        for (name, value) in [("hz", "banana"), ("save", "900"), ("dynamic-hz", "1"), ("timeout", "8")] {
+            assert!(settings.set(&words(&["timeout", "7", name, value])).is_error(), "{name}");
+            assert_eq!(settings.value("timeout"), "0");
+        }
+    }
+
+    /// Tools read the configuration and write it back.
+    #[test]
+    fn every_initial_value_is_accepted() {
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
+        for (name, value) in settings.writable.clone() {
+            assert_eq!(settings.set(&words(&[name, &value])), Reply::OK, "{name}");
+        }
+    }
+
+    #[test]
     fn durations_are_applied_and_must_be_numbers() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
-        let seconds = |settings: &Settings| DURATIONS.map(|name| settings.seconds(name).as_secs());
+        let seconds =
+            |settings: &Settings| ["tcp-keepalive", "timeout"].map(|name| settings.seconds(name).as_secs());
         assert_eq!(seconds(&settings), [300, 0]);
         assert_eq!(settings.set(&words(&["timeout", "7", "tcp-keepalive", "0"])), Reply::OK);
         assert_eq!(seconds(&settings), [0, 7]);
