@@ -3,6 +3,9 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::weight::all;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -93,14 +96,40 @@ impl BitmapWrite {
         }
     }
 
-    /// The approximate size in bytes, without the keys.
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self.keys() {
+            (key, []) => WriteScope::Key(key),
+            (to, keys) => WriteScope::Into(to, keys),
+        }
+    }
+
     pub(super) fn payload_bytes(&self) -> usize {
-        match self {
+        let (to, keys) = self.keys();
+        let arguments = match self {
             BitmapWrite::Fields { steps, .. } => steps.len() * size_of::<BitStep>(),
-            BitmapWrite::HyperLogLogAdd { elements, .. } => {
-                elements.iter().map(|element| element.len() + 16).sum()
-            }
-            _ => 0,
+            BitmapWrite::HyperLogLogAdd { elements, .. } => all(elements),
+            BitmapWrite::Set { .. } | BitmapWrite::Combine { .. } | BitmapWrite::HyperLogLogMerge { .. } => 0,
+        };
+        to.len() + all(keys) + arguments
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            BitmapWrite::Set { .. }
+            | BitmapWrite::Fields { .. }
+            | BitmapWrite::Combine { .. }
+            | BitmapWrite::HyperLogLogAdd { .. }
+            | BitmapWrite::HyperLogLogMerge { .. } => true,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            BitmapWrite::Set { bit, .. } => bit.then_some(WeakSemantics::Adds),
+            BitmapWrite::HyperLogLogAdd { .. } => Some(WeakSemantics::Adds),
+            BitmapWrite::Fields { .. }
+            | BitmapWrite::Combine { .. }
+            | BitmapWrite::HyperLogLogMerge { .. } => None,
         }
     }
 }
@@ -117,7 +146,25 @@ impl BitmapRead {
         }
     }
 
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        ReadScope::Keys(self.keys())
+    }
+
     pub(super) fn payload_bytes(&self) -> usize {
-        if let BitmapRead::Fields { steps, .. } = self { steps.len() * size_of::<BitStep>() } else { 0 }
+        let arguments = match self {
+            BitmapRead::Fields { steps, .. } => steps.len() * size_of::<BitStep>(),
+            BitmapRead::Get { .. }
+            | BitmapRead::Count { .. }
+            | BitmapRead::Position { .. }
+            | BitmapRead::HyperLogLogCount { .. } => 0,
+        };
+        all(self.keys()) + arguments
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            BitmapRead::Get { .. } | BitmapRead::Count { .. } | BitmapRead::HyperLogLogCount { .. } => true,
+            BitmapRead::Position { .. } | BitmapRead::Fields { .. } => false,
+        }
     }
 }

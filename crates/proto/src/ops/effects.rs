@@ -10,9 +10,8 @@
 //! the origin reads the key and logs a simpler write ([`Write::is_decided_by_origin`]).
 
 use super::keys::ExpireCondition;
-use super::sorted_sets::AddOptions;
 use super::strings::{Condition, SetExpiry};
-use super::{BitmapWrite, HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
+use super::{KeyWrite, SortedSetWrite, StringWrite, Write};
 use bytes::Bytes;
 
 /// The semantics of a write at the weak levels.
@@ -145,83 +144,7 @@ impl Write {
     /// The semantics of this write at the weak levels; `None` if it does not support them or has
     /// several keys.
     pub fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
-        Some(match self {
-            Write::String(write) => match write {
-                StringWrite::Set { condition: Condition::Always, get: false, expiry, .. }
-                | StringWrite::Put { condition: Condition::Always, expiry, .. }
-                    if *expiry != SetExpiry::Keep =>
-                {
-                    WeakSemantics::Assigns
-                }
-                StringWrite::Append { .. } | StringWrite::IncrBy { .. } | StringWrite::IncrByFloat { .. } => {
-                    WeakSemantics::Adds
-                }
-                _ => return None,
-            },
-            Write::Key(write) => match write {
-                KeyWrite::Del { keys } if keys.len() == 1 => WeakSemantics::Assigns,
-                KeyWrite::Delete { condition: Condition::Always, .. } | KeyWrite::Persist { .. } => {
-                    WeakSemantics::Assigns
-                }
-                KeyWrite::ExpireAt { condition, .. } if *condition == ExpireCondition::default() => {
-                    WeakSemantics::Assigns
-                }
-                _ => return None,
-            },
-            Write::Set(write) => match write {
-                SetWrite::Add { members, .. } => WeakSemantics::AddsElements(members.iter().collect()),
-                SetWrite::Remove { members, .. } => WeakSemantics::RemovesElements(members.iter().collect()),
-                _ => return None,
-            },
-            Write::Hash(write) => match write {
-                HashWrite::Set { fields, .. } => {
-                    WeakSemantics::AssignsElements(fields.iter().map(|(field, _)| field).collect())
-                }
-                HashWrite::Delete { fields, .. } => WeakSemantics::AssignsElements(fields.iter().collect()),
-                HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => {
-                    WeakSemantics::AddsToElement(field)
-                }
-                HashWrite::SetNx { .. }
-                | HashWrite::Expire { .. }
-                | HashWrite::Persist { .. }
-                | HashWrite::SetEx { .. }
-                | HashWrite::GetEx { .. }
-                | HashWrite::GetDel { .. } => {
-                    return None;
-                }
-            },
-            Write::List(ListWrite::Push { only_if_present: false, .. }) => WeakSemantics::Adds,
-            // With any other range, two consumers would each remove elements that neither has read.
-            Write::List(
-                ListWrite::Trim { start: 0, stop: 0.., .. } | ListWrite::Trim { start: ..0, stop: -1, .. },
-            ) => WeakSemantics::Caps,
-            Write::Bitmap(BitmapWrite::Set { bit: true, .. } | BitmapWrite::HyperLogLogAdd { .. }) => {
-                WeakSemantics::Adds
-            }
-            // XADD replies with an ID, which cannot be revoked.
-            Write::List(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => return None,
-            Write::SortedSet(write) => match write {
-                SortedSetWrite::Add { options, members, .. } => {
-                    let elements: Vec<&Bytes> = members.iter().map(|(_, member)| member).collect();
-                    match *options {
-                        AddOptions { nx: false, xx: false, gt: false, lt: false, incr: false, .. } => {
-                            WeakSemantics::AssignsElements(elements)
-                        }
-                        AddOptions { nx: false, xx: false, gt: false, lt: false, incr: true, .. } => {
-                            WeakSemantics::AddsToElement(elements.first()?)
-                        }
-                        AddOptions { nx: false, xx: false, incr: false, .. } => {
-                            WeakSemantics::ImprovesElements(elements)
-                        }
-                        _ => return None,
-                    }
-                }
-                SortedSetWrite::Remove { members, .. } => {
-                    WeakSemantics::RemovesElements(members.iter().collect())
-                }
-                _ => return None,
-            },
-        })
+        for_type!(Write, self, write => write.weak_semantics())
     }
 
     /// Whether the reply is the previous value, or nil.
@@ -258,6 +181,7 @@ fn assignment(key: Bytes, value: Bytes, expiry: SetExpiry) -> Write {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ops::SetWrite;
 
     fn set(condition: Condition, get: bool, expiry: SetExpiry) -> Write {
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));

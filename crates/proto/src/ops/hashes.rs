@@ -3,9 +3,12 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
 use super::keys::{ExpireCondition, TtlUnit};
+use super::scope::{ReadScope, WriteScope};
 use super::sets::ElementScan;
 use super::strings::{Presence, SetExpiry};
+use super::weight::{all, pairs};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +35,72 @@ pub enum HashWrite {
     GetEx { key: Bytes, fields: Vec<Bytes>, expiry: SetExpiry },
     /// HGETDEL.
     GetDel { key: Bytes, fields: Vec<Bytes> },
+}
+
+impl HashWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            HashWrite::Set { key, .. }
+            | HashWrite::SetNx { key, .. }
+            | HashWrite::Delete { key, .. }
+            | HashWrite::IncrBy { key, .. }
+            | HashWrite::IncrByFloat { key, .. }
+            | HashWrite::Expire { key, .. }
+            | HashWrite::Persist { key, .. }
+            | HashWrite::SetEx { key, .. }
+            | HashWrite::GetEx { key, .. }
+            | HashWrite::GetDel { key, .. } => WriteScope::Key(key),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            HashWrite::Set { key, fields, .. } | HashWrite::SetEx { key, fields, .. } => {
+                key.len() + pairs(fields)
+            }
+            HashWrite::SetNx { key, field, value } | HashWrite::IncrByFloat { key, field, delta: value } => {
+                key.len() + field.len() + value.len()
+            }
+            HashWrite::Delete { key, fields }
+            | HashWrite::Expire { key, fields, .. }
+            | HashWrite::Persist { key, fields }
+            | HashWrite::GetEx { key, fields, .. }
+            | HashWrite::GetDel { key, fields } => key.len() + all(fields),
+            HashWrite::IncrBy { key, field, .. } => key.len() + field.len(),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            HashWrite::Set { .. }
+            | HashWrite::SetNx { .. }
+            | HashWrite::Delete { .. }
+            | HashWrite::IncrBy { .. }
+            | HashWrite::IncrByFloat { .. }
+            | HashWrite::Expire { .. }
+            | HashWrite::Persist { .. }
+            | HashWrite::SetEx { .. } => true,
+            HashWrite::GetEx { .. } | HashWrite::GetDel { .. } => false,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            HashWrite::Set { fields, .. } => {
+                Some(WeakSemantics::AssignsElements(fields.iter().map(|(field, _)| field).collect()))
+            }
+            HashWrite::Delete { fields, .. } => Some(WeakSemantics::AssignsElements(fields.iter().collect())),
+            HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => {
+                Some(WeakSemantics::AddsToElement(field))
+            }
+            HashWrite::SetNx { .. }
+            | HashWrite::Expire { .. }
+            | HashWrite::Persist { .. }
+            | HashWrite::SetEx { .. }
+            | HashWrite::GetEx { .. }
+            | HashWrite::GetDel { .. } => None,
+        }
+    }
 }
 
 /// A read of hashes.
@@ -62,4 +131,55 @@ pub enum HashRead {
     Ttl { key: Bytes, fields: Vec<Bytes>, unit: TtlUnit },
     /// HSCAN with NOVALUES.
     ScanNames { key: Bytes, scan: ElementScan },
+}
+
+impl HashRead {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            HashRead::Get { key, .. }
+            | HashRead::MGet { key, .. }
+            | HashRead::GetAll { key }
+            | HashRead::Keys { key }
+            | HashRead::Values { key }
+            | HashRead::Len { key }
+            | HashRead::Exists { key, .. }
+            | HashRead::StrLen { key, .. }
+            | HashRead::Scan { key, .. }
+            | HashRead::ScanNames { key, .. }
+            | HashRead::Ttl { key, .. }
+            | HashRead::RandomField { key, .. } => ReadScope::one(key),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            HashRead::Get { key, field }
+            | HashRead::Exists { key, field }
+            | HashRead::StrLen { key, field } => key.len() + field.len(),
+            HashRead::MGet { key, fields } | HashRead::Ttl { key, fields, .. } => key.len() + all(fields),
+            HashRead::GetAll { key }
+            | HashRead::Keys { key }
+            | HashRead::Values { key }
+            | HashRead::Len { key }
+            | HashRead::RandomField { key, .. } => key.len(),
+            HashRead::Scan { key, scan: step } | HashRead::ScanNames { key, scan: step } => {
+                key.len() + step.payload_bytes()
+            }
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::Ttl { .. } => true,
+            HashRead::Get { .. }
+            | HashRead::MGet { .. }
+            | HashRead::GetAll { .. }
+            | HashRead::Keys { .. }
+            | HashRead::Values { .. }
+            | HashRead::StrLen { .. }
+            | HashRead::Scan { .. }
+            | HashRead::RandomField { .. }
+            | HashRead::ScanNames { .. } => false,
+        }
+    }
 }

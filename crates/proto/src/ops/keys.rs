@@ -2,7 +2,10 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
 use super::strings::Condition;
+use super::weight::all;
 use crate::database::Database;
 use crate::ids::Slot;
 use bytes::Bytes;
@@ -67,6 +70,74 @@ pub enum KeyWrite {
     Move { from: Bytes, to: Bytes },
 }
 
+impl KeyWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            KeyWrite::Delete { key, .. }
+            | KeyWrite::ExpireAfter { key, .. }
+            | KeyWrite::ExpireAt { key, .. }
+            | KeyWrite::Persist { key, .. }
+            | KeyWrite::Restore { key, .. } => WriteScope::Key(key),
+            KeyWrite::Del { keys } => WriteScope::Each(keys),
+            KeyWrite::Rename { from, to, .. }
+            | KeyWrite::Copy { from, to, .. }
+            | KeyWrite::Move { from, to } => WriteScope::FromTo(from, to),
+            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => WriteScope::Shard,
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            KeyWrite::Del { keys } => all(keys),
+            KeyWrite::Delete { key, condition: only_if } => key.len() + only_if.payload_bytes(),
+            KeyWrite::ExpireAfter { key, .. }
+            | KeyWrite::ExpireAt { key, .. }
+            | KeyWrite::Persist { key } => key.len(),
+            KeyWrite::Rename { from, to, .. }
+            | KeyWrite::Copy { from, to, .. }
+            | KeyWrite::Move { from, to } => from.len() + to.len(),
+            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => 0,
+            KeyWrite::Restore { key, item } => key.len() + item.len(),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            KeyWrite::Del { .. }
+            | KeyWrite::Delete { .. }
+            | KeyWrite::ExpireAfter { .. }
+            | KeyWrite::ExpireAt { .. }
+            | KeyWrite::Persist { .. }
+            | KeyWrite::Rename { .. }
+            | KeyWrite::Copy { .. }
+            | KeyWrite::Flush
+            | KeyWrite::FlushDatabase { .. }
+            | KeyWrite::Restore { .. }
+            | KeyWrite::Move { .. } => true,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            KeyWrite::Del { keys } => (keys.len() == 1).then_some(WeakSemantics::Assigns),
+            KeyWrite::Delete { condition, .. } => {
+                matches!(condition, Condition::Always).then_some(WeakSemantics::Assigns)
+            }
+            KeyWrite::ExpireAt { condition, .. } => {
+                (*condition == ExpireCondition::default()).then_some(WeakSemantics::Assigns)
+            }
+            KeyWrite::Persist { .. } => Some(WeakSemantics::Assigns),
+            KeyWrite::ExpireAfter { .. }
+            | KeyWrite::Rename { .. }
+            | KeyWrite::Copy { .. }
+            | KeyWrite::Flush
+            | KeyWrite::FlushDatabase { .. }
+            | KeyWrite::Restore { .. }
+            | KeyWrite::Move { .. } => None,
+        }
+    }
+}
+
 /// A read of keys of any type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeyRead {
@@ -107,6 +178,72 @@ pub enum KeyRead {
     Items { keys: Vec<Bytes>, part: ItemPart },
     /// The revised OBJECT ENCODING, with the names of Redis 7.4.
     RevisedEncoding { key: Bytes },
+}
+
+impl KeyRead {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            KeyRead::Exists { keys } | KeyRead::Versions { keys } | KeyRead::Items { keys, .. } => {
+                ReadScope::Keys(keys)
+            }
+            KeyRead::Type { key }
+            | KeyRead::Ttl { key, .. }
+            | KeyRead::Object { key, .. }
+            | KeyRead::RevisedEncoding { key }
+            | KeyRead::MemoryUsage { key }
+            | KeyRead::Conflicts { key } => ReadScope::one(key),
+            KeyRead::Count
+            | KeyRead::Keys { .. }
+            | KeyRead::Scan { .. }
+            | KeyRead::RandomKey { .. }
+            | KeyRead::CountInSlot { .. }
+            | KeyRead::KeysInSlot { .. }
+            | KeyRead::Database { .. } => ReadScope::KeySpace,
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            KeyRead::Exists { keys } | KeyRead::Versions { keys } | KeyRead::Items { keys, .. } => all(keys),
+            KeyRead::Type { key }
+            | KeyRead::Ttl { key, .. }
+            | KeyRead::Object { key, .. }
+            | KeyRead::RevisedEncoding { key }
+            | KeyRead::MemoryUsage { key }
+            | KeyRead::Conflicts { key } => key.len(),
+            KeyRead::Keys { pattern } | KeyRead::Database { read: KeySpaceRead::Keys { pattern }, .. } => {
+                pattern.len()
+            }
+            KeyRead::Scan { pattern, .. }
+            | KeyRead::Database { read: KeySpaceRead::Scan { pattern, .. }, .. } => {
+                pattern.as_ref().map_or(0, Bytes::len)
+            }
+            KeyRead::Count
+            | KeyRead::RandomKey { .. }
+            | KeyRead::CountInSlot { .. }
+            | KeyRead::KeysInSlot { .. }
+            | KeyRead::Database { .. } => 0,
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            KeyRead::Exists { .. } | KeyRead::Type { .. } | KeyRead::Ttl { .. } => true,
+            KeyRead::Object { .. }
+            | KeyRead::MemoryUsage { .. }
+            | KeyRead::Count
+            | KeyRead::Keys { .. }
+            | KeyRead::Scan { .. }
+            | KeyRead::RandomKey { .. }
+            | KeyRead::CountInSlot { .. }
+            | KeyRead::KeysInSlot { .. }
+            | KeyRead::Conflicts { .. }
+            | KeyRead::Versions { .. }
+            | KeyRead::Database { .. }
+            | KeyRead::Items { .. }
+            | KeyRead::RevisedEncoding { .. } => false,
+        }
+    }
 }
 
 /// The part of a value that a command needs.

@@ -7,20 +7,49 @@
 //! A relative expiry stays relative here. The state machine adds it to the entry's commit
 //! timestamp, so no node's own clock decides when a key expires. (A tentative write is the
 //! exception: see `effects`.)
+//!
+//! Each type's file classifies its operations without a default case: their keys (`scope`), size
+//! (`weight`), reply size (`reply_size`) and semantics at the weak levels (`effects`).
 
+/// Evaluates an expression for the operation in a [`Write`] or a [`Read`], whatever its type.
+macro_rules! for_type {
+    ($kind:ident, $operation:expr, $inner:ident => $body:expr) => {
+        match $operation {
+            $kind::String($inner) => $body,
+            $kind::Key($inner) => $body,
+            $kind::Set($inner) => $body,
+            $kind::Hash($inner) => $body,
+            $kind::List($inner) => $body,
+            $kind::SortedSet($inner) => $body,
+            $kind::Stream($inner) => $body,
+            $kind::Bitmap($inner) => $body,
+            $kind::Selection($inner) => $body,
+        }
+    };
+}
+
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod bitmaps;
 mod effects;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod hashes;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod keys;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod lists;
 mod reply_size;
 mod revisions;
 mod scope;
 mod seed;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod selections;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod sets;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod sorted_sets;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod streams;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod strings;
 mod transaction;
 mod weight;
@@ -31,7 +60,7 @@ pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
 pub use revisions::Flag;
-pub use scope::{ReadScope, scope_of, single_key};
+pub use scope::{ReadScope, WriteScope, scope_of, single_key};
 pub use selections::{Center, GeoQuery, SelectionRead, SelectionWrite, Shape, SortQuery};
 pub use sets::{ElementScan, SetOperation, SetRead, SetWrite};
 pub use sorted_sets::{

@@ -2,12 +2,9 @@
 //! stored. They return a status, or a number for each argument at most.
 //!
 //! The Redis frontend starts these without first learning a connection's reply sizes. An operation
-//! that is missing here only makes the first pipeline of a connection slower.
+//! that does not count as small only makes the first pipeline of a connection slower.
 
-use super::{
-    BitmapRead, HashRead, HashWrite, KeyRead, ListRead, ListWrite, Read, SetRead, SetWrite, SortedSetRead,
-    SortedSetWrite, Step, StreamRead, StreamWrite, StringRead, StringWrite, Write,
-};
+use super::{Read, Step, Write};
 use crate::command::Command;
 use crate::subscribers::ToSubscribers;
 
@@ -38,90 +35,14 @@ impl Command {
 impl Write {
     #[inline]
     fn has_small_reply(&self) -> bool {
-        match self {
-            Write::String(write) => match write {
-                StringWrite::Set { get, .. } => !get,
-                StringWrite::GetEx { .. } | StringWrite::GetDel { .. } => false,
-                StringWrite::Put { .. }
-                | StringWrite::Append { .. }
-                | StringWrite::SetRange { .. }
-                | StringWrite::IncrBy { .. }
-                | StringWrite::IncrByFloat { .. }
-                | StringWrite::MSet { .. }
-                | StringWrite::MSetNx { .. }
-                | StringWrite::MSetEx { .. }
-                | StringWrite::DelIfEq { .. }
-                | StringWrite::DelEx { .. } => true,
-            },
-            Write::Key(_) | Write::Bitmap(_) | Write::Selection(_) => true,
-            Write::Set(write) => matches!(
-                write,
-                SetWrite::Add { .. }
-                    | SetWrite::Remove { .. }
-                    | SetWrite::Move { .. }
-                    | SetWrite::Store { .. }
-            ),
-            Write::Hash(write) => matches!(
-                write,
-                HashWrite::Set { .. }
-                    | HashWrite::SetNx { .. }
-                    | HashWrite::SetEx { .. }
-                    | HashWrite::Delete { .. }
-                    | HashWrite::IncrBy { .. }
-                    | HashWrite::IncrByFloat { .. }
-                    | HashWrite::Expire { .. }
-                    | HashWrite::Persist { .. }
-            ),
-            Write::List(write) => matches!(
-                write,
-                ListWrite::Push { .. }
-                    | ListWrite::Set { .. }
-                    | ListWrite::Remove { .. }
-                    | ListWrite::Trim { .. }
-                    | ListWrite::Insert { .. }
-            ),
-            Write::SortedSet(write) => matches!(
-                write,
-                SortedSetWrite::Add { .. }
-                    | SortedSetWrite::Remove { .. }
-                    | SortedSetWrite::RemoveRange { .. }
-                    | SortedSetWrite::StoreRange { .. }
-                    | SortedSetWrite::Store { .. }
-            ),
-            Write::Stream(write) => matches!(
-                write,
-                StreamWrite::Add { .. }
-                    | StreamWrite::Delete { .. }
-                    | StreamWrite::DeleteEx { .. }
-                    | StreamWrite::Trim { .. }
-                    | StreamWrite::Acknowledge { .. }
-            ),
-        }
+        for_type!(Write, self, write => write.has_small_reply())
     }
 }
 
 impl Read {
     #[inline]
     fn has_small_reply(&self) -> bool {
-        matches!(
-            self,
-            Read::String(StringRead::StrLen { .. })
-                | Read::Key(KeyRead::Exists { .. } | KeyRead::Type { .. } | KeyRead::Ttl { .. })
-                | Read::Set(SetRead::IsMember { .. } | SetRead::AreMembers { .. } | SetRead::Card { .. })
-                | Read::Hash(HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::Ttl { .. })
-                | Read::List(ListRead::Len { .. })
-                | Read::SortedSet(
-                    SortedSetRead::Score { .. }
-                        | SortedSetRead::Scores { .. }
-                        | SortedSetRead::Card { .. }
-                        | SortedSetRead::Count { .. }
-                        | SortedSetRead::Rank { .. }
-                )
-                | Read::Stream(StreamRead::Len { .. })
-                | Read::Bitmap(
-                    BitmapRead::Get { .. } | BitmapRead::Count { .. } | BitmapRead::HyperLogLogCount { .. }
-                )
-        )
+        for_type!(Read, self, read => read.has_small_reply())
     }
 }
 

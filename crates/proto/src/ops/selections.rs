@@ -4,6 +4,9 @@
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
 use super::Flag;
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::weight::all;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -86,10 +89,6 @@ pub enum SelectionRead {
     RevisedPositions { key: Bytes, members: Vec<Bytes> },
 }
 
-fn all(names: &[Bytes]) -> usize {
-    names.iter().map(|name| name.len() + 16).sum()
-}
-
 impl GeoQuery {
     fn payload_bytes(&self) -> usize {
         64 + if let Center::Member(member) = &self.center { member.len() } else { 0 }
@@ -118,10 +117,29 @@ impl SelectionWrite {
         }
     }
 
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        let (to, from) = self.keys();
+        WriteScope::FromTo(from, to)
+    }
+
     pub(super) fn payload_bytes(&self) -> usize {
-        match self {
+        let (to, from) = self.keys();
+        let query = match self {
             SelectionWrite::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionWrite::Sorted { query, .. } => query.payload_bytes(),
+        };
+        to.len() + from.len() + query
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SelectionWrite::GeoSearch { .. } | SelectionWrite::Sorted { .. } => true,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            SelectionWrite::GeoSearch { .. } | SelectionWrite::Sorted { .. } => None,
         }
     }
 }
@@ -139,14 +157,39 @@ impl SelectionRead {
         }
     }
 
-    pub(super) fn payload_bytes(&self) -> usize {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
         match self {
+            // The elements may name any key.
+            SelectionRead::Sorted { query, .. } if query.reads_other_keys() => ReadScope::KeySpace,
+            SelectionRead::Positions { .. }
+            | SelectionRead::Hashes { .. }
+            | SelectionRead::Distance { .. }
+            | SelectionRead::GeoSearch { .. }
+            | SelectionRead::Sorted { .. }
+            | SelectionRead::RevisedPositions { .. } => ReadScope::one(self.key()),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        let arguments = match self {
             SelectionRead::Positions { members, .. }
             | SelectionRead::RevisedPositions { members, .. }
             | SelectionRead::Hashes { members, .. } => all(members),
             SelectionRead::Distance { first, second, .. } => first.len() + second.len(),
             SelectionRead::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionRead::Sorted { query, .. } => query.payload_bytes(),
+        };
+        self.key().len() + arguments
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SelectionRead::Positions { .. }
+            | SelectionRead::Hashes { .. }
+            | SelectionRead::Distance { .. }
+            | SelectionRead::GeoSearch { .. }
+            | SelectionRead::Sorted { .. }
+            | SelectionRead::RevisedPositions { .. } => false,
         }
     }
 }

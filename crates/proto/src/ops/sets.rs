@@ -3,6 +3,9 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::weight::all;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +35,47 @@ pub enum SetWrite {
     Store { to: Bytes, keys: Vec<Bytes>, operation: SetOperation },
 }
 
+impl SetWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            SetWrite::Add { key, .. } | SetWrite::Remove { key, .. } | SetWrite::Pop { key, .. } => {
+                WriteScope::Key(key)
+            }
+            SetWrite::Move { from, to, .. } => WriteScope::FromTo(from, to),
+            SetWrite::Store { to, keys, .. } => WriteScope::Into(to, keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            SetWrite::Add { key, members } | SetWrite::Remove { key, members } => key.len() + all(members),
+            SetWrite::Pop { key, .. } => key.len(),
+            SetWrite::Move { from, to, member } => from.len() + to.len() + member.len(),
+            SetWrite::Store { to, keys, .. } => to.len() + all(keys),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SetWrite::Add { .. }
+            | SetWrite::Remove { .. }
+            | SetWrite::Move { .. }
+            | SetWrite::Store { .. } => true,
+            SetWrite::Pop { .. } => false,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            SetWrite::Add { members, .. } => Some(WeakSemantics::AddsElements(members.iter().collect())),
+            SetWrite::Remove { members, .. } => {
+                Some(WeakSemantics::RemovesElements(members.iter().collect()))
+            }
+            SetWrite::Pop { .. } | SetWrite::Move { .. } | SetWrite::Store { .. } => None,
+        }
+    }
+}
+
 /// A read of sets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SetRead {
@@ -54,6 +98,41 @@ pub enum SetRead {
     InterCard { keys: Vec<Bytes>, limit: u64 },
 }
 
+impl SetRead {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            SetRead::Members { key }
+            | SetRead::IsMember { key, .. }
+            | SetRead::AreMembers { key, .. }
+            | SetRead::Card { key }
+            | SetRead::RandomMember { key, .. }
+            | SetRead::Scan { key, .. } => ReadScope::one(key),
+            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            SetRead::Members { key } | SetRead::Card { key } | SetRead::RandomMember { key, .. } => key.len(),
+            SetRead::IsMember { key, member } => key.len() + member.len(),
+            SetRead::AreMembers { key, members } => key.len() + all(members),
+            SetRead::Scan { key, scan: step } => key.len() + step.payload_bytes(),
+            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => all(keys),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SetRead::IsMember { .. } | SetRead::AreMembers { .. } | SetRead::Card { .. } => true,
+            SetRead::Members { .. }
+            | SetRead::RandomMember { .. }
+            | SetRead::Scan { .. }
+            | SetRead::Combine { .. }
+            | SetRead::InterCard { .. } => false,
+        }
+    }
+}
+
 /// One step of SSCAN, HSCAN or ZSCAN. The cursor is a position in the order of the collection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElementScan {
@@ -63,4 +142,10 @@ pub struct ElementScan {
     pub count: u32,
     /// A glob pattern.
     pub pattern: Option<Bytes>,
+}
+
+impl ElementScan {
+    pub(super) fn payload_bytes(&self) -> usize {
+        self.pattern.as_ref().map_or(0, Bytes::len)
+    }
 }

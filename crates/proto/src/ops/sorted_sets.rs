@@ -3,7 +3,10 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
 use super::sets::{ElementScan, SetOperation};
+use super::weight::all;
 use crate::score::Score;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -56,6 +59,20 @@ pub enum Range {
     Score { min: ScoreBound, max: ScoreBound },
     /// By name, where all scores are equal.
     Name { min: NameBound, max: NameBound },
+}
+
+impl Range {
+    /// A name that bounds a range may be as long as any member.
+    fn payload_bytes(&self) -> usize {
+        let bound = |bound: &NameBound| match bound {
+            NameBound::First | NameBound::Last => 0,
+            NameBound::Included(name) | NameBound::Excluded(name) => name.len(),
+        };
+        match self {
+            Range::Rank { .. } | Range::Score { .. } => 0,
+            Range::Name { min, max } => bound(min) + bound(max),
+        }
+    }
 }
 
 /// Which members, in which direction, and how many of them.
@@ -120,6 +137,81 @@ pub enum SortedSetWrite {
     PopFirst { keys: Vec<Bytes>, end: ScoreEnd },
 }
 
+impl SortedSetWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            SortedSetWrite::Add { key, .. }
+            | SortedSetWrite::Remove { key, .. }
+            | SortedSetWrite::RemoveRange { key, .. }
+            | SortedSetWrite::Pop { key, .. } => WriteScope::Key(key),
+            SortedSetWrite::MultiPop { keys, .. } | SortedSetWrite::PopFirst { keys, .. } => {
+                WriteScope::AnyOf(keys)
+            }
+            SortedSetWrite::StoreRange { to, from, .. } => WriteScope::FromTo(from, to),
+            SortedSetWrite::Store { to, combination } => WriteScope::Into(to, &combination.keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            SortedSetWrite::Add { key, members, .. } => {
+                key.len() + members.iter().map(|(_, member)| member.len() + 24).sum::<usize>()
+            }
+            SortedSetWrite::Remove { key, members } => key.len() + all(members),
+            SortedSetWrite::RemoveRange { key, range: of } => key.len() + of.payload_bytes(),
+            SortedSetWrite::Pop { key, .. } => key.len(),
+            SortedSetWrite::MultiPop { keys, .. } | SortedSetWrite::PopFirst { keys, .. } => all(keys),
+            SortedSetWrite::StoreRange { to, from, query } => {
+                to.len() + from.len() + query.range.payload_bytes()
+            }
+            SortedSetWrite::Store { to, combination } => {
+                to.len() + all(&combination.keys) + combination.weights.len() * 8
+            }
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SortedSetWrite::Add { .. }
+            | SortedSetWrite::Remove { .. }
+            | SortedSetWrite::RemoveRange { .. }
+            | SortedSetWrite::StoreRange { .. }
+            | SortedSetWrite::Store { .. } => true,
+            SortedSetWrite::Pop { .. }
+            | SortedSetWrite::MultiPop { .. }
+            | SortedSetWrite::PopFirst { .. } => false,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            SortedSetWrite::Add {
+                options: AddOptions { nx: false, xx: false, gt, lt, incr, .. },
+                members,
+                ..
+            } => {
+                let mut elements = members.iter().map(|(_, member)| member);
+                match (*gt || *lt, incr) {
+                    (false, false) => Some(WeakSemantics::AssignsElements(elements.collect())),
+                    (false, true) => elements.next().map(WeakSemantics::AddsToElement),
+                    (true, false) => Some(WeakSemantics::ImprovesElements(elements.collect())),
+                    (true, true) => None,
+                }
+            }
+            SortedSetWrite::Remove { members, .. } => {
+                Some(WeakSemantics::RemovesElements(members.iter().collect()))
+            }
+            SortedSetWrite::Add { .. }
+            | SortedSetWrite::RemoveRange { .. }
+            | SortedSetWrite::Pop { .. }
+            | SortedSetWrite::MultiPop { .. }
+            | SortedSetWrite::StoreRange { .. }
+            | SortedSetWrite::Store { .. }
+            | SortedSetWrite::PopFirst { .. } => None,
+        }
+    }
+}
+
 /// A read of sorted sets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SortedSetRead {
@@ -146,4 +238,57 @@ pub enum SortedSetRead {
     InterCard { keys: Vec<Bytes>, limit: u64 },
     /// `Scan` with scores in their shortest form.
     RevisedScan { key: Bytes, scan: ElementScan },
+}
+
+impl SortedSetRead {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            SortedSetRead::Score { key, .. }
+            | SortedSetRead::Scores { key, .. }
+            | SortedSetRead::Card { key }
+            | SortedSetRead::Count { key, .. }
+            | SortedSetRead::Range { key, .. }
+            | SortedSetRead::Rank { key, .. }
+            | SortedSetRead::Scan { key, .. }
+            | SortedSetRead::RevisedScan { key, .. }
+            | SortedSetRead::RandomMember { key, .. } => ReadScope::one(key),
+            SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
+            SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            SortedSetRead::Score { key, member } | SortedSetRead::Rank { key, member, .. } => {
+                key.len() + member.len()
+            }
+            SortedSetRead::Scores { key, members } => key.len() + all(members),
+            SortedSetRead::Card { key } | SortedSetRead::RandomMember { key, .. } => key.len(),
+            SortedSetRead::Count { key, range: of } => key.len() + of.payload_bytes(),
+            SortedSetRead::Range { key, query, .. } => key.len() + query.range.payload_bytes(),
+            SortedSetRead::Scan { key, scan: step } | SortedSetRead::RevisedScan { key, scan: step } => {
+                key.len() + step.payload_bytes()
+            }
+            SortedSetRead::Combine { combination, .. } => {
+                all(&combination.keys) + combination.weights.len() * 8
+            }
+            SortedSetRead::InterCard { keys, .. } => all(keys),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            SortedSetRead::Score { .. }
+            | SortedSetRead::Scores { .. }
+            | SortedSetRead::Card { .. }
+            | SortedSetRead::Count { .. }
+            | SortedSetRead::Rank { .. } => true,
+            SortedSetRead::Range { .. }
+            | SortedSetRead::Scan { .. }
+            | SortedSetRead::RandomMember { .. }
+            | SortedSetRead::Combine { .. }
+            | SortedSetRead::InterCard { .. }
+            | SortedSetRead::RevisedScan { .. } => false,
+        }
+    }
 }

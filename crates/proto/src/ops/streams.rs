@@ -4,6 +4,9 @@
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
 use super::Flag;
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::weight::{ID_BYTES, OPERATION_BYTES, all, pairs};
 use crate::stream_id::StreamId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -144,6 +147,103 @@ pub enum StreamWrite {
     RevisedSetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
 }
 
+impl StreamWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            StreamWrite::Add { key, .. }
+            | StreamWrite::Delete { key, .. }
+            | StreamWrite::Trim { key, .. }
+            | StreamWrite::SetId { key, .. }
+            | StreamWrite::CreateGroup { key, .. }
+            | StreamWrite::SetGroup { key, .. }
+            | StreamWrite::DestroyGroup { key, .. }
+            | StreamWrite::CreateConsumer { key, .. }
+            | StreamWrite::DeleteConsumer { key, .. }
+            | StreamWrite::Acknowledge { key, .. }
+            | StreamWrite::Claim { key, .. }
+            | StreamWrite::AutoClaim { key, .. }
+            | StreamWrite::DeleteEx { key, .. }
+            | StreamWrite::RevisedSetId { key, .. }
+            | StreamWrite::RevisedSetCounters { key, .. } => WriteScope::Key(key),
+            StreamWrite::ReadGroup { keys, .. } => match &keys[..] {
+                [key] => WriteScope::Key(key),
+                keys => WriteScope::AnyOf(keys),
+            },
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        let names = match self {
+            StreamWrite::Add { fields, .. } => pairs(fields),
+            StreamWrite::Delete { ids, .. } => ids.len() * ID_BYTES,
+            StreamWrite::DeleteEx { group, ids, .. } => {
+                group.as_ref().map_or(0, Bytes::len) + ids.len() * ID_BYTES
+            }
+            StreamWrite::Trim { .. }
+            | StreamWrite::SetId { .. }
+            | StreamWrite::RevisedSetId { .. }
+            | StreamWrite::RevisedSetCounters { .. } => 0,
+            StreamWrite::CreateGroup { group, .. }
+            | StreamWrite::SetGroup { group, .. }
+            | StreamWrite::DestroyGroup { group, .. } => group.len(),
+            StreamWrite::CreateConsumer { group, consumer, .. }
+            | StreamWrite::DeleteConsumer { group, consumer, .. }
+            | StreamWrite::AutoClaim { group, consumer, .. } => group.len() + consumer.len(),
+            StreamWrite::ReadGroup { keys, after, group, consumer, .. } => {
+                all(keys) + after.len() * ID_BYTES + group.len() + consumer.len()
+            }
+            StreamWrite::Acknowledge { group, ids, .. } => group.len() + ids.len() * ID_BYTES,
+            StreamWrite::Claim { group, consumer, ids, .. } => {
+                group.len() + consumer.len() + ids.len() * ID_BYTES
+            }
+        };
+        OPERATION_BYTES + names + self.scope().single_key().map_or(0, Bytes::len)
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            StreamWrite::Add { .. }
+            | StreamWrite::Delete { .. }
+            | StreamWrite::Trim { .. }
+            | StreamWrite::Acknowledge { .. }
+            | StreamWrite::DeleteEx { .. } => true,
+            StreamWrite::SetId { .. }
+            | StreamWrite::CreateGroup { .. }
+            | StreamWrite::SetGroup { .. }
+            | StreamWrite::DestroyGroup { .. }
+            | StreamWrite::CreateConsumer { .. }
+            | StreamWrite::DeleteConsumer { .. }
+            | StreamWrite::ReadGroup { .. }
+            | StreamWrite::Claim { .. }
+            | StreamWrite::AutoClaim { .. }
+            | StreamWrite::RevisedSetId { .. }
+            | StreamWrite::RevisedSetCounters { .. } => false,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        // XADD replies with an ID, which cannot be revoked.
+        match self {
+            StreamWrite::Add { .. }
+            | StreamWrite::Delete { .. }
+            | StreamWrite::Trim { .. }
+            | StreamWrite::SetId { .. }
+            | StreamWrite::CreateGroup { .. }
+            | StreamWrite::SetGroup { .. }
+            | StreamWrite::DestroyGroup { .. }
+            | StreamWrite::CreateConsumer { .. }
+            | StreamWrite::DeleteConsumer { .. }
+            | StreamWrite::ReadGroup { .. }
+            | StreamWrite::Acknowledge { .. }
+            | StreamWrite::Claim { .. }
+            | StreamWrite::AutoClaim { .. }
+            | StreamWrite::DeleteEx { .. }
+            | StreamWrite::RevisedSetId { .. }
+            | StreamWrite::RevisedSetCounters { .. } => None,
+        }
+    }
+}
+
 /// A read of streams.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StreamRead {
@@ -181,33 +281,6 @@ pub enum StreamRead {
     RevisedGroups { key: Bytes },
 }
 
-impl StreamWrite {
-    /// The key of a write of one key.
-    pub fn key(&self) -> Option<&Bytes> {
-        match self {
-            StreamWrite::Add { key, .. }
-            | StreamWrite::Delete { key, .. }
-            | StreamWrite::DeleteEx { key, .. }
-            | StreamWrite::Trim { key, .. }
-            | StreamWrite::SetId { key, .. }
-            | StreamWrite::RevisedSetId { key, .. }
-            | StreamWrite::RevisedSetCounters { key, .. }
-            | StreamWrite::CreateGroup { key, .. }
-            | StreamWrite::SetGroup { key, .. }
-            | StreamWrite::DestroyGroup { key, .. }
-            | StreamWrite::CreateConsumer { key, .. }
-            | StreamWrite::DeleteConsumer { key, .. }
-            | StreamWrite::Acknowledge { key, .. }
-            | StreamWrite::Claim { key, .. }
-            | StreamWrite::AutoClaim { key, .. } => Some(key),
-            StreamWrite::ReadGroup { keys, .. } => match &keys[..] {
-                [key] => Some(key),
-                _ => None,
-            },
-        }
-    }
-}
-
 impl StreamRead {
     /// The keys that it reads.
     pub fn keys(&self) -> &[Bytes] {
@@ -223,6 +296,46 @@ impl StreamRead {
             | StreamRead::RevisedGroups { key }
             | StreamRead::RevisedFullInfo { key, .. }
             | StreamRead::Consumers { key, .. } => std::slice::from_ref(key),
+        }
+    }
+
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        ReadScope::Keys(self.keys())
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        let names = match self {
+            StreamRead::Read { after, .. } => after.len() * ID_BYTES,
+            StreamRead::PendingSummary { group, .. } | StreamRead::Consumers { group, .. } => group.len(),
+            StreamRead::Pending { group, consumer, .. } => {
+                group.len() + consumer.as_ref().map_or(0, Bytes::len)
+            }
+            StreamRead::Range { .. }
+            | StreamRead::Len { .. }
+            | StreamRead::LastIds { .. }
+            | StreamRead::Info { .. }
+            | StreamRead::FullInfo { .. }
+            | StreamRead::Groups { .. }
+            | StreamRead::RevisedFullInfo { .. }
+            | StreamRead::RevisedGroups { .. } => 0,
+        };
+        OPERATION_BYTES + names + all(self.keys())
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            StreamRead::Len { .. } => true,
+            StreamRead::Range { .. }
+            | StreamRead::Read { .. }
+            | StreamRead::LastIds { .. }
+            | StreamRead::PendingSummary { .. }
+            | StreamRead::Pending { .. }
+            | StreamRead::Info { .. }
+            | StreamRead::FullInfo { .. }
+            | StreamRead::Groups { .. }
+            | StreamRead::Consumers { .. }
+            | StreamRead::RevisedFullInfo { .. }
+            | StreamRead::RevisedGroups { .. } => false,
         }
     }
 }

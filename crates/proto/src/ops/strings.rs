@@ -3,6 +3,9 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::weight::{all, pairs};
 use crate::hlc::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -43,6 +46,21 @@ pub enum Condition {
     Version { if_absent: bool, among: bool, versions: Vec<Timestamp> },
     /// If the value has this digest (IFDEQ, `if_equal`), or if it has another or is absent (IFDNE).
     Digest { digest: Bytes, if_equal: bool },
+}
+
+impl Condition {
+    #[inline]
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            Condition::Always | Condition::Absent | Condition::Present => 0,
+            Condition::Equals(value)
+            | Condition::NotEquals(value)
+            | Condition::Digest { digest: value, .. } => value.len(),
+            Condition::AnyVersion(versions)
+            | Condition::NoVersion(versions)
+            | Condition::Version { versions, .. } => versions.len() * 8,
+        }
+    }
 }
 
 /// What a write requires of each of its keys or fields.
@@ -97,10 +115,92 @@ pub enum StringWrite {
 impl StringWrite {
     /// The key and the digest, if it compares a digest.
     pub fn compared_digest(&self) -> Option<(&Bytes, &Bytes)> {
+        let (StringWrite::Set { key, condition, .. } | StringWrite::DelEx { key, condition }) = self else {
+            return None;
+        };
+        if let Condition::Digest { digest, .. } = condition { Some((key, digest)) } else { None }
+    }
+
+    #[inline]
+    pub(super) fn scope(&self) -> WriteScope<'_> {
         match self {
-            StringWrite::Set { key, condition: Condition::Digest { digest, .. }, .. }
-            | StringWrite::DelEx { key, condition: Condition::Digest { digest, .. } } => Some((key, digest)),
-            _ => None,
+            StringWrite::Set { key, .. }
+            | StringWrite::Put { key, .. }
+            | StringWrite::GetEx { key, .. }
+            | StringWrite::GetDel { key, .. }
+            | StringWrite::Append { key, .. }
+            | StringWrite::SetRange { key, .. }
+            | StringWrite::IncrBy { key, .. }
+            | StringWrite::IncrByFloat { key, .. }
+            | StringWrite::DelIfEq { key, .. }
+            | StringWrite::DelEx { key, .. } => WriteScope::Key(key),
+            StringWrite::MSet { pairs }
+            | StringWrite::MSetNx { pairs }
+            | StringWrite::MSetEx { pairs, .. } => WriteScope::Pairs(pairs),
+        }
+    }
+
+    #[inline]
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            StringWrite::Set { key, value, condition: only_if, .. }
+            | StringWrite::Put { key, value, condition: only_if, .. } => {
+                key.len() + value.len() + only_if.payload_bytes()
+            }
+            StringWrite::Append { key, value }
+            | StringWrite::DelIfEq { key, value }
+            | StringWrite::SetRange { key, value, .. }
+            | StringWrite::IncrByFloat { key, delta: value } => key.len() + value.len(),
+            StringWrite::GetEx { key, .. }
+            | StringWrite::GetDel { key }
+            | StringWrite::IncrBy { key, .. } => key.len(),
+            StringWrite::DelEx { key, condition: wanted } => key.len() + wanted.payload_bytes(),
+            StringWrite::MSet { pairs: many }
+            | StringWrite::MSetNx { pairs: many }
+            | StringWrite::MSetEx { pairs: many, .. } => pairs(many),
+        }
+    }
+
+    #[inline]
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            StringWrite::Set { get, .. } => !get,
+            StringWrite::Put { .. }
+            | StringWrite::Append { .. }
+            | StringWrite::SetRange { .. }
+            | StringWrite::IncrBy { .. }
+            | StringWrite::IncrByFloat { .. }
+            | StringWrite::MSet { .. }
+            | StringWrite::MSetNx { .. }
+            | StringWrite::DelIfEq { .. }
+            | StringWrite::MSetEx { .. }
+            | StringWrite::DelEx { .. } => true,
+            StringWrite::GetEx { .. } | StringWrite::GetDel { .. } => false,
+        }
+    }
+
+    #[inline]
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            StringWrite::Set { condition: Condition::Always, get: false, expiry, .. }
+            | StringWrite::Put { condition: Condition::Always, expiry, .. }
+                if *expiry != SetExpiry::Keep =>
+            {
+                Some(WeakSemantics::Assigns)
+            }
+            StringWrite::Append { .. } | StringWrite::IncrBy { .. } | StringWrite::IncrByFloat { .. } => {
+                Some(WeakSemantics::Adds)
+            }
+            StringWrite::Set { .. }
+            | StringWrite::Put { .. }
+            | StringWrite::GetEx { .. }
+            | StringWrite::GetDel { .. }
+            | StringWrite::SetRange { .. }
+            | StringWrite::MSet { .. }
+            | StringWrite::MSetNx { .. }
+            | StringWrite::DelIfEq { .. }
+            | StringWrite::MSetEx { .. }
+            | StringWrite::DelEx { .. } => None,
         }
     }
 }
@@ -121,4 +221,42 @@ pub enum StringRead {
     Lcs { first: Bytes, second: Bytes, len_only: bool, idx: bool, min_match_len: u64, with_match_len: bool },
     /// DIGEST.
     Digest { key: Bytes },
+}
+
+impl StringRead {
+    #[inline]
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            StringRead::Get { key }
+            | StringRead::StrLen { key }
+            | StringRead::Digest { key }
+            | StringRead::GetRange { key, .. } => ReadScope::one(key),
+            StringRead::MGet { keys } => ReadScope::Keys(keys),
+            StringRead::Lcs { first, second, .. } => ReadScope::Pair(first, second),
+        }
+    }
+
+    #[inline]
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            StringRead::Get { key }
+            | StringRead::StrLen { key }
+            | StringRead::Digest { key }
+            | StringRead::GetRange { key, .. } => key.len(),
+            StringRead::MGet { keys } => all(keys),
+            StringRead::Lcs { first, second, .. } => first.len() + second.len(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            StringRead::StrLen { .. } => true,
+            StringRead::Get { .. }
+            | StringRead::GetRange { .. }
+            | StringRead::MGet { .. }
+            | StringRead::Lcs { .. }
+            | StringRead::Digest { .. } => false,
+        }
+    }
 }
