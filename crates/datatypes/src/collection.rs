@@ -26,6 +26,11 @@ pub(crate) fn look<'a, C: Collection + 'a>(
     }
 }
 
+/// The approximate memory use of a key; 0 if it is absent.
+pub(crate) fn bytes_of(state: &ShardState, key: &[u8]) -> u64 {
+    state.bytes_of(key).unwrap_or(0)
+}
+
 /// The collections of several keys; `None` for those that are absent.
 pub(crate) fn look_all<'a, C: Collection + 'a>(
     state: &'a ShardState,

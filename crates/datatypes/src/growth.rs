@@ -6,13 +6,11 @@
 //! The estimate is an upper bound for the current state, in the state's own byte accounting. The
 //! caller adds the writes that are in flight.
 
+use crate::collection::bytes_of;
 use crate::selections::sort;
 use crate::sorted_sets::{self, unions};
 use bytes::Bytes;
-use proto::ops::{
-    BitStep, BitmapWrite, HashWrite, KeyWrite, ListWrite, SelectionWrite, SetOperation, SetWrite,
-    SortedSetWrite, StreamWrite, StringWrite, Write,
-};
+use proto::ops::{RangeQuery, SetOperation, SortQuery, Write};
 use storage::state::ShardState;
 
 /// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
@@ -23,43 +21,38 @@ const ELEMENT_BYTES: u64 = 160;
 /// The longest number that INCRBYFLOAT writes.
 const NUMBER_BYTES: u64 = 5 * 1024;
 
-/// The largest HyperLogLog that PFADD writes.
-const HYPERLOGLOG_BYTES: u64 = 13 * 1024;
-
-/// Where a field of a bitmap ends, in bytes.
-fn end_of(step: &BitStep) -> u64 {
-    let (BitStep::Get(field) | BitStep::Set(field, ..) | BitStep::IncrBy(field, ..)) = step;
-    (field.offset_bits + u64::from(field.width_bits)).div_ceil(8)
+/// What a write adds, as its type describes it without looking at the state.
+pub(crate) enum Addition<'a> {
+    Nothing,
+    /// Its arguments, as this many keys, elements or expiries.
+    Elements(usize),
+    /// The sum of two floating-point numbers, as text.
+    Float,
+    /// A new value of `to`, which is made from the values of `from`.
+    Made {
+        size: Size<'a>,
+        from: &'a [Bytes],
+        to: &'a Bytes,
+    },
+    /// It moves what one key holds to `to`.
+    Moved {
+        to: &'a Bytes,
+    },
 }
 
-/// A stream consumer rarely receives more entries at once.
-const MAX_DELIVERED_ENTRIES: u64 = 1_000;
-
-/// An upper bound on the bytes that a write adds from its own arguments.
-fn argument_bytes(write: &Write) -> u64 {
-    let things = match write {
-        Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }) => pairs.len(),
-        // Each may also get an expiry.
-        Write::String(StringWrite::MSetEx { pairs, .. })
-        | Write::Hash(HashWrite::SetEx { fields: pairs, .. }) => 2 * pairs.len(),
-        Write::Set(SetWrite::Add { members, .. }) => members.len(),
-        Write::Hash(HashWrite::Set { fields, .. }) => fields.len(),
-        Write::Hash(HashWrite::Expire { fields, .. }) => fields.len(),
-        Write::List(ListWrite::Push { values, .. }) => values.len(),
-        Write::SortedSet(SortedSetWrite::Add { members, .. }) => members.len(),
-        Write::Stream(StreamWrite::ReadGroup { count, .. }) => {
-            (*count).clamp(1, MAX_DELIVERED_ENTRIES) as usize
-        }
-        Write::Stream(StreamWrite::Claim { ids, .. }) => ids.len(),
-        _ => 1,
-    };
-    let number = match write {
-        Write::String(StringWrite::IncrByFloat { .. }) | Write::Hash(HashWrite::IncrByFloat { .. }) => {
-            NUMBER_BYTES
-        }
-        _ => 0,
-    };
-    write.weight_bytes() as u64 + KEY_BYTES + number + things as u64 * ELEMENT_BYTES
+/// An upper bound on the size of a value that a write makes.
+pub(crate) enum Size<'a> {
+    Bytes(u64),
+    /// That of its largest source.
+    Largest,
+    /// A combination of its sources.
+    Combined(SetOperation),
+    /// The same as a sorted set, in which the members of a plain set weigh more.
+    Scored(SetOperation),
+    /// A range of this sorted set.
+    Range(&'a Bytes, &'a RangeQuery),
+    /// The elements of this key, and the values that SORT fetches for them.
+    Sorted(&'a Bytes, &'a SortQuery),
 }
 
 /// The effect of a write on memory.
@@ -76,69 +69,65 @@ pub enum Growth<'a> {
     Nothing,
 }
 
+#[inline]
+fn addition(write: &Write) -> Addition<'_> {
+    for_type!(Write, write, datatype, write => datatype::cost::addition(write))
+}
+
+/// Whether a write may need more memory than it frees. Leaders and origins reject such writes at
+/// the memory limit and on a nearly full disk.
+#[inline]
+pub fn grows(write: &Write) -> bool {
+    match addition(write) {
+        Addition::Elements(_) | Addition::Float | Addition::Made { .. } => true,
+        Addition::Nothing | Addition::Moved { .. } => false,
+    }
+}
+
 /// Estimates a write's growth against the current state.
 pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
-    let held = |key: &Bytes| state.bytes_of(key).unwrap_or(0);
-    let one = |key: &'a Bytes| std::slice::from_ref(key);
-    let made = |bytes: u64, from: &'a [Bytes], to: &'a Bytes| {
-        let bytes = bytes.saturating_sub(held(to)) + argument_bytes(write);
-        Growth::Made { bytes, from, to }
-    };
-    match write {
-        Write::String(StringWrite::SetRange { key, offset, value }) => {
-            let end = offset.saturating_add(value.len() as u64).min(proto::limits::MAX_VALUE_BYTES as u64);
-            made(end, &[], key)
+    let arguments =
+        |elements: usize| write.weight_bytes() as u64 + KEY_BYTES + elements as u64 * ELEMENT_BYTES;
+    match addition(write) {
+        Addition::Nothing => Growth::Nothing,
+        Addition::Elements(elements) => Growth::Arguments(arguments(elements)),
+        Addition::Float => Growth::Arguments(arguments(1) + NUMBER_BYTES),
+        Addition::Made { size, from, to } => {
+            let bytes = size.bytes(state, from).saturating_sub(bytes_of(state, to)) + arguments(1);
+            Growth::Made { bytes, from, to }
         }
-        Write::Bitmap(write) => {
-            let (to, keys) = write.keys();
-            let bytes = match write {
-                BitmapWrite::Set { offset, .. } => offset / 8 + 1,
-                BitmapWrite::Fields { steps, .. } => steps.iter().map(end_of).max().unwrap_or(0),
-                BitmapWrite::Combine { .. } => keys.iter().map(held).max().unwrap_or(0),
-                BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => {
-                    HYPERLOGLOG_BYTES
-                }
-            };
-            made(bytes.max(held(to)), keys, to)
+        Addition::Moved { to } => Growth::Moved { to },
+    }
+}
+
+impl Size<'_> {
+    fn bytes(&self, state: &ShardState, sources: &[Bytes]) -> u64 {
+        let held = |key: &Bytes| bytes_of(state, key);
+        match *self {
+            Size::Bytes(bytes) => bytes,
+            Size::Largest => sources.iter().map(held).max().unwrap_or(0),
+            Size::Combined(operation) => combined(sources.iter().map(held), operation),
+            Size::Scored(operation) => {
+                let scored = |key: &Bytes| held(key) + unions::members(state, key) as u64 * ELEMENT_BYTES;
+                combined(sources.iter().map(scored), operation)
+            }
+            Size::Range(key, query) => {
+                let names = sorted_sets::selected_names(state, key, query);
+                names.map(|name_bytes| name_bytes as u64 + ELEMENT_BYTES).sum()
+            }
+            Size::Sorted(key, query) => {
+                let fetched =
+                    if query.reads_other_keys() { sort::fetched_bytes(state, key, query) } else { 0 };
+                (1 + query.get.len() as u64) * held(key) + fetched
+            }
         }
-        Write::Selection(write) => {
-            let (to, from) = write.keys();
-            let gets = match write {
-                SelectionWrite::Sorted { query, .. } if query.reads_other_keys() => {
-                    query.get.len() as u64 * held(from) + sort::fetched_bytes(state, from, query)
-                }
-                SelectionWrite::Sorted { query, .. } => query.get.len() as u64 * held(from),
-                SelectionWrite::GeoSearch { .. } => 0,
-            };
-            made(held(from) + gets, one(from), to)
-        }
-        Write::Key(KeyWrite::Copy { from, to, .. }) => made(held(from), one(from), to),
-        Write::Set(SetWrite::Store { to, keys, operation }) => {
-            let bytes = match operation {
-                SetOperation::Union => keys.iter().map(held).sum(),
-                SetOperation::Intersection => keys.iter().map(held).min().unwrap_or(0),
-                SetOperation::Difference => keys.first().map_or(0, held),
-            };
-            made(bytes, keys, to)
-        }
-        Write::SortedSet(SortedSetWrite::Store { to, combination }) => {
-            // Members of a plain set weigh more in a sorted set.
-            let held = |key: &Bytes| held(key) + unions::members(state, key) as u64 * ELEMENT_BYTES;
-            let bytes = match combination.operation {
-                SetOperation::Union => combination.keys.iter().map(held).sum(),
-                SetOperation::Intersection => combination.keys.iter().map(held).min().unwrap_or(0),
-                SetOperation::Difference => combination.keys.first().map_or(0, held),
-            };
-            made(bytes, &combination.keys, to)
-        }
-        Write::SortedSet(SortedSetWrite::StoreRange { to, from, query }) => {
-            let names = sorted_sets::selected_names(state, from, query);
-            made(names.map(|name_bytes| name_bytes as u64 + ELEMENT_BYTES).sum(), one(from), to)
-        }
-        Write::Key(KeyWrite::Rename { to, .. } | KeyWrite::Move { to, .. })
-        | Write::Set(SetWrite::Move { to, .. })
-        | Write::List(ListWrite::Move { to, .. }) => Growth::Moved { to },
-        other if crate::grows(other) => Growth::Arguments(argument_bytes(other)),
-        _ => Growth::Nothing,
+    }
+}
+
+fn combined(mut sizes: impl Iterator<Item = u64>, operation: SetOperation) -> u64 {
+    match operation {
+        SetOperation::Union => sizes.sum(),
+        SetOperation::Intersection => sizes.min().unwrap_or(0),
+        SetOperation::Difference => sizes.next().unwrap_or(0),
     }
 }

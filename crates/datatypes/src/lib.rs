@@ -1,21 +1,72 @@
 //! The data types: what each operation (`proto::ops`) does to a shard's values, and what it costs.
 //!
-//! Each type is a directory with an `apply` and a `read` over a
-//! [`ShardState`](storage::state::ShardState): `strings`, `hashes`, `lists`, `sets`, `sorted_sets`,
-//! `streams`, `bitmaps` (with HyperLogLog), `selections` (geospatial and SORT), and `keys` for keys
-//! of any type. They share `collection`, `long_double` and `random`.
+//! Each type is a directory: `strings`, `hashes`, `lists`, `sets`, `sorted_sets`, `streams`,
+//! `bitmaps` (with HyperLogLog), `selections` (geospatial and SORT), and `keys` for keys of any
+//! type. They share `collection`, `long_double` and `random`. Each has the same parts:
 //!
-//! `effort` estimates how many elements a read visits, `work` the CPU time of an operation, and
-//! `growth` the memory that a write adds.
+//! * `apply` and `read` execute its operations on a [`ShardState`](storage::state::ShardState).
+//! * `cost` describes them to the estimates: [`effort`] for the elements that a read visits,
+//!   [`work`] for CPU time, and [`growth`] for memory.
+//! * `footprint` describes its writes to arbitration and to batches ([`footprint`]).
+//!
+//! No match on an enum has a default case, so an operation that one of them omits does not compile.
 //!
 //! The crate is deterministic, and knows nothing about logs, replicas or consistency levels.
 //! Errors that Redis also has use its exact text. Replies are replicated state, so a released
 //! operation must keep its effect and its error texts (`proto::ops::Flag`).
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+/// Evaluates an expression for the operation in a `Write` or a `Read`, with `$module` as the module
+/// of its type.
+macro_rules! for_type {
+    ($kind:ident, $operation:expr, $module:ident, $inner:ident => $body:expr) => {
+        match $operation {
+            $kind::String($inner) => {
+                use crate::strings as $module;
+                $body
+            }
+            $kind::Key($inner) => {
+                use crate::keys as $module;
+                $body
+            }
+            $kind::Set($inner) => {
+                use crate::sets as $module;
+                $body
+            }
+            $kind::Hash($inner) => {
+                use crate::hashes as $module;
+                $body
+            }
+            $kind::List($inner) => {
+                use crate::lists as $module;
+                $body
+            }
+            $kind::SortedSet($inner) => {
+                use crate::sorted_sets as $module;
+                $body
+            }
+            $kind::Stream($inner) => {
+                use crate::streams as $module;
+                $body
+            }
+            $kind::Bitmap($inner) => {
+                use crate::bitmaps as $module;
+                $body
+            }
+            $kind::Selection($inner) => {
+                use crate::selections as $module;
+                $body
+            }
+        }
+    };
+}
+
 mod apply;
 mod bitmaps;
 mod collection;
 pub mod effort;
+pub mod footprint;
 pub mod growth;
 mod hashes;
 pub mod keys;
@@ -30,5 +81,6 @@ mod streams;
 mod strings;
 pub mod work;
 
-pub use apply::{Applied, apply, flush_copy, grows};
+pub use apply::{Applied, apply, flush_copy};
+pub use growth::grows;
 pub use read::read;

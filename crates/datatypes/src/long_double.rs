@@ -93,7 +93,7 @@ impl LongDouble {
                 None
             }
             LongDouble::Infinite { .. } => None,
-            number => Some(number),
+            LongDouble::Finite { .. } | LongDouble::NotANumber => Some(number),
         }
     }
 
@@ -112,7 +112,7 @@ impl LongDouble {
     fn plus_finite(self, other: LongDouble) -> LongDouble {
         let key = |number: &LongDouble| match *number {
             LongDouble::Finite { mantissa, exponent, .. } => (exponent, mantissa),
-            _ => unreachable!("both are finite"),
+            LongDouble::Infinite { .. } | LongDouble::NotANumber => unreachable!("both are finite"),
         };
         let (large, small) = if key(&self) >= key(&other) { (self, other) } else { (other, self) };
         let (

@@ -7,21 +7,17 @@
 //! The leader rejects a write before it enters the log, and a replica rejects a read. Applying an
 //! entry never looks at this limit, so it can change between versions.
 
-use crate::collection::look;
-use crate::effort::effort;
-use crate::selections::geo;
-use crate::selections::sort;
+use crate::collection::{bytes_of, look};
+use crate::lists;
+use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
 use bytes::Bytes;
+use proto::database::Database;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_VALUE_BYTES};
-use proto::ops::{
-    BitmapRead, BitmapWrite, GeoQuery, HashWrite, KeyRead, KeySpaceRead, ListRead, ListWrite, Read,
-    References, SelectionRead, SelectionWrite, SetOperation, SetRead, SetWrite, SortQuery, SortedSetRead,
-    SortedSetWrite, Step, StreamWrite, StringRead, StringWrite, Write,
-};
+use proto::ops::{GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
-use storage::state::{Hash, List, ShardState, Stream};
+use storage::state::{Hash, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.
 const VISITED: u64 = 400;
@@ -37,7 +33,49 @@ const BYTES_AT_ONCE: u64 = 8;
 const LARGE_STRING: u64 = MAX_VALUE_BYTES as u64;
 const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
 
+/// What an operation does beyond its request and its reply, as its type describes it without
+/// looking at the state.
+pub(crate) enum Task<'a> {
+    /// Nothing that could take long.
+    Bounded,
+    /// It copies, hashes or counts the bytes of a string.
+    Scans(&'a Bytes),
+    /// It counts the bits in a range of a string. The range is usually short.
+    ScansRange,
+    /// It finds the longest common subsequence of two strings.
+    Compares(&'a Bytes, &'a Bytes),
+    /// It matches the keys of a database, or of the whole shard.
+    ListsKeys(Option<Database>),
+    /// It searches a list for an element.
+    Searches(&'a Bytes),
+    /// It combines sets, sorted or not.
+    Combines(&'a [Bytes], SetOperation),
+    /// It combines strings bit by bit.
+    CombinesBits(&'a [Bytes]),
+    /// It merges this many HyperLogLogs.
+    MergesSketches(usize),
+    /// It copies a range of a sorted set.
+    StoresRange(&'a Bytes, &'a RangeQuery),
+    /// It checks this many IDs against every group of a stream.
+    ChecksGroups(&'a Bytes, usize),
+    Locates {
+        key: &'a Bytes,
+        query: &'a GeoQuery,
+        stores: bool,
+    },
+    Sorts {
+        key: &'a Bytes,
+        query: &'a SortQuery,
+        stores: bool,
+    },
+    /// A write returns a string and leaves it stored, so every step of a transaction can do so.
+    ReturnsString(&'a Bytes),
+    /// The same for fields of a hash.
+    ReturnsFields(&'a Bytes, &'a [Bytes]),
+}
+
 /// The error for this much work, if it exceeds the limit.
+#[inline]
 pub fn rejection(work: u64) -> Option<Reply> {
     (work > MAX_COMMAND_WORK).then(|| {
         Reply::error(format!(
@@ -60,158 +98,116 @@ pub fn of_steps(state: &ShardState, steps: &[Step]) -> u64 {
     work
 }
 
-/// The work of a read or a write.
+/// The work of a read or a write in a transaction.
 pub fn of_step(state: &ShardState, step: &Step) -> u64 {
-    match step {
-        Step::Read(read) => of_read(state, read),
-        // Its reply is kept with the shard's state, and travels with snapshots.
-        Step::Write(Write::String(StringWrite::GetEx { key, .. })) => bytes(state, key) * DUPLICATED_BYTE,
-        Step::Write(Write::Hash(HashWrite::GetEx { key, fields, .. })) => {
-            let hash = look::<Hash>(state, key).ok().flatten();
-            let found = fields.iter().filter_map(|field| hash?.get(field));
-            found.map(|field| field.value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
-        }
-        Step::Write(write) => of_write(state, write),
-        Step::Publish(_) => 0,
-    }
+    step_task(step).work(state)
 }
 
 /// The work of a read.
+#[inline]
 pub fn of_read(state: &ShardState, read: &Read) -> u64 {
-    match read {
-        Read::String(StringRead::Lcs { .. }) => {
-            4 * effort(state, read).saturating_mul(64).min(MAX_LCS_CELLS) as u64
-        }
-        Read::Key(KeyRead::Keys { .. } | KeyRead::Database { read: KeySpaceRead::Keys { .. }, .. }) => {
-            effort(state, read) as u64 * VISITED / 8
-        }
-        Read::List(ListRead::Position { key, .. }) => searched(state, key),
-        Read::Set(SetRead::Combine { keys, operation }) => combined(state, keys, *operation),
-        Read::SortedSet(SortedSetRead::Combine { combination, .. }) => {
-            combined(state, &combination.keys, combination.operation)
-        }
-        Read::Set(SetRead::InterCard { keys, .. })
-        | Read::SortedSet(SortedSetRead::InterCard { keys, .. }) => {
-            combined(state, keys, SetOperation::Intersection)
-        }
-        Read::Bitmap(BitmapRead::Count { key, range: None }) | Read::String(StringRead::Digest { key }) => {
-            bytes(state, key) / BYTES_AT_ONCE
-        }
-        Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * SKETCH,
-        Read::Selection(SelectionRead::GeoSearch { key, query }) => located(state, key, query, false),
-        Read::Selection(SelectionRead::Sorted { key, query }) => sorted(state, key, query, false),
-        _ => 0,
-    }
+    let task = read_task(read);
+    if matches!(task, Task::Bounded) { 0 } else { task.work(state) }
 }
 
-/// The work of a write.
+/// The work of a write outside a transaction.
+#[inline]
 pub fn of_write(state: &ShardState, write: &Write) -> u64 {
-    match write {
-        Write::String(StringWrite::Append { key, .. } | StringWrite::SetRange { key, .. })
-        | Write::Bitmap(BitmapWrite::Set { key, .. } | BitmapWrite::Fields { key, .. }) => {
-            bytes(state, key) / BYTES_AT_ONCE
-        }
-        Write::String(write) => {
-            write.compared_digest().map_or(0, |(key, _)| bytes(state, key) / BYTES_AT_ONCE)
-        }
-        Write::Bitmap(BitmapWrite::Combine { keys, .. }) => {
-            keys.iter().map(|key| bytes(state, key)).max().unwrap_or(0).saturating_mul(keys.len() as u64)
-        }
-        Write::Stream(StreamWrite::DeleteEx { key, ids, references, .. })
-            if *references != References::Keep =>
-        {
-            let groups = look::<Stream>(state, key).ok().flatten().map_or(0, |stream| stream.groups().len());
-            (ids.len() * groups) as u64 * VISITED
-        }
-        Write::Bitmap(BitmapWrite::HyperLogLogMerge { keys, .. }) => keys.len() as u64 * SKETCH,
-        Write::List(ListWrite::Remove { key, .. } | ListWrite::Insert { key, .. }) => searched(state, key),
-        Write::Set(SetWrite::Store { keys, operation, .. }) => combined(state, keys, *operation),
-        Write::SortedSet(SortedSetWrite::Store { combination, .. }) => {
-            combined(state, &combination.keys, combination.operation)
-        }
-        Write::SortedSet(SortedSetWrite::StoreRange { from, query, .. }) => {
-            selected_len(state, from, query) as u64 * BUILT
-        }
-        Write::Selection(SelectionWrite::GeoSearch { from, query, .. }) => located(state, from, query, true),
-        Write::Selection(SelectionWrite::Sorted { from, query, .. }) => sorted(state, from, query, true),
-        _ => 0,
-    }
+    let task = write_task(write);
+    if task.is_bounded_alone() { 0 } else { task.work(state) }
 }
 
 /// The work that a step could need if earlier writes made its values large. It looks at no state.
 pub fn potential_of_step(step: &Step) -> u64 {
-    match step {
-        Step::Read(read) => potential_of_read(read),
-        Step::Write(Write::String(StringWrite::GetEx { .. }) | Write::Hash(HashWrite::GetEx { .. })) => {
-            LARGE_STRING * DUPLICATED_BYTE
-        }
-        Step::Write(write) => potential_of_write(write),
-        Step::Publish(_) => 0,
-    }
-}
-
-fn potential_of_read(read: &Read) -> u64 {
-    match read {
-        Read::String(StringRead::Lcs { .. }) | Read::Selection(SelectionRead::GeoSearch { .. }) => {
-            MAX_COMMAND_WORK / 2
-        }
-        Read::List(ListRead::Position { .. }) => LARGE_COLLECTION,
-        Read::Set(SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. })
-        | Read::SortedSet(SortedSetRead::InterCard { keys, .. }) => potential_of_combining(keys),
-        Read::SortedSet(SortedSetRead::Combine { combination, .. }) => {
-            potential_of_combining(&combination.keys)
-        }
-        Read::Bitmap(BitmapRead::Count { .. }) | Read::String(StringRead::Digest { .. }) => {
-            LARGE_STRING / BYTES_AT_ONCE
-        }
-        Read::Selection(SelectionRead::Sorted { query, .. }) => potential_of_sorting(query),
-        _ => 0,
-    }
+    step_task(step).potential()
 }
 
 /// The same for a write outside a transaction.
+#[inline]
 pub fn potential_of_write(write: &Write) -> u64 {
-    match write {
-        Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. })
-        | Write::Bitmap(BitmapWrite::Set { .. } | BitmapWrite::Fields { .. }) => LARGE_STRING / BYTES_AT_ONCE,
-        Write::String(write) if write.compared_digest().is_some() => LARGE_STRING / BYTES_AT_ONCE,
-        Write::Bitmap(BitmapWrite::Combine { keys, .. }) => keys.len() as u64 * LARGE_STRING,
-        Write::List(ListWrite::Remove { .. } | ListWrite::Insert { .. }) => LARGE_COLLECTION,
-        Write::Set(SetWrite::Store { keys, .. }) => potential_of_combining(keys),
-        Write::SortedSet(SortedSetWrite::Store { combination, .. }) => {
-            potential_of_combining(&combination.keys)
-        }
-        Write::SortedSet(SortedSetWrite::StoreRange { .. })
-        | Write::Selection(SelectionWrite::GeoSearch { .. }) => MAX_COMMAND_WORK / 2,
-        Write::Selection(SelectionWrite::Sorted { query, .. }) => potential_of_sorting(query),
-        _ => 0,
+    let task = write_task(write);
+    if task.is_bounded_alone() { 0 } else { task.potential() }
+}
+
+#[inline]
+fn read_task(read: &Read) -> Task<'_> {
+    for_type!(Read, read, datatype, read => datatype::cost::read_task(read))
+}
+
+#[inline]
+fn write_task(write: &Write) -> Task<'_> {
+    for_type!(Write, write, datatype, write => datatype::cost::write_task(write))
+}
+
+fn step_task(step: &Step) -> Task<'_> {
+    match step {
+        Step::Read(read) => read_task(read),
+        Step::Write(write) => write_task(write),
+        Step::Publish(_) => Task::Bounded,
     }
 }
 
-fn potential_of_combining(keys: &[Bytes]) -> u64 {
-    keys.len() as u64 * LARGE_COLLECTION * VISITED
-}
+impl Task<'_> {
+    /// Whether other limits bound it outside a transaction.
+    #[inline]
+    fn is_bounded_alone(&self) -> bool {
+        matches!(self, Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..))
+    }
 
-/// With patterns, every element can name the same large value.
-fn potential_of_sorting(query: &SortQuery) -> u64 {
-    if query.by.is_some() || !query.get.is_empty() { u64::MAX } else { LARGE_COLLECTION * BUILT }
-}
+    fn work(&self, state: &ShardState) -> u64 {
+        let bytes = |key: &Bytes| bytes_of(state, key);
+        match *self {
+            Task::Bounded | Task::ScansRange => 0,
+            Task::Scans(key) => bytes(key) / BYTES_AT_ONCE,
+            Task::Compares(first, second) => {
+                4 * (bytes(first).saturating_mul(bytes(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
+            }
+            Task::ListsKeys(database) => {
+                database.map_or(state.len(), |database| state.len_in(database)) as u64 * VISITED / 8
+            }
+            // A search usually ends early, so this is a fraction of the worst case.
+            Task::Searches(key) => lists::len(state, key) as u64,
+            Task::Combines(keys, operation) => combined(state, keys, operation),
+            Task::CombinesBits(keys) => {
+                keys.iter().map(bytes).max().unwrap_or(0).saturating_mul(keys.len() as u64)
+            }
+            Task::MergesSketches(sketches) => sketches as u64 * SKETCH,
+            Task::StoresRange(key, query) => selected_len(state, key, query) as u64 * BUILT,
+            Task::ChecksGroups(key, ids) => {
+                let groups =
+                    look::<Stream>(state, key).ok().flatten().map_or(0, |stream| stream.groups().len());
+                (ids * groups) as u64 * VISITED
+            }
+            Task::Locates { key, query, stores } => located(state, key, query, stores),
+            Task::Sorts { key, query, stores } => sorted(state, key, query, stores),
+            // Such a reply is kept with the shard's state, and travels with snapshots.
+            Task::ReturnsString(key) => bytes(key) * DUPLICATED_BYTE,
+            Task::ReturnsFields(key, fields) => {
+                let hash = look::<Hash>(state, key).ok().flatten();
+                let found = fields.iter().filter_map(|field| hash?.get(field));
+                found.map(|field| field.value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
+            }
+        }
+    }
 
-fn bytes(state: &ShardState, key: &[u8]) -> u64 {
-    state.bytes_of(key).unwrap_or(0)
-}
-
-fn list_len(state: &ShardState, key: &[u8]) -> usize {
-    look::<List>(state, key).ok().flatten().map_or(0, List::len)
-}
-
-/// A search in a list usually ends early, so this is a fraction of the worst case.
-fn searched(state: &ShardState, key: &[u8]) -> u64 {
-    list_len(state, key) as u64
+    fn potential(&self) -> u64 {
+        match *self {
+            Task::Bounded | Task::ListsKeys(_) | Task::MergesSketches(_) | Task::ChecksGroups(..) => 0,
+            Task::Scans(_) | Task::ScansRange => LARGE_STRING / BYTES_AT_ONCE,
+            Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
+            Task::Searches(_) => LARGE_COLLECTION,
+            Task::Combines(keys, _) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
+            Task::CombinesBits(keys) => keys.len() as u64 * LARGE_STRING,
+            // With patterns, every element can name the same large value.
+            Task::Sorts { query, .. } if query.by.is_some() || !query.get.is_empty() => u64::MAX,
+            Task::Sorts { .. } => LARGE_COLLECTION * BUILT,
+            Task::ReturnsString(_) | Task::ReturnsFields(..) => LARGE_STRING * DUPLICATED_BYTE,
+        }
+    }
 }
 
 fn combined(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 {
-    let mut sizes = keys.iter().map(|key| (members(state, key) as u64, bytes(state, key)));
+    let mut sizes = keys.iter().map(|key| (members(state, key) as u64, bytes_of(state, key)));
     let in_each = |(elements, bytes): (u64, u64)| (elements * keys.len() as u64, bytes * keys.len() as u64);
     let (elements, bytes) = match operation {
         SetOperation::Union => sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1)),
@@ -230,7 +226,7 @@ fn located(state: &ShardState, key: &[u8], query: &GeoQuery, stores: bool) -> u6
 }
 
 fn sorted(state: &ShardState, key: &[u8], query: &SortQuery, stores: bool) -> u64 {
-    let elements = list_len(state, key).max(members(state, key));
+    let elements = lists::len(state, key).max(members(state, key));
     let visited = elements.saturating_mul(1 + query.get.len());
     if visited > MAX_COMBINED_ELEMENTS {
         return elements as u64 * VISITED / 8; // it copies their references, and is then rejected

@@ -1,5 +1,7 @@
 //! Bitmap commands. The first bit of a byte is its most significant one, as in Redis.
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
 mod hyperloglog;
 
 use crate::collection::either;

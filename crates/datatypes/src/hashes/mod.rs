@@ -1,6 +1,8 @@
 //! Commands on hashes: fields with values, and numbers in them.
 
+pub(crate) mod cost;
 mod field_expiry;
+pub(crate) mod footprint;
 
 use crate::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
 use crate::long_double::LongDouble;

@@ -1,7 +1,9 @@
 //! Commands on keys of any type: deletion, expiry, RENAME, COPY and introspection.
 
+pub(crate) mod cost;
 mod encoding;
 pub(crate) mod expiry;
+pub(crate) mod footprint;
 mod scan;
 
 use crate::collection::bounded;
@@ -127,7 +129,12 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
 pub fn summary_of(item: &Item) -> ItemSummary {
     let value = match &item.value {
         Value::String(text) if text.as_slice().len() <= MAX_WATCH_VALUE_BYTES => Some(text.to_bytes()),
-        _ => None,
+        Value::String(_)
+        | Value::Set(_)
+        | Value::Hash(_)
+        | Value::List(_)
+        | Value::SortedSet(_)
+        | Value::Stream(_) => None,
     };
     ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
 }
@@ -203,7 +210,9 @@ pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Co
                 .for_each(|member| drop(some.insert(member.clone())));
             some.into_value()
         }
-        _ => Value::String(Blob::from(&b""[..])),
+        Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) => {
+            Value::String(Blob::from(&b""[..]))
+        }
     };
     Cow::Owned(Item::new(value, item.version, item.expires_at_ms()))
 }
@@ -213,12 +222,8 @@ pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Co
 fn object(item: &Item, subcommand: &[u8]) -> Reply {
     /// Redis keeps one copy of each of these integers, and does not count its references.
     const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
-    let is_shared = match &item.value {
-        Value::String(_) if !item.is_edited() => {
-            parse_i64(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer))
-        }
-        _ => false,
-    };
+    let is_shared = !item.is_edited()
+        && parse_i64(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer));
     match subcommand {
         b"encoding" => Reply::bulk(encoding::name(item)),
         b"refcount" => Reply::Int(if is_shared { i32::MAX.into() } else { 1 }),

@@ -27,13 +27,12 @@ pub(super) fn database(state: &ShardState, database: Database, read: &KeySpaceRe
         KeySpaceRead::Count => Reply::Int(state.len_in(database) as i64),
         KeySpaceRead::Keys { pattern } => keys(state, database, pattern),
         KeySpaceRead::Scan { cursor, count, pattern, type_filter } => {
-            match scan(state, database, &Step { cursor: *cursor, count: *count, pattern, type_filter }) {
-                Reply::Array(mut parts) => {
-                    parts.truncate(2); // the count is for a scan over several shards
-                    Reply::Array(parts)
-                }
-                error => error,
+            let mut reply =
+                scan(state, database, &Step { cursor: *cursor, count: *count, pattern, type_filter });
+            if let Reply::Array(parts) = &mut reply {
+                parts.truncate(2); // the count is for a scan over several shards
             }
+            reply
         }
         KeySpaceRead::RandomKey { seed } => {
             state.random_key(database, xxh3_64(&seed.to_le_bytes())).map_or(Reply::Nil, bulk)

@@ -1,5 +1,8 @@
 //! Commands on lists: both ends, indexes, and searches.
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
+
 use crate::collection::{bounded, bounded_pops, bulk, count, edit, either, look};
 use bytes::Bytes;
 use proto::database::plain;
@@ -51,18 +54,17 @@ fn answer(state: &ShardState, read: &ListRead) -> Result<Reply, Reply> {
     }
 }
 
+/// The length of a list; 0 for anything else.
+pub(crate) fn len(state: &ShardState, key: &[u8]) -> usize {
+    look::<List>(state, key).ok().flatten().map_or(0, List::len)
+}
+
 /// `[key, [element]]` as `[key, element]`.
 fn flat(popped: Reply) -> Reply {
-    match popped {
-        Reply::Array(mut parts) => match parts.pop() {
-            Some(Reply::Array(elements)) => {
-                parts.extend(elements);
-                Reply::Array(parts)
-            }
-            _ => Reply::NilArray,
-        },
-        nothing => nothing,
-    }
+    let Reply::Array(mut parts) = popped else { return popped };
+    let Some(Reply::Array(elements)) = parts.pop() else { return Reply::NilArray };
+    parts.extend(elements);
+    Reply::Array(parts)
 }
 
 /// If a trim cuts off more elements than this, their memory is freed later.

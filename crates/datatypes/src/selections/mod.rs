@@ -1,5 +1,7 @@
 //! Dispatches the geospatial commands (`geo`) and SORT (`sort`).
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
 pub(crate) mod geo;
 pub mod sort;
 

@@ -81,7 +81,7 @@ fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<&'a Blob>, Repl
         Value::List(list) => list.iter().collect(),
         Value::Set(set) => set.iter().map(Element::name).collect(),
         Value::SortedSet(sorted) => sorted.iter().map(|ranked| &ranked.name).collect(),
-        _ => return Err(Reply::wrong_type()),
+        Value::String(_) | Value::Hash(_) | Value::Stream(_) => return Err(Reply::wrong_type()),
     })
 }
 

@@ -1,5 +1,8 @@
 //! Commands on sets: members, random members, and combinations of several sets.
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
+
 use crate::collection::{
     bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, edit, either, look, look_all,
     scan, store,

@@ -1,6 +1,8 @@
 //! Commands on sorted sets: scores, ranks, ranges and pops. Combinations of several are in
 //! `unions`.
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
 pub mod unions;
 
 use crate::collection::{

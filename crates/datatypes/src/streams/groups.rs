@@ -2,77 +2,17 @@
 //!
 //! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
 
-use super::{as_many_as_fit, at_most, id_reply, shown};
+use super::{as_many_as_fit, id_reply, shown};
 use crate::collection::{count, edit, look};
 use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor, StreamWrite};
+use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
-
-pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Result<Reply, Reply> {
-    let now_ms = ts.wall_ms();
-    match write {
-        StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
-            create(state, ts, (key, group), *from, *entries_read, *make_stream)
-        }
-        StreamWrite::SetGroup { key, group, from, entries_read } => {
-            let last = start(of_group(state, key, group)?.0, *from);
-            let read = *entries_read;
-            edit_group(state, ts, key, group, |group| (group.last, group.read) = (last, read));
-            Ok(Reply::OK)
-        }
-        StreamWrite::DestroyGroup { key, group } => {
-            look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
-            let there = edit(state, ts, key, |stream: &mut Stream| {
-                let there = stream.remove_group(group);
-                (there, there)
-            });
-            Ok(Reply::Int(there.into()))
-        }
-        StreamWrite::CreateConsumer { key, group, consumer } => {
-            let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
-            if !is_there {
-                edit_group(state, ts, key, group, |group| group.touch_consumer(consumer, now_ms, false));
-            }
-            Ok(Reply::Int((!is_there).into()))
-        }
-        StreamWrite::DeleteConsumer { key, group, consumer } => {
-            let (_, known) = of_group(state, key, group)?;
-            if known.consumer(consumer).is_none() {
-                return Ok(Reply::Int(0));
-            }
-            Ok(count(edit_group(state, ts, key, group, |group| group.remove_consumer(consumer)).unwrap_or(0)))
-        }
-        StreamWrite::ReadGroup { keys, after, group, consumer, count, no_ack } => {
-            let reader = Reader { group, consumer, most: at_most(*count), no_ack: *no_ack };
-            read(state, ts, keys, after, &reader)
-        }
-        StreamWrite::Acknowledge { key, group, ids } => {
-            if look::<Stream>(state, key)?.and_then(|stream| stream.group(group)).is_none() {
-                return Ok(Reply::Int(0));
-            }
-            let done = edit(state, ts, key, |stream: &mut Stream| {
-                let take_back =
-                    |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
-                let done = stream.edit_group(group, take_back).unwrap_or(0);
-                (done, done > 0)
-            });
-            Ok(count(done))
-        }
-        StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
-            claim(state, ts, (key, group, consumer), *min_idle_ms, ids, options)
-        }
-        StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
-            auto_claim(state, ts, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
-        }
-        _ => unreachable!("`streams` handles the other writes"),
-    }
-}
 
 fn needs_stream() -> Reply {
     Reply::error(
@@ -132,7 +72,7 @@ fn start(stream: &Stream, from: StreamCursor) -> StreamId {
     }
 }
 
-fn create(
+pub(super) fn create(
     state: &mut ShardState,
     ts: Timestamp,
     (key, group): (&[u8], &[u8]),
@@ -152,6 +92,73 @@ fn create(
         (stream.add_group(Group::new(Blob::from(group), last, entries_read)), true)
     });
     Ok(Reply::OK)
+}
+
+pub(super) fn set_id(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group): (&[u8], &[u8]),
+    from: StreamCursor,
+    read: Option<u64>,
+) -> Result<Reply, Reply> {
+    let last = start(of_group(state, key, group)?.0, from);
+    edit_group(state, ts, key, group, |group| (group.last, group.read) = (last, read));
+    Ok(Reply::OK)
+}
+
+pub(super) fn destroy(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group): (&[u8], &[u8]),
+) -> Result<Reply, Reply> {
+    look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
+    let there = edit(state, ts, key, |stream: &mut Stream| {
+        let there = stream.remove_group(group);
+        (there, there)
+    });
+    Ok(Reply::Int(there.into()))
+}
+
+pub(super) fn create_consumer(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group, consumer): (&[u8], &[u8], &[u8]),
+) -> Result<Reply, Reply> {
+    let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
+    if !is_there {
+        edit_group(state, ts, key, group, |group| group.touch_consumer(consumer, ts.wall_ms(), false));
+    }
+    Ok(Reply::Int((!is_there).into()))
+}
+
+pub(super) fn delete_consumer(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group, consumer): (&[u8], &[u8], &[u8]),
+) -> Result<Reply, Reply> {
+    let (_, known) = of_group(state, key, group)?;
+    if known.consumer(consumer).is_none() {
+        return Ok(Reply::Int(0));
+    }
+    Ok(count(edit_group(state, ts, key, group, |group| group.remove_consumer(consumer)).unwrap_or(0)))
+}
+
+pub(super) fn acknowledge(
+    state: &mut ShardState,
+    ts: Timestamp,
+    (key, group): (&[u8], &[u8]),
+    ids: &[StreamId],
+) -> Result<Reply, Reply> {
+    if look::<Stream>(state, key)?.and_then(|stream| stream.group(group)).is_none() {
+        return Ok(Reply::Int(0));
+    }
+    let done = edit(state, ts, key, |stream: &mut Stream| {
+        let take_back =
+            |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
+        let done = stream.edit_group(group, take_back).unwrap_or(0);
+        (done, done > 0)
+    });
+    Ok(count(done))
 }
 
 /// Whether XDEL removed an entry at or after this ID. If so, the stream's counters cannot count the
@@ -176,7 +183,7 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     match id.cmp(&first) {
         std::cmp::Ordering::Less if is_whole => Some(before),
         std::cmp::Ordering::Equal if is_whole => Some(before + 1),
-        _ => None,
+        std::cmp::Ordering::Less | std::cmp::Ordering::Equal | std::cmp::Ordering::Greater => None,
     }
 }
 
@@ -215,14 +222,14 @@ pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
 }
 
 /// The consumer and options of an XREADGROUP.
-struct Reader<'a> {
-    group: &'a Bytes,
-    consumer: &'a Bytes,
-    most: usize,
-    no_ack: Flag,
+pub(super) struct Reader<'a> {
+    pub(super) group: &'a Bytes,
+    pub(super) consumer: &'a Bytes,
+    pub(super) most: usize,
+    pub(super) no_ack: Flag,
 }
 
-fn read(
+pub(super) fn read(
     state: &mut ShardState,
     ts: Timestamp,
     keys: &[Bytes],
@@ -328,7 +335,7 @@ fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
     now_ms.saturating_sub(given.at_ms)
 }
 
-fn claim(
+pub(super) fn claim(
     state: &mut ShardState,
     ts: Timestamp,
     (key, name, consumer): (&[u8], &[u8], &[u8]),
@@ -383,7 +390,7 @@ fn claim(
     Ok(Reply::Array(replies))
 }
 
-fn auto_claim(
+pub(super) fn auto_claim(
     state: &mut ShardState,
     ts: Timestamp,
     (key, name, consumer): (&[u8], &[u8], &[u8]),

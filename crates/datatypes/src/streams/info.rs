@@ -1,88 +1,104 @@
 //! XINFO and XPENDING: introspection of streams, consumer groups and consumers.
 
-use super::groups::{lag, of_both, of_group, revised_lag};
+use super::groups::of_group;
 use super::{NODE_ENTRIES, at_most, id_reply, shown};
 use crate::collection::{bounded, count, look};
-use proto::ops::StreamRead;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
 
-pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result<Reply, Reply> {
-    let stream = |key: &[u8]| look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"));
-    let is_revised = matches!(read, StreamRead::RevisedFullInfo { .. } | StreamRead::RevisedGroups { .. });
-    let lag = if is_revised { revised_lag } else { lag };
-    match read {
-        StreamRead::Info { key } => {
-            let stream = stream(key)?;
-            let edge = |entry: Option<_>| entry.map_or(Reply::Nil, shown);
-            let mut info = head(stream);
-            info.push((word("groups"), count(stream.groups().len())));
-            info.push((word("first-entry"), edge(stream.first())));
-            info.push((word("last-entry"), edge(stream.last())));
-            Ok(Reply::Map(info))
-        }
-        StreamRead::FullInfo { key, count } | StreamRead::RevisedFullInfo { key, count } => {
-            let (stream, most) = (stream(key)?, at_most(*count));
-            let mut info = head(stream);
-            let entries = bounded(stream.entries().iter().take(most).map(shown))?;
-            info.push((word("entries"), Reply::Array(entries)));
-            let groups = bounded(stream.groups().map(|group| whole(group, lag(stream, group), most)))?;
-            info.push((word("groups"), Reply::Array(groups)));
-            Ok(Reply::Map(info))
-        }
-        StreamRead::Groups { key } | StreamRead::RevisedGroups { key } => {
-            let stream = stream(key)?;
-            let shown = |group: &Group| {
-                Reply::Map(vec![
-                    (word("name"), name(group.name())),
-                    (word("consumers"), count(group.consumers().len())),
-                    (word("pending"), count(group.pending().len())),
-                    (word("last-delivered-id"), id_reply(group.last)),
-                    (word("entries-read"), number_or_nil(group.read)),
-                    (word("lag"), number_or_nil(lag(stream, group))),
-                ])
-            };
-            bounded(stream.groups().map(shown)).map(Reply::Array)
-        }
-        StreamRead::Consumers { key, group } => {
-            stream(key)?;
-            let (_, group) = of_group(state, key, group)?;
-            let shown = |(own, consumer): (&Blob, &Consumer)| {
-                let ago = |ms: u64| number(now_ms.saturating_sub(ms));
-                Reply::Map(vec![
-                    (word("name"), name(own)),
-                    (word("pending"), count(consumer.pending_ids().len())),
-                    (word("idle"), ago(consumer.seen_ms)),
-                    (word("inactive"), consumer.active_ms.map_or(Reply::Int(-1), ago)),
-                ])
-            };
-            bounded(group.consumers().map(shown)).map(Reply::Array)
-        }
-        StreamRead::PendingSummary { key, group } => summary(of_both(state, key, group, "")?.1),
-        StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count } => {
-            let (_, group) = of_both(state, key, group, "")?;
-            let is_wanted = |given: &&PendingEntry| {
-                given.id <= *last && now_ms.saturating_sub(given.at_ms) >= *min_idle_ms
-            };
-            let most = usize::try_from(*count).unwrap_or(usize::MAX);
-            let row = |given: &PendingEntry| {
-                let idle = number(now_ms.saturating_sub(given.at_ms));
-                Reply::Array(vec![id_reply(given.id), name(&given.consumer), idle, number(given.times)])
-            };
-            let Some(consumer) = consumer else {
-                let given = group.pending().range(group.place(*first)..usize::MAX);
-                let given = given.take_while(|given| given.id <= *last).filter(is_wanted);
-                return bounded(given.take(most).map(row)).map(Reply::Array);
-            };
-            let held = group.consumer(consumer).map(Consumer::pending_ids);
-            let from = held.map_or(0, |held| held.partition_point(|id| id < first));
-            let ids = held.into_iter().flat_map(|held| held.range(from..usize::MAX));
-            let given = ids.take_while(|id| *id <= last).filter_map(|id| group.pending_entry(*id));
-            bounded(given.filter(is_wanted).take(most).map(row)).map(Reply::Array)
-        }
-        _ => unreachable!("`streams` handles the other reads"),
-    }
+/// Computes the number of entries not yet delivered to a group, if it is known.
+type Lag = fn(&Stream, &Group) -> Option<u64>;
+
+fn existing<'a>(state: &'a ShardState, key: &[u8]) -> Result<&'a Stream, Reply> {
+    look(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))
+}
+
+/// XINFO STREAM.
+pub(super) fn of_stream(state: &ShardState, key: &[u8]) -> Result<Reply, Reply> {
+    let stream = existing(state, key)?;
+    let edge = |entry: Option<_>| entry.map_or(Reply::Nil, shown);
+    let mut info = head(stream);
+    info.push((word("groups"), count(stream.groups().len())));
+    info.push((word("first-entry"), edge(stream.first())));
+    info.push((word("last-entry"), edge(stream.last())));
+    Ok(Reply::Map(info))
+}
+
+/// XINFO STREAM FULL.
+pub(super) fn full(state: &ShardState, key: &[u8], count: u64, lag: Lag) -> Result<Reply, Reply> {
+    let (stream, most) = (existing(state, key)?, at_most(count));
+    let mut info = head(stream);
+    let entries = bounded(stream.entries().iter().take(most).map(shown))?;
+    info.push((word("entries"), Reply::Array(entries)));
+    let groups = bounded(stream.groups().map(|group| whole(group, lag(stream, group), most)))?;
+    info.push((word("groups"), Reply::Array(groups)));
+    Ok(Reply::Map(info))
+}
+
+/// XINFO GROUPS.
+pub(super) fn of_groups(state: &ShardState, key: &[u8], lag: Lag) -> Result<Reply, Reply> {
+    let stream = existing(state, key)?;
+    let shown = |group: &Group| {
+        Reply::Map(vec![
+            (word("name"), name(group.name())),
+            (word("consumers"), count(group.consumers().len())),
+            (word("pending"), count(group.pending().len())),
+            (word("last-delivered-id"), id_reply(group.last)),
+            (word("entries-read"), number_or_nil(group.read)),
+            (word("lag"), number_or_nil(lag(stream, group))),
+        ])
+    };
+    bounded(stream.groups().map(shown)).map(Reply::Array)
+}
+
+/// XINFO CONSUMERS.
+pub(super) fn of_consumers(
+    state: &ShardState,
+    now_ms: u64,
+    key: &[u8],
+    group: &[u8],
+) -> Result<Reply, Reply> {
+    existing(state, key)?;
+    let (_, group) = of_group(state, key, group)?;
+    let shown = |(own, consumer): (&Blob, &Consumer)| {
+        let ago = |ms: u64| number(now_ms.saturating_sub(ms));
+        Reply::Map(vec![
+            (word("name"), name(own)),
+            (word("pending"), count(consumer.pending_ids().len())),
+            (word("idle"), ago(consumer.seen_ms)),
+            (word("inactive"), consumer.active_ms.map_or(Reply::Int(-1), ago)),
+        ])
+    };
+    bounded(group.consumers().map(shown)).map(Reply::Array)
+}
+
+/// XPENDING with a range.
+pub(super) fn pending(
+    group: &Group,
+    now_ms: u64,
+    consumer: Option<&[u8]>,
+    min_idle_ms: u64,
+    (first, last): (&StreamId, &StreamId),
+    count: u64,
+) -> Result<Reply, Reply> {
+    let is_wanted =
+        |given: &&PendingEntry| given.id <= *last && now_ms.saturating_sub(given.at_ms) >= min_idle_ms;
+    let most = usize::try_from(count).unwrap_or(usize::MAX);
+    let row = |given: &PendingEntry| {
+        let idle = number(now_ms.saturating_sub(given.at_ms));
+        Reply::Array(vec![id_reply(given.id), name(&given.consumer), idle, number(given.times)])
+    };
+    let Some(consumer) = consumer else {
+        let given = group.pending().range(group.place(*first)..usize::MAX);
+        let given = given.take_while(|given| given.id <= *last).filter(is_wanted);
+        return bounded(given.take(most).map(row)).map(Reply::Array);
+    };
+    let held = group.consumer(consumer).map(Consumer::pending_ids);
+    let from = held.map_or(0, |held| held.partition_point(|id| id < first));
+    let ids = held.into_iter().flat_map(|held| held.range(from..usize::MAX));
+    let given = ids.take_while(|id| *id <= last).filter_map(|id| group.pending_entry(*id));
+    bounded(given.filter(is_wanted).take(most).map(row)).map(Reply::Array)
 }
 
 fn word(word: &'static str) -> Reply {
@@ -147,7 +163,7 @@ fn whole(group: &Group, lag: Option<u64>, most: usize) -> Reply {
 }
 
 /// `[how many, first id, last id, [[consumer, how many]…]]`
-fn summary(group: &Group) -> Result<Reply, Reply> {
+pub(super) fn summary(group: &Group) -> Result<Reply, Reply> {
     let given = group.pending();
     let (Some(first), Some(last)) = (given.get(0), given.get(given.len().saturating_sub(1))) else {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));

@@ -2,6 +2,8 @@
 //!
 //! Consumer groups are in `groups`; XINFO and XPENDING are in `info`.
 
+pub(crate) mod cost;
+pub(crate) mod footprint;
 mod groups;
 mod info;
 
@@ -41,7 +43,30 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
         StreamWrite::SetId { key, last, added, newest_deleted } => {
             set_id(state, ts, key, *last, *added, *newest_deleted)
         }
-        of_groups => groups::apply(state, ts, of_groups),
+        StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
+            groups::create(state, ts, (key, group), *from, *entries_read, *make_stream)
+        }
+        StreamWrite::SetGroup { key, group, from, entries_read } => {
+            groups::set_id(state, ts, (key, group), *from, *entries_read)
+        }
+        StreamWrite::DestroyGroup { key, group } => groups::destroy(state, ts, (key, group)),
+        StreamWrite::CreateConsumer { key, group, consumer } => {
+            groups::create_consumer(state, ts, (key, group, consumer))
+        }
+        StreamWrite::DeleteConsumer { key, group, consumer } => {
+            groups::delete_consumer(state, ts, (key, group, consumer))
+        }
+        StreamWrite::ReadGroup { keys, after, group, consumer, count, no_ack } => {
+            let reader = groups::Reader { group, consumer, most: at_most(*count), no_ack: *no_ack };
+            groups::read(state, ts, keys, after, &reader)
+        }
+        StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, ts, (key, group), ids),
+        StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
+            groups::claim(state, ts, (key, group, consumer), *min_idle_ms, ids, options)
+        }
+        StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
+            groups::auto_claim(state, ts, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+        }
     })
 }
 
@@ -60,7 +85,20 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply 
             };
             keys.iter().map(last).collect::<Result<_, _>>().map(Reply::Array)
         }
-        about => info::read(state, now_ms, about),
+        StreamRead::Info { key } => info::of_stream(state, key),
+        StreamRead::FullInfo { key, count } => info::full(state, key, *count, groups::lag),
+        StreamRead::RevisedFullInfo { key, count } => info::full(state, key, *count, groups::revised_lag),
+        StreamRead::Groups { key } => info::of_groups(state, key, groups::lag),
+        StreamRead::RevisedGroups { key } => info::of_groups(state, key, groups::revised_lag),
+        StreamRead::Consumers { key, group } => info::of_consumers(state, now_ms, key, group),
+        StreamRead::PendingSummary { key, group } => {
+            groups::of_both(state, key, group, "").and_then(|(_, group)| info::summary(group))
+        }
+        StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count } => {
+            groups::of_both(state, key, group, "").and_then(|(_, group)| {
+                info::pending(group, now_ms, consumer.as_deref(), *min_idle_ms, (first, last), *count)
+            })
+        }
     })
 }
 

@@ -1,6 +1,8 @@
 //! String commands: SET and its variants, substrings, and multi-key commands.
 
+pub(crate) mod cost;
 mod counters;
+pub(crate) mod footprint;
 mod lcs;
 
 use crate::keys::expiry;

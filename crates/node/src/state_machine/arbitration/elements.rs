@@ -15,33 +15,6 @@ pub(crate) fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
     })
 }
 
-/// The elements that a write names; `None` if it does not write elements.
-pub(super) fn named(write: &Write) -> Option<Vec<&Bytes>> {
-    Some(match write {
-        Write::Set(SetWrite::Add { members, .. } | SetWrite::Remove { members, .. })
-        | Write::SortedSet(SortedSetWrite::Remove { members, .. })
-        | Write::Hash(
-            HashWrite::Delete { fields: members, .. }
-            | HashWrite::Expire { fields: members, .. }
-            | HashWrite::GetEx { fields: members, .. }
-            | HashWrite::GetDel { fields: members, .. }
-            | HashWrite::Persist { fields: members, .. },
-        ) => members.iter().collect(),
-        Write::SortedSet(SortedSetWrite::Add { members, .. }) => {
-            members.iter().map(|(_, member)| member).collect()
-        }
-        Write::Hash(HashWrite::Set { fields, .. } | HashWrite::SetEx { fields, .. }) => {
-            fields.iter().map(|(field, _)| field).collect()
-        }
-        Write::Hash(
-            HashWrite::SetNx { field, .. }
-            | HashWrite::IncrBy { field, .. }
-            | HashWrite::IncrByFloat { field, .. },
-        ) => vec![field],
-        _ => return None,
-    })
-}
-
 /// The same write, of only those elements that `keep` selects. A write that does not name several
 /// elements stays as it is.
 pub(super) fn part(write: &Write, keep: impl Fn(&[u8]) -> bool) -> Write {

@@ -18,16 +18,13 @@
 //! restore the key.
 
 use super::Arbitration;
-use super::elements::named;
 use super::marks::{ElementMark, KeyHistory};
 use bytes::Bytes;
 use datatypes::Applied;
+use datatypes::footprint::{Assertion, Part, footprint};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::ops::{
-    Condition, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StreamWrite, StringWrite,
-    Write, single_key,
-};
+use proto::ops::{KeyWrite, StringWrite, Write, WriteScope, single_key};
 use proto::reply::Reply;
 use proto::tentative::Dots;
 use storage::state::{Expired, ShardState};
@@ -47,73 +44,18 @@ enum Touch<'a> {
 }
 
 fn touch(write: &Write) -> Touch<'_> {
-    let both = |first, second| Touch::Several(vec![first, second]);
-    let with = |to, from| Touch::Several(std::iter::once(to).chain(from).collect());
-    match write {
-        Write::String(StringWrite::Set {
-            key,
-            expiry,
-            condition: Condition::Always,
-            get: false,
-            integer_reply: false,
-            ..
-        }) if *expiry != SetExpiry::Keep => Touch::Blindly(key),
-        Write::Key(
-            KeyWrite::Delete { key, condition: Condition::Always } | KeyWrite::Restore { key, .. },
-        ) => Touch::Blindly(key),
-        Write::String(StringWrite::MSet { pairs }) => {
-            Touch::SeveralBlindly(pairs.iter().map(|(key, _)| key).collect())
-        }
-        Write::String(StringWrite::MSetNx { pairs } | StringWrite::MSetEx { pairs, .. }) => {
-            Touch::Several(pairs.iter().map(|(key, _)| key).collect())
-        }
-        Write::Key(KeyWrite::Del { keys }) => Touch::SeveralBlindly(keys.iter().collect()),
-        Write::Key(
-            KeyWrite::Rename { from, to, .. } | KeyWrite::Copy { from, to, .. } | KeyWrite::Move { from, to },
-        )
-        | Write::Set(SetWrite::Move { from, to, .. })
-        | Write::List(ListWrite::Move { from, to, .. })
-        | Write::SortedSet(SortedSetWrite::StoreRange { from, to, .. }) => both(from, to),
-        Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) => Touch::Shard,
-        Write::Set(SetWrite::Store { to, keys, .. }) => with(to, keys.iter()),
-        Write::SortedSet(SortedSetWrite::Store { to, combination }) => with(to, combination.keys.iter()),
-        Write::List(ListWrite::MultiPop { keys, .. } | ListWrite::PopFirst { keys, .. })
-        | Write::SortedSet(SortedSetWrite::MultiPop { keys, .. } | SortedSetWrite::PopFirst { keys, .. }) => {
-            Touch::Several(keys.iter().collect())
-        }
-        Write::Bitmap(write) if !write.keys().1.is_empty() => {
-            let (to, keys) = write.keys();
-            with(to, keys.iter())
-        }
-        Write::Selection(write) => {
-            let (to, from) = write.keys();
-            both(from, to)
-        }
-        Write::Stream(StreamWrite::ReadGroup { keys, .. }) if keys.len() != 1 => {
-            Touch::Several(keys.iter().collect())
-        }
-        other => Touch::Key(single_key(other).expect("all other writes have a single key")),
+    match (write.scope(), matches!(footprint(write).part, Part::Replaced)) {
+        (WriteScope::Shard, _) => Touch::Shard,
+        (WriteScope::Key(key), true) => Touch::Blindly(key),
+        (WriteScope::Key(key), false) => Touch::Key(key),
+        (scope, true) => Touch::SeveralBlindly(scope.keys()),
+        (scope, false) => Touch::Several(scope.keys()),
     }
 }
 
 /// The keys of a write; none for one of the whole shard.
 pub fn keys_of(write: &Write) -> Vec<&Bytes> {
-    match touch(write) {
-        Touch::Shard => Vec::new(),
-        Touch::Blindly(key) | Touch::Key(key) => vec![key],
-        Touch::SeveralBlindly(keys) | Touch::Several(keys) => keys,
-    }
-}
-
-/// Whether a strong write keeps the marks of the elements that it leaves in the key. This is about
-/// writes of one key that do not name elements.
-fn keeps_elements(write: &Write) -> bool {
-    matches!(
-        write,
-        Write::Key(KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. })
-            | Write::Set(SetWrite::Pop { .. })
-            | Write::SortedSet(SortedSetWrite::Pop { .. } | SortedSetWrite::RemoveRange { .. })
-    )
+    write.scope().keys()
 }
 
 /// Applies a strong write and records it. Returns the dots that the writer now depends on: those of
@@ -244,34 +186,18 @@ fn one(
 /// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
 /// asserts presence or absence.
 fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
+    let may_be_restored = || state.records_births() && state.get(key).is_none();
     !applied.reply.is_error()
-        && match write {
-            Write::Set(SetWrite::Add { .. } | SetWrite::Remove { .. })
-            | Write::Hash(HashWrite::Delete { .. })
-            | Write::Key(KeyWrite::Del { .. } | KeyWrite::Delete { condition: Condition::Always, .. })
-            | Write::SortedSet(SortedSetWrite::Remove { .. }) => true,
-            Write::Set(SetWrite::Store { to, .. })
-            | Write::SortedSet(SortedSetWrite::Store { to, .. } | SortedSetWrite::StoreRange { to, .. }) => {
-                to == key
+        && match footprint(write).asserts {
+            Assertion::Nothing => false,
+            Assertion::Presence => true,
+            Assertion::Destination(to) => to == key,
+            Assertion::Permanence => state.get(key).is_some(),
+            Assertion::Deletion => may_be_restored(),
+            Assertion::DeletionFrom(at_ms) => {
+                i128::from(at_ms) <= i128::from(state.last().wall_ms()) && may_be_restored()
             }
-            Write::SortedSet(SortedSetWrite::Add { options, .. }) => {
-                !(options.nx || options.xx || options.gt || options.lt)
-            }
-            Write::Key(KeyWrite::Persist { .. }) => state.get(key).is_some(),
-            _ => state.records_births() && state.get(key).is_none() && would_delete(write, state.last()),
         }
-}
-
-/// Whether a write would have deleted its key, or might have.
-fn would_delete(write: &Write, at: Timestamp) -> bool {
-    match write {
-        Write::String(
-            StringWrite::GetDel { .. } | StringWrite::DelIfEq { .. } | StringWrite::DelEx { .. },
-        )
-        | Write::Key(KeyWrite::Delete { .. } | KeyWrite::ExpireAfter { after_ms: ..=0, .. }) => true,
-        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => i128::from(*at_ms) <= i128::from(at.wall_ms()),
-        _ => false,
-    }
 }
 
 /// Records a strong write in its key's history.
@@ -280,15 +206,16 @@ fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at
     let mut mark = arbitration.keys.take(key).unwrap_or_else(|| arbitration.implied_history(state, key));
     mark.strong = at;
     mark.resolved_at = mark.resolved_at.max(at);
-    if let Some(names) = named(write) {
-        for name in names {
+    let part = footprint(write).part;
+    if let Part::Named(names) = part {
+        for name in names.to_vec() {
             // An origin that has seen this write has seen all earlier adds of the element.
             mark.elements.put(name, ElementMark { strong: at, ..ElementMark::default() });
             mark.elements.forget_some(name, gc_floor);
         }
     } else {
         mark.whole = at;
-        if !keeps_elements(write) || state.get(key).is_none() {
+        if !matches!(part, Part::Unnamed) || state.get(key).is_none() {
             mark.elements.clear();
         }
     }

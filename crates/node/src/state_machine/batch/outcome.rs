@@ -10,16 +10,18 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::{ShardMachine, arbitration};
 use bytes::Bytes;
+use datatypes::footprint::footprint;
 use proto::batch::Effect;
 use proto::hlc::Timestamp;
-use proto::ops::{HashWrite, KeyWrite, NewId, SetExpiry, Step, StreamWrite, StringWrite, Write};
+use proto::ops::{KeyWrite, Step, Write};
 use proto::tentative::Dots;
 use storage::state::{Item, ShardState};
 
 impl ShardMachine {
     pub(super) fn apply_part(&mut self, at: Timestamp, prepared: &PreparedPart) {
         let part = &prepared.part;
-        let time_matters = !prepared.saved.is_empty() || part.writes().any(depends_on_time);
+        let time_matters =
+            !prepared.saved.is_empty() || part.writes().any(|write| footprint(write).depends_on_time);
         let copies = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
             part.effects.iter().for_each(|effect| trial.effect(effect));
@@ -95,41 +97,4 @@ fn has_expired(item: &Item, at: Timestamp) -> bool {
 
 fn with_version(item: &Item, version: Timestamp) -> Item {
     Item::new(item.value.clone(), version, item.expires_at_ms())
-}
-
-/// Whether a write may have another effect at a later time, on keys that have not expired.
-fn depends_on_time(write: &Write) -> bool {
-    match write {
-        Write::String(write) => !matches!(
-            write,
-            StringWrite::Set { expiry: SetExpiry::Never | SetExpiry::Keep, .. }
-                | StringWrite::MSet { .. }
-                | StringWrite::MSetNx { .. }
-                | StringWrite::IncrBy { .. }
-                | StringWrite::IncrByFloat { .. }
-                | StringWrite::Append { .. }
-                | StringWrite::SetRange { .. }
-                | StringWrite::GetDel { .. }
-        ),
-        Write::Key(write) => {
-            matches!(
-                write,
-                KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. } | KeyWrite::Restore { .. }
-            )
-        }
-        Write::Hash(write) => {
-            matches!(write, HashWrite::Expire { .. } | HashWrite::SetEx { .. } | HashWrite::GetEx { .. })
-        }
-        Write::Stream(write) => !matches!(
-            write,
-            StreamWrite::Add { id: NewId::Given(_), .. }
-                | StreamWrite::Delete { .. }
-                | StreamWrite::DeleteEx { .. }
-                | StreamWrite::Trim { .. }
-                | StreamWrite::Acknowledge { .. }
-        ),
-        Write::Set(_) | Write::List(_) | Write::SortedSet(_) | Write::Bitmap(_) | Write::Selection(_) => {
-            false
-        }
-    }
 }

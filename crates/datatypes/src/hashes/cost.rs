@@ -1,0 +1,67 @@
+//! The cost of the operations on hashes.
+
+use crate::collection::look;
+use crate::effort::drawn;
+use crate::growth::Addition;
+use crate::work::Task;
+use proto::ops::{HashRead, HashWrite};
+use storage::state::{Hash, ShardState};
+
+pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
+    match read {
+        HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => {
+            look::<Hash>(state, key).ok().flatten().map_or(0, |hash| hash.len())
+        }
+        HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),
+        HashRead::RandomField { count, .. } => drawn(count),
+        HashRead::Scan { scan, .. } | HashRead::ScanNames { scan, .. } => scan.count as usize,
+        HashRead::Get { .. } | HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::StrLen { .. } => 1,
+    }
+}
+
+pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
+    match read {
+        HashRead::Get { .. }
+        | HashRead::MGet { .. }
+        | HashRead::GetAll { .. }
+        | HashRead::Keys { .. }
+        | HashRead::Values { .. }
+        | HashRead::Len { .. }
+        | HashRead::Exists { .. }
+        | HashRead::StrLen { .. }
+        | HashRead::Scan { .. }
+        | HashRead::RandomField { .. }
+        | HashRead::Ttl { .. }
+        | HashRead::ScanNames { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn write_task(write: &HashWrite) -> Task<'_> {
+    match write {
+        HashWrite::GetEx { key, fields, .. } => Task::ReturnsFields(key, fields),
+        HashWrite::Set { .. }
+        | HashWrite::SetNx { .. }
+        | HashWrite::Delete { .. }
+        | HashWrite::IncrBy { .. }
+        | HashWrite::IncrByFloat { .. }
+        | HashWrite::Expire { .. }
+        | HashWrite::Persist { .. }
+        | HashWrite::SetEx { .. }
+        | HashWrite::GetDel { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn addition(write: &HashWrite) -> Addition<'_> {
+    match write {
+        HashWrite::Set { fields, .. } => Addition::Elements(fields.len()),
+        HashWrite::Expire { fields, .. } => Addition::Elements(fields.len()),
+        // Each may also get an expiry.
+        HashWrite::SetEx { fields, .. } => Addition::Elements(2 * fields.len()),
+        HashWrite::SetNx { .. } | HashWrite::IncrBy { .. } => Addition::Elements(1),
+        HashWrite::IncrByFloat { .. } => Addition::Float,
+        HashWrite::Delete { .. }
+        | HashWrite::Persist { .. }
+        | HashWrite::GetEx { .. }
+        | HashWrite::GetDel { .. } => Addition::Nothing,
+    }
+}

@@ -1,0 +1,86 @@
+//! The cost of the operations on keys of any type.
+
+use crate::collection::bytes_of;
+use crate::growth::{Addition, Size};
+use crate::work::Task;
+use proto::ops::{ItemPart, KeyRead, KeySpaceRead, KeyWrite};
+use std::slice::from_ref;
+use storage::state::ShardState;
+
+pub(crate) fn effort(state: &ShardState, read: &KeyRead) -> usize {
+    match read {
+        KeyRead::Exists { keys } | KeyRead::Versions { keys } => keys.len(),
+        KeyRead::Items { keys, part: ItemPart::Whole } => {
+            keys.iter().map(|key| 1 + bytes_of(state, key) as usize / 64).sum()
+        }
+        KeyRead::Items { keys, .. } => keys.len(),
+        KeyRead::Keys { .. } => state.len(),
+        KeyRead::Scan { count, .. }
+        | KeyRead::KeysInSlot { count, .. }
+        | KeyRead::Database { read: KeySpaceRead::Scan { count, .. }, .. } => *count as usize,
+        KeyRead::Database { database, read: KeySpaceRead::Keys { .. } } => state.len_in(*database),
+        KeyRead::Type { .. }
+        | KeyRead::Ttl { .. }
+        | KeyRead::Object { .. }
+        | KeyRead::MemoryUsage { .. }
+        | KeyRead::Count
+        | KeyRead::RandomKey { .. }
+        | KeyRead::CountInSlot { .. }
+        | KeyRead::Conflicts { .. }
+        | KeyRead::Database { .. }
+        | KeyRead::RevisedEncoding { .. } => 1,
+    }
+}
+
+pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
+    match read {
+        KeyRead::Keys { .. } => Task::ListsKeys(None),
+        KeyRead::Database { database, read: KeySpaceRead::Keys { .. } } => Task::ListsKeys(Some(*database)),
+        KeyRead::Exists { .. }
+        | KeyRead::Type { .. }
+        | KeyRead::Ttl { .. }
+        | KeyRead::Object { .. }
+        | KeyRead::MemoryUsage { .. }
+        | KeyRead::Count
+        | KeyRead::Scan { .. }
+        | KeyRead::RandomKey { .. }
+        | KeyRead::CountInSlot { .. }
+        | KeyRead::KeysInSlot { .. }
+        | KeyRead::Conflicts { .. }
+        | KeyRead::Versions { .. }
+        | KeyRead::Database { .. }
+        | KeyRead::Items { .. }
+        | KeyRead::RevisedEncoding { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
+    match write {
+        KeyWrite::Del { .. }
+        | KeyWrite::Delete { .. }
+        | KeyWrite::ExpireAfter { .. }
+        | KeyWrite::ExpireAt { .. }
+        | KeyWrite::Persist { .. }
+        | KeyWrite::Rename { .. }
+        | KeyWrite::Copy { .. }
+        | KeyWrite::Flush
+        | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::Restore { .. }
+        | KeyWrite::Move { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn addition(write: &KeyWrite) -> Addition<'_> {
+    match write {
+        KeyWrite::Copy { from, to, .. } => Addition::Made { size: Size::Largest, from: from_ref(from), to },
+        KeyWrite::Restore { .. } => Addition::Elements(1),
+        KeyWrite::Rename { to, .. } | KeyWrite::Move { to, .. } => Addition::Moved { to },
+        KeyWrite::Del { .. }
+        | KeyWrite::Delete { .. }
+        | KeyWrite::ExpireAfter { .. }
+        | KeyWrite::ExpireAt { .. }
+        | KeyWrite::Persist { .. }
+        | KeyWrite::Flush
+        | KeyWrite::FlushDatabase { .. } => Addition::Nothing,
+    }
+}

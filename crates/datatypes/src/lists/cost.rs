@@ -1,0 +1,48 @@
+//! The cost of the operations on lists.
+
+use super::{between, len};
+use crate::growth::Addition;
+use crate::work::Task;
+use proto::ops::{ListRead, ListWrite};
+use storage::state::ShardState;
+
+pub(crate) fn effort(state: &ShardState, read: &ListRead) -> usize {
+    match read {
+        ListRead::Range { key, start, stop } => between(*start, *stop, len(state, key)).len(),
+        ListRead::Position { key, .. } => len(state, key),
+        ListRead::Len { .. } | ListRead::Index { .. } => 1,
+    }
+}
+
+pub(crate) fn read_task(read: &ListRead) -> Task<'_> {
+    match read {
+        ListRead::Position { key, .. } => Task::Searches(key),
+        ListRead::Range { .. } | ListRead::Len { .. } | ListRead::Index { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn write_task(write: &ListWrite) -> Task<'_> {
+    match write {
+        ListWrite::Remove { key, .. } | ListWrite::Insert { key, .. } => Task::Searches(key),
+        ListWrite::Push { .. }
+        | ListWrite::Pop { .. }
+        | ListWrite::MultiPop { .. }
+        | ListWrite::Set { .. }
+        | ListWrite::Trim { .. }
+        | ListWrite::Move { .. }
+        | ListWrite::PopFirst { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn addition(write: &ListWrite) -> Addition<'_> {
+    match write {
+        ListWrite::Push { values, .. } => Addition::Elements(values.len()),
+        ListWrite::Insert { .. } | ListWrite::Set { .. } => Addition::Elements(1),
+        ListWrite::Move { to, .. } => Addition::Moved { to },
+        ListWrite::Pop { .. }
+        | ListWrite::MultiPop { .. }
+        | ListWrite::Remove { .. }
+        | ListWrite::Trim { .. }
+        | ListWrite::PopFirst { .. } => Addition::Nothing,
+    }
+}

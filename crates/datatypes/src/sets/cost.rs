@@ -1,0 +1,54 @@
+//! The cost of the operations on sets.
+
+use crate::effort::drawn;
+use crate::growth::{Addition, Size};
+use crate::sorted_sets::unions::members;
+use crate::work::Task;
+use proto::ops::{SetOperation, SetRead, SetWrite};
+use storage::state::ShardState;
+
+pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
+    match read {
+        SetRead::Members { key } => members(state, key),
+        SetRead::AreMembers { members, .. } => members.len(),
+        SetRead::RandomMember { count, .. } => drawn(count),
+        SetRead::Scan { scan, .. } => scan.count as usize,
+        SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => {
+            keys.iter().map(|key| members(state, key)).sum()
+        }
+        SetRead::IsMember { .. } | SetRead::Card { .. } => 1,
+    }
+}
+
+pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
+    match read {
+        SetRead::Combine { keys, operation } => Task::Combines(keys, *operation),
+        SetRead::InterCard { keys, .. } => Task::Combines(keys, SetOperation::Intersection),
+        SetRead::Members { .. }
+        | SetRead::IsMember { .. }
+        | SetRead::AreMembers { .. }
+        | SetRead::Card { .. }
+        | SetRead::RandomMember { .. }
+        | SetRead::Scan { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn write_task(write: &SetWrite) -> Task<'_> {
+    match write {
+        SetWrite::Store { keys, operation, .. } => Task::Combines(keys, *operation),
+        SetWrite::Add { .. } | SetWrite::Remove { .. } | SetWrite::Pop { .. } | SetWrite::Move { .. } => {
+            Task::Bounded
+        }
+    }
+}
+
+pub(crate) fn addition(write: &SetWrite) -> Addition<'_> {
+    match write {
+        SetWrite::Add { members, .. } => Addition::Elements(members.len()),
+        SetWrite::Store { to, keys, operation } => {
+            Addition::Made { size: Size::Combined(*operation), from: keys, to }
+        }
+        SetWrite::Move { to, .. } => Addition::Moved { to },
+        SetWrite::Remove { .. } | SetWrite::Pop { .. } => Addition::Nothing,
+    }
+}

@@ -1,0 +1,75 @@
+//! The cost of the operations on sorted sets.
+
+use super::selected_len;
+use super::unions::members;
+use crate::effort::drawn;
+use crate::growth::{Addition, Size};
+use crate::work::Task;
+use proto::ops::{SetOperation, SortedSetRead, SortedSetWrite};
+use std::slice::from_ref;
+use storage::state::ShardState;
+
+pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
+    match read {
+        SortedSetRead::Scores { members, .. } => members.len(),
+        SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
+        SortedSetRead::RandomMember { count, .. } => drawn(count),
+        SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
+        SortedSetRead::Combine { combination, .. } => {
+            combination.keys.iter().map(|key| members(state, key)).sum()
+        }
+        SortedSetRead::InterCard { keys, .. } => keys.iter().map(|key| members(state, key)).sum(),
+        SortedSetRead::Score { .. }
+        | SortedSetRead::Card { .. }
+        | SortedSetRead::Count { .. }
+        | SortedSetRead::Rank { .. } => 1,
+    }
+}
+
+pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
+    match read {
+        SortedSetRead::Combine { combination, .. } => {
+            Task::Combines(&combination.keys, combination.operation)
+        }
+        SortedSetRead::InterCard { keys, .. } => Task::Combines(keys, SetOperation::Intersection),
+        SortedSetRead::Score { .. }
+        | SortedSetRead::Scores { .. }
+        | SortedSetRead::Card { .. }
+        | SortedSetRead::Count { .. }
+        | SortedSetRead::Range { .. }
+        | SortedSetRead::Rank { .. }
+        | SortedSetRead::Scan { .. }
+        | SortedSetRead::RandomMember { .. }
+        | SortedSetRead::RevisedScan { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn write_task(write: &SortedSetWrite) -> Task<'_> {
+    match write {
+        SortedSetWrite::Store { combination, .. } => Task::Combines(&combination.keys, combination.operation),
+        SortedSetWrite::StoreRange { from, query, .. } => Task::StoresRange(from, query),
+        SortedSetWrite::Add { .. }
+        | SortedSetWrite::Remove { .. }
+        | SortedSetWrite::RemoveRange { .. }
+        | SortedSetWrite::Pop { .. }
+        | SortedSetWrite::MultiPop { .. }
+        | SortedSetWrite::PopFirst { .. } => Task::Bounded,
+    }
+}
+
+pub(crate) fn addition(write: &SortedSetWrite) -> Addition<'_> {
+    match write {
+        SortedSetWrite::Add { members, .. } => Addition::Elements(members.len()),
+        SortedSetWrite::Store { to, combination } => {
+            Addition::Made { size: Size::Scored(combination.operation), from: &combination.keys, to }
+        }
+        SortedSetWrite::StoreRange { to, from, query } => {
+            Addition::Made { size: Size::Range(from, query), from: from_ref(from), to }
+        }
+        SortedSetWrite::Remove { .. }
+        | SortedSetWrite::RemoveRange { .. }
+        | SortedSetWrite::Pop { .. }
+        | SortedSetWrite::MultiPop { .. }
+        | SortedSetWrite::PopFirst { .. } => Addition::Nothing,
+    }
+}

@@ -1,0 +1,75 @@
+//! The cost of the operations on strings.
+
+use crate::collection::bytes_of;
+use crate::growth::{Addition, Size};
+use crate::work::Task;
+use proto::limits::MAX_VALUE_BYTES;
+use proto::ops::{Condition, StringRead, StringWrite};
+use storage::state::ShardState;
+
+#[inline]
+pub(crate) fn effort(state: &ShardState, read: &StringRead) -> usize {
+    match read {
+        StringRead::MGet { keys } => keys.len(),
+        StringRead::Digest { key } => 1 + bytes_of(state, key) as usize / 1_024,
+        StringRead::Lcs { first, second, .. } => {
+            (bytes_of(state, first) as usize).saturating_mul(bytes_of(state, second) as usize) / 64
+        }
+        StringRead::Get { .. } | StringRead::StrLen { .. } | StringRead::GetRange { .. } => 1,
+    }
+}
+
+#[inline]
+pub(crate) fn read_task(read: &StringRead) -> Task<'_> {
+    match read {
+        StringRead::Digest { key } => Task::Scans(key),
+        StringRead::Lcs { first, second, .. } => Task::Compares(first, second),
+        StringRead::Get { .. }
+        | StringRead::StrLen { .. }
+        | StringRead::GetRange { .. }
+        | StringRead::MGet { .. } => Task::Bounded,
+    }
+}
+
+#[inline]
+pub(crate) fn write_task(write: &StringWrite) -> Task<'_> {
+    match write {
+        StringWrite::Append { key, .. }
+        | StringWrite::SetRange { key, .. }
+        | StringWrite::Set { key, condition: Condition::Digest { .. }, .. }
+        | StringWrite::DelEx { key, condition: Condition::Digest { .. } } => Task::Scans(key),
+        StringWrite::GetEx { key, .. } => Task::ReturnsString(key),
+        StringWrite::Set { .. }
+        | StringWrite::Put { .. }
+        | StringWrite::GetDel { .. }
+        | StringWrite::IncrBy { .. }
+        | StringWrite::IncrByFloat { .. }
+        | StringWrite::MSet { .. }
+        | StringWrite::MSetNx { .. }
+        | StringWrite::DelIfEq { .. }
+        | StringWrite::MSetEx { .. }
+        | StringWrite::DelEx { .. } => Task::Bounded,
+    }
+}
+
+#[inline]
+pub(crate) fn addition(write: &StringWrite) -> Addition<'_> {
+    match write {
+        StringWrite::Set { .. }
+        | StringWrite::Put { .. }
+        | StringWrite::Append { .. }
+        | StringWrite::IncrBy { .. } => Addition::Elements(1),
+        StringWrite::IncrByFloat { .. } => Addition::Float,
+        StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs } => Addition::Elements(pairs.len()),
+        // Each may also get an expiry.
+        StringWrite::MSetEx { pairs, .. } => Addition::Elements(2 * pairs.len()),
+        StringWrite::SetRange { key, offset, value } => {
+            let end = offset.saturating_add(value.len() as u64).min(MAX_VALUE_BYTES as u64);
+            Addition::Made { size: Size::Bytes(end), from: &[], to: key }
+        }
+        StringWrite::GetEx { .. }
+        | StringWrite::GetDel { .. }
+        | StringWrite::DelIfEq { .. }
+        | StringWrite::DelEx { .. } => Addition::Nothing,
+    }
+}
