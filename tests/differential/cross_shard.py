@@ -3,13 +3,11 @@
 In database 0 without a hash tag, their keys are in different shards. Elsewhere they run as a control.
 """
 
-from itertools import filterfalse
 
 from batches import INTERPRETER, interpret, transaction
 from clients import Client, settles
 from command import Command, command
 from episode import DATABASES, Episode
-from known import repeated_key_has_one_event
 from pubsub import drain
 from resp import Reply, words
 
@@ -160,7 +158,7 @@ def notifications(episode: Episode) -> None:
     set_notifications(episode, "KA")
     try:
         commands = draw(episode, SEVERAL_KEYS, 6) + [episode.generator.expand(template) for template in FIELD_EXPIRIES]
-        for each in filterfalse(repeated_key_has_one_event, commands):
+        for each in commands:
             if episode.random.random() < 0.5:
                 episode.run(episode.client(), each)
             else:

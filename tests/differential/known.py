@@ -370,11 +370,6 @@ def expired_msetex_uses_memory(case: Case) -> bool:
 # Quartet's design.
 
 
-def repeated_key_has_one_event(command: Command) -> bool:
-    """MSET and its variants emit one event for a key that they set twice, so the test of events omits such commands."""
-    return command.name.startswith("MSET") and any(command.argv.count(key) > 1 for key in command.keys)
-
-
 @avoided
 def no_cached_cardinality(command: Command) -> Argv | None:
     """PFCOUNT is a pure read and does not cache its result in the value. Redis does not either when given several keys."""

@@ -6,6 +6,8 @@
 //!
 //! The leader enforces the memory limit before it proposes a write (`growth`).
 
+use crate::report::Report;
+use crate::writer::Writer;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyWrite, Write, single_key};
 use proto::reply::Reply;
@@ -22,18 +24,23 @@ pub struct Applied {
 }
 
 /// Applies a write at its commit timestamp. Keys that expire by then are absent first.
-#[inline]
 pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
+    apply_reporting(state, ts, write, &mut Report::new(false))
+}
+
+/// Like [`apply`], and adds the write's changes to a report.
+#[inline]
+pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, report: &mut Report) -> Applied {
     state.advance(ts);
-    if let Some((key, value)) = write.as_plain_set() {
+    if let Some((key, value)) = write.as_plain_set().filter(|_| !report.lists_events()) {
         state.put_string(key, value, ts);
         return Applied { reply: Reply::OK, version: ts };
     }
-    apply_by_type(state, ts, write)
+    apply_by_type(&mut Writer::new(state, report), write)
 }
 
-fn apply_by_type(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
-    let reply = for_type!(Write, write, datatype, write => datatype::apply(state, ts, write));
+fn apply_by_type(state: &mut Writer<'_>, write: &Write) -> Applied {
+    let reply = for_type!(Write, write, datatype, write => datatype::apply(state, write));
     let version = single_key(write).map_or(Timestamp::ZERO, |key| state.version_of(key));
     Applied { reply, version }
 }

@@ -1,15 +1,15 @@
-//! Helpers for collection commands: lookup, in-place edits, storing a result, and reply size
-//! limits.
+//! Helpers for collection commands: lookup, storing a result, and reply size limits.
 //!
 //! Invariants:
-//! * A change is made in place ([`ShardState::edit`]), so its cost does not grow with the
+//! * A change is made in place (`Writer::edit`), so its cost does not grow with the
 //!   collection.
 //! * No key holds an empty collection.
 //! * A reply larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the limit is
 //!   `MAX_POPPED_BYTES`, and it is checked before anything is removed.
 
+use crate::report::Event;
+use crate::writer::Writer;
 use proto::glob::Pattern;
-use proto::hlc::Timestamp;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
@@ -39,43 +39,19 @@ pub(crate) fn look_all<'a, C: Collection + 'a>(
     keys.iter().map(|key| look(state, key)).collect()
 }
 
-/// Changes a key's collection, or makes one. `change` also returns whether it changed anything. The
-/// key must not hold anything else.
-///
-/// # Panics
-/// If it does. [`look`] checks that.
-pub(crate) fn edit<C: Collection, R>(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    change: impl FnOnce(&mut C) -> (R, bool),
-) -> R {
-    if state.get(key).is_none() {
-        let mut collection = C::default();
-        let (result, changed) = change(&mut collection);
-        if changed {
-            state.put(key, Item::new(collection.into_value(), ts, None));
-        }
-        return result;
-    }
-    state
-        .edit(key, ts, |value| change(C::of_mut(value).expect("the caller checked the type")))
-        .expect("the key exists")
-}
-
 /// Stores a collection in place of whatever the key holds, expiry included. An empty one deletes
 /// the key. Returns the number of elements as a reply.
 pub(crate) fn store<C: Collection>(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     collection: C,
     len: usize,
+    event: Event,
 ) -> Reply {
     if len == 0 {
-        state.remove(key, ts);
+        state.remove(key, Event::DEL);
     } else {
-        state.put(key, Item::new(collection.into_value(), ts, None));
+        state.put(key, Item::new(collection.into_value(), state.ts(), None), &[event]);
     }
     count(len)
 }

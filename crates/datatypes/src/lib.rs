@@ -5,6 +5,7 @@
 //! type. They share `collection`, `long_double` and `random`. Each has the same parts:
 //!
 //! * `apply` and `read` execute its operations on a [`ShardState`](storage::state::ShardState).
+//!   `apply` changes it only through a `writer`, which fills a [`Report`].
 //! * `cost` describes them to the estimates: [`effort`] for the elements that a read visits,
 //!   [`work`] for CPU time, and [`growth`] for memory.
 //! * `footprint` describes its writes to arbitration and to batches ([`footprint`]).
@@ -74,13 +75,16 @@ mod lists;
 mod long_double;
 pub mod random;
 mod read;
+mod report;
 pub mod selections;
 mod sets;
 pub mod sorted_sets;
 mod streams;
 mod strings;
 pub mod work;
+mod writer;
 
-pub use apply::{Applied, apply, flush_copy};
+pub use apply::{Applied, apply, apply_reporting, flush_copy};
 pub use growth::grows;
 pub use read::read;
+pub use report::{Event, Report};

@@ -12,8 +12,8 @@
 //! with v + 1. The cache is never used here and always marked as stale.
 
 use super::{put_hyperloglog, string};
+use crate::writer::Writer;
 use bytes::Bytes;
-use proto::hlc::Timestamp;
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -209,12 +209,7 @@ fn sketch(state: &ShardState, key: &[u8]) -> Result<Option<HyperLogLog>, Reply> 
     state.get(key).map(|_| HyperLogLog::decode(bytes)).transpose()
 }
 
-pub(super) fn add(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    elements: &[Bytes],
-) -> Result<Reply, Reply> {
+pub(super) fn add(state: &mut Writer<'_>, key: &[u8], elements: &[Bytes]) -> Result<Reply, Reply> {
     let bytes = string(state, key)?;
     if bytes.len() == DENSE_BYTES && bytes.starts_with(b"HYLL\0") {
         let body = &bytes[HEADER_BYTES..];
@@ -226,7 +221,7 @@ pub(super) fn add(
                 let body = &mut changed[HEADER_BYTES..];
                 set_register(body, *at, register(body, *at).max(*value));
             }
-            put_hyperloglog(state, ts, key, changed);
+            put_hyperloglog(state, key, changed);
         }
         return Ok(Reply::Int((!grown.is_empty()).into()));
     }
@@ -237,7 +232,7 @@ pub(super) fn add(
         changes |= sketch.add(element);
     }
     if changes {
-        put_hyperloglog(state, ts, key, sketch.encode());
+        put_hyperloglog(state, key, sketch.encode());
     }
     Ok(Reply::Int(changes.into()))
 }
@@ -252,14 +247,9 @@ fn joined<'a>(state: &ShardState, keys: impl Iterator<Item = &'a [u8]>) -> Resul
     Ok(all)
 }
 
-pub(super) fn merge(
-    state: &mut ShardState,
-    ts: Timestamp,
-    to: &[u8],
-    keys: &[Bytes],
-) -> Result<Reply, Reply> {
+pub(super) fn merge(state: &mut Writer<'_>, to: &[u8], keys: &[Bytes]) -> Result<Reply, Reply> {
     let all = joined(state, std::iter::once(to).chain(keys.iter().map(|key| &key[..])))?;
-    put_hyperloglog(state, ts, to, all.encode());
+    put_hyperloglog(state, to, all.encode());
     Ok(Reply::OK)
 }
 

@@ -5,21 +5,33 @@ pub(crate) mod footprint;
 mod hyperloglog;
 
 use crate::collection::either;
-use crate::strings::{content, replace};
+use crate::report::{Event, Transfer};
+use crate::strings::{SET, content, replace};
+use crate::writer::Writer;
 use bytes::Bytes;
-use proto::hlc::Timestamp;
 use proto::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
 use proto::reply::Reply;
 use storage::state::{Blob, Item, ShardState, Value};
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &BitmapWrite) -> Reply {
+const PFADD: Event = Event::string("pfadd");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &BitmapWrite) -> Reply {
     either(match write {
-        BitmapWrite::Set { key, offset, bit } => set(state, ts, key, *offset, *bit),
-        BitmapWrite::Fields { key, steps } => fields(state, ts, key, steps),
-        BitmapWrite::Combine { to, keys, operation } => combine(state, ts, to, keys, *operation),
-        BitmapWrite::HyperLogLogAdd { key, elements } => hyperloglog::add(state, ts, key, elements),
-        BitmapWrite::HyperLogLogMerge { to, keys } => hyperloglog::merge(state, ts, to, keys),
+        BitmapWrite::Set { key, offset, bit } => set(state, key, *offset, *bit),
+        BitmapWrite::Fields { key, steps } => fields(state, key, steps),
+        BitmapWrite::Combine { to, keys, operation } => combine(state, to, keys, *operation),
+        BitmapWrite::HyperLogLogAdd { key, elements } => hyperloglog::add(state, key, elements),
+        BitmapWrite::HyperLogLogMerge { to, keys } => hyperloglog::merge(state, to, keys),
     })
+}
+
+/// The events of a write that stores a result.
+pub(crate) fn transfer(write: &BitmapWrite) -> Option<Transfer> {
+    match write {
+        BitmapWrite::Combine { .. } => Some(Transfer::of_result(SET)),
+        BitmapWrite::HyperLogLogMerge { .. } => Some(Transfer::of_result(PFADD)),
+        BitmapWrite::Set { .. } | BitmapWrite::Fields { .. } | BitmapWrite::HyperLogLogAdd { .. } => None,
+    }
 }
 
 pub(crate) fn read(state: &ShardState, read: &BitmapRead) -> Reply {
@@ -79,17 +91,22 @@ fn copy(bytes: &[u8], bits: u64) -> Vec<u8> {
     copy
 }
 
-fn put(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
+fn put(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>) {
+    let ts = state.ts();
     let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put_changed(key, Item::new(Value::String(Blob::from(bytes)), ts, expires_at_ms).edited());
+    state.put_changed(
+        key,
+        Item::new(Value::String(Blob::from(bytes)), ts, expires_at_ms).edited(),
+        Event::string("setbit"),
+    );
 }
 
-fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {
+fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {
     let old = string(state, key)?;
     let before = bit_at(old, offset);
     let mut bytes = copy(old, offset + 1);
     put_bit(&mut bytes, offset, bit);
-    put(state, ts, key, bytes);
+    put(state, key, bytes);
     Ok(Reply::Int(before.into()))
 }
 
@@ -140,12 +157,12 @@ fn position(bytes: &[u8], bit: bool, range: BitRange) -> Option<u64> {
 }
 
 fn combine(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     to: &[u8],
     keys: &[Bytes],
     operation: BitOperation,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let sources = keys.iter().map(|key| string(state, key)).collect::<Result<Vec<_>, _>>()?;
     let len = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     let mut result = copy(sources[0], len as u64 * 8);
@@ -164,9 +181,9 @@ fn combine(
         }
     }
     if len == 0 {
-        state.remove(to, ts);
+        state.remove(to, Event::DEL);
     } else {
-        state.put(to, Item::new(Value::String(Blob::from(result)), ts, None));
+        state.put(to, Item::new(Value::String(Blob::from(result)), ts, None), &[SET]);
     }
     Ok(Reply::Int(len as i64))
 }
@@ -203,7 +220,7 @@ fn fitted(field: BitField, number: i128, overflow: Overflow) -> Option<i128> {
     }
 }
 
-fn fields(state: &mut ShardState, ts: Timestamp, key: &[u8], steps: &[BitStep]) -> Result<Reply, Reply> {
+fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply, Reply> {
     let end = |field: &BitField| field.offset_bits + u64::from(field.width_bits);
     let written = steps.iter().filter_map(|step| match step {
         BitStep::Set(field, ..) | BitStep::IncrBy(field, ..) => Some(end(field)),
@@ -234,13 +251,13 @@ fn fields(state: &mut ShardState, ts: Timestamp, key: &[u8], steps: &[BitStep]) 
         let shown = if answers_old { new.map(|_| old) } else { new };
         replies.push(shown.map_or(Reply::Nil, |number| Reply::Int(number as i64)));
     }
-    put(state, ts, key, bytes);
+    put(state, key, bytes);
     Ok(Reply::Array(replies))
 }
 
 /// Replaces the value of a HyperLogLog and keeps its expiry.
-pub(crate) fn put_hyperloglog(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
-    replace(state, ts, key, Blob::from(bytes));
+pub(crate) fn put_hyperloglog(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>) {
+    replace(state, key, Blob::from(bytes), PFADD);
 }
 
 #[cfg(test)]

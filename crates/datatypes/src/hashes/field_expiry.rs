@@ -3,13 +3,16 @@
 //!
 //! `state_machine::expiring` removes fields when they are due.
 
-use crate::collection::{bounded_pops, bulk, edit, look};
+use super::{DELETE, SET};
+use crate::collection::{bounded_pops, bulk, look};
 use crate::keys::expiry::is_met;
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
-use storage::state::{Field, Hash, ShardState};
+use storage::state::{Field, Hash};
 
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
@@ -17,16 +20,28 @@ const NOT_MET: i64 = 0;
 const DONE: i64 = 1;
 const DELETED: i64 = 2;
 
+const PERSIST: Event = Event::hash("hpersist");
+
+/// The event of giving fields this expiry.
+fn event_of(ts: Timestamp, expiry: SetExpiry) -> Event {
+    match expiry {
+        SetExpiry::Never | SetExpiry::Keep => PERSIST,
+        SetExpiry::AfterMs(0) => DELETE,
+        SetExpiry::AtMs(ms) if ms <= ts.wall_ms() => DELETE,
+        SetExpiry::AfterMs(_) | SetExpiry::AtMs(_) => Event::hash("hexpire"),
+    }
+}
+
 /// Changes each of the fields that is there.
 fn each(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     fields: &[Bytes],
+    event: Event,
     change: impl Fn(&mut Hash, &[u8]) -> i64,
 ) -> Result<Reply, Reply> {
     look::<Hash>(state, key)?;
-    Ok(edit(state, ts, key, |hash: &mut Hash| {
+    Ok(state.edit(key, &[event], |hash: &mut Hash| {
         let one = |field: &Bytes| if hash.contains(field) { change(hash, field) } else { NO_FIELD };
         let answers: Vec<i64> = fields.iter().map(one).collect();
         let is_changed = answers.iter().any(|answer| matches!(*answer, DONE | DELETED));
@@ -35,14 +50,14 @@ fn each(
 }
 
 pub(super) fn expire(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     fields: &[Bytes],
     at_ms: u64,
     condition: ExpireCondition,
 ) -> Result<Reply, Reply> {
-    each(state, ts, key, fields, |hash, field| {
+    let ts = state.ts();
+    each(state, key, fields, event_of(ts, SetExpiry::AtMs(at_ms)), |hash, field| {
         if !is_met(condition, hash.expiry_ms(field), at_ms) {
             NOT_MET
         } else if at_ms <= ts.wall_ms() {
@@ -55,13 +70,8 @@ pub(super) fn expire(
     })
 }
 
-pub(super) fn persist(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    fields: &[Bytes],
-) -> Result<Reply, Reply> {
-    each(state, ts, key, fields, |hash, field| if hash.persist(field) { DONE } else { NO_EXPIRY })
+pub(super) fn persist(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {
+    each(state, key, fields, PERSIST, |hash, field| if hash.persist(field) { DONE } else { NO_EXPIRY })
 }
 
 /// Gives an existing field an expiry. Returns whether that is a change.
@@ -82,40 +92,49 @@ fn assign(hash: &mut Hash, ts: Timestamp, field: &[u8], expiry: SetExpiry) -> bo
 
 /// HSETEX.
 pub(super) fn set(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     fields: &[(Bytes, Bytes)],
     expiry: SetExpiry,
     presence: Presence,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let old = look::<Hash>(state, key)?;
     if !fields.iter().all(|(field, _)| presence.allows(old.is_some_and(|hash| hash.contains(field)))) {
         return Ok(Reply::Int(0));
     }
     let existed = old.is_some();
-    Ok(edit(state, ts, key, |hash: &mut Hash| {
+    let events: &[Event] = match expiry {
+        SetExpiry::Never | SetExpiry::Keep => &[SET],
+        SetExpiry::AfterMs(_) | SetExpiry::AtMs(_) => &[SET, event_of(ts, expiry)],
+    };
+    let is_stored = state.edit(key, events, |hash: &mut Hash| {
         for (field, value) in fields {
             hash.update(Field::new(field, value));
             assign(hash, ts, field, expiry);
         }
-        (Reply::Int(1), existed || !hash.is_empty())
-    }))
+        let is_stored = existed || !hash.is_empty();
+        (is_stored, is_stored)
+    });
+    if !is_stored {
+        state.pass_through(key, events);
+    }
+    Ok(Reply::Int(1))
 }
 
 /// HGETEX, and HGETDEL as an expiry in the past.
 pub(super) fn get(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     fields: &[Bytes],
     expiry: SetExpiry,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let old = look::<Hash>(state, key)?;
     let value =
         |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, |field| bulk(&field.value));
     let mut values = bounded_pops(fields.iter().map(value))?;
-    Ok(edit(state, ts, key, |hash: &mut Hash| {
+    Ok(state.edit(key, &[event_of(ts, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;
         for (field, value) in fields.iter().zip(&mut values) {
             // A repeated field may have just been deleted.

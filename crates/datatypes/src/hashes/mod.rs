@@ -4,33 +4,38 @@ pub(crate) mod cost;
 mod field_expiry;
 pub(crate) mod footprint;
 
-use crate::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
+use crate::collection::{bounded, bounded_pairs, bulk, count, either, look, scan};
 use crate::long_double::LongDouble;
 use crate::random::SeededRandom;
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
-use proto::hlc::Timestamp;
 use proto::ops::{HashRead, HashWrite, SetExpiry};
 use proto::reply::Reply;
 use storage::state::{Blob, Element, Field, Hash, ShardState};
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &HashWrite) -> Reply {
+const SET: Event = Event::hash("hset");
+const DELETE: Event = Event::hash("hdel");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &HashWrite) -> Reply {
+    let ts = state.ts();
     either(match write {
-        HashWrite::Set { key, fields, ok_reply } => set(state, ts, key, fields, *ok_reply),
-        HashWrite::SetNx { key, field, value } => set_if_absent(state, ts, key, field, value),
-        HashWrite::Delete { key, fields } => delete(state, ts, key, fields),
-        HashWrite::IncrBy { key, field, delta } => increase(state, ts, key, field, *delta),
-        HashWrite::IncrByFloat { key, field, delta } => increase_float(state, ts, key, field, delta),
+        HashWrite::Set { key, fields, ok_reply } => set(state, key, fields, *ok_reply),
+        HashWrite::SetNx { key, field, value } => set_if_absent(state, key, field, value),
+        HashWrite::Delete { key, fields } => delete(state, key, fields),
+        HashWrite::IncrBy { key, field, delta } => increase(state, key, field, *delta),
+        HashWrite::IncrByFloat { key, field, delta } => increase_float(state, key, field, delta),
         HashWrite::Expire { key, fields, ms, is_relative, condition } => {
             let at_ms = if *is_relative { ts.wall_ms().saturating_add(*ms) } else { *ms };
-            field_expiry::expire(state, ts, key, fields, at_ms, *condition)
+            field_expiry::expire(state, key, fields, at_ms, *condition)
         }
-        HashWrite::Persist { key, fields } => field_expiry::persist(state, ts, key, fields),
+        HashWrite::Persist { key, fields } => field_expiry::persist(state, key, fields),
         HashWrite::SetEx { key, fields, expiry, presence } => {
-            field_expiry::set(state, ts, key, fields, *expiry, *presence)
+            field_expiry::set(state, key, fields, *expiry, *presence)
         }
-        HashWrite::GetEx { key, fields, expiry } => field_expiry::get(state, ts, key, fields, *expiry),
-        HashWrite::GetDel { key, fields } => field_expiry::get(state, ts, key, fields, SetExpiry::AtMs(0)),
+        HashWrite::GetEx { key, fields, expiry } => field_expiry::get(state, key, fields, *expiry),
+        HashWrite::GetDel { key, fields } => field_expiry::get(state, key, fields, SetExpiry::AtMs(0)),
     })
 }
 
@@ -100,56 +105,43 @@ fn value_of<'a>(hash: &'a Hash, field: &[u8]) -> Option<&'a Blob> {
 }
 
 fn set(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     fields: &[(Bytes, Bytes)],
     ok_reply: bool,
 ) -> Result<Reply, Reply> {
     look::<Hash>(state, key)?;
-    let new = edit(state, ts, key, |hash: &mut Hash| {
+    let new = state.edit(key, &[SET], |hash: &mut Hash| {
         let put = |(field, value): &&(Bytes, Bytes)| hash.insert(Field::new(field, value)).is_none();
         (fields.iter().filter(put).count(), true)
     });
     Ok(if ok_reply { Reply::OK } else { count(new) })
 }
 
-fn set_if_absent(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    field: &[u8],
-    value: &[u8],
-) -> Result<Reply, Reply> {
+fn set_if_absent(state: &mut Writer<'_>, key: &[u8], field: &[u8], value: &[u8]) -> Result<Reply, Reply> {
     if look::<Hash>(state, key)?.is_some_and(|hash| hash.contains(field)) {
         return Ok(Reply::Int(0));
     }
-    put(state, ts, key, field, value);
+    put(state, key, field, value, SET);
     Ok(Reply::Int(1))
 }
 
-fn put(state: &mut ShardState, ts: Timestamp, key: &[u8], field: &[u8], value: &[u8]) {
-    edit(state, ts, key, |hash: &mut Hash| (hash.update(Field::new(field, value)), true));
+fn put(state: &mut Writer<'_>, key: &[u8], field: &[u8], value: &[u8], event: Event) {
+    state.edit(key, &[event], |hash: &mut Hash| (hash.update(Field::new(field, value)), true));
 }
 
-fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {
+fn delete(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {
     let known: Option<&Hash> = look(state, key)?;
     if !known.is_some_and(|hash| fields.iter().any(|field| hash.contains(field))) {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit(state, ts, key, |hash: &mut Hash| {
+    Ok(count(state.edit(key, &[DELETE], |hash: &mut Hash| {
         let gone = fields.iter().filter(|field| hash.remove(field).is_some()).count();
         (gone, gone > 0)
     })))
 }
 
-fn increase(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    field: &[u8],
-    delta: i64,
-) -> Result<Reply, Reply> {
+fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Result<Reply, Reply> {
     let old = match look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)) {
         None => 0,
         Some(value) => {
@@ -158,17 +150,11 @@ fn increase(
     };
     let new =
         old.checked_add(delta).ok_or_else(|| Reply::error("ERR increment or decrement would overflow"))?;
-    put(state, ts, key, field, new.to_string().as_bytes());
+    put(state, key, field, new.to_string().as_bytes(), Event::hash("hincrby"));
     Ok(Reply::Int(new))
 }
 
-fn increase_float(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    field: &[u8],
-    delta: &[u8],
-) -> Result<Reply, Reply> {
+fn increase_float(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: &[u8]) -> Result<Reply, Reply> {
     let old = match look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)) {
         None => LongDouble::ZERO,
         Some(value) => LongDouble::parse(value.as_slice())
@@ -179,6 +165,6 @@ fn increase_float(
         .plus(delta)
         .to_text()
         .ok_or_else(|| Reply::error("ERR increment would produce NaN or Infinity"))?;
-    put(state, ts, key, field, text.as_bytes());
+    put(state, key, field, text.as_bytes(), Event::hash("hincrbyfloat"));
     Ok(Reply::bulk(text))
 }

@@ -1,6 +1,8 @@
 //! Sets and reads the expiry of keys. An expiry at or before the entry's timestamp deletes the key
 //! immediately.
 
+use crate::report::Event;
+use crate::writer::Writer;
 use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
 use proto::reply::Reply;
@@ -32,46 +34,45 @@ pub(crate) fn resolve(expiry: SetExpiry, item: &Item, ts: Timestamp) -> Due {
 
 /// Sets the expiry of a present key. If that changes it, this is a write of the key, and its
 /// version moves.
-pub(crate) fn replace(state: &mut ShardState, ts: Timestamp, key: &[u8], due: Due) {
+pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], due: Due) {
+    let ts = state.ts();
     let Some(item) = state.get(key) else { return };
     let expires_at_ms = match due {
         Due::Never => None,
         Due::At(at_ms) => Some(at_ms),
         Due::Past => {
-            state.remove(key, ts);
+            state.remove(key, Event::DEL);
             return;
         }
     };
     if item.expires_at_ms() != expires_at_ms {
         let item = Item::new(item.value.clone(), ts, expires_at_ms);
-        state.put_changed(key, item);
+        let event = if expires_at_ms.is_some() { Event::EXPIRE } else { Event::generic("persist") };
+        state.put_changed(key, item, event);
+    } else if expires_at_ms.is_some() {
+        state.touch(key, Event::EXPIRE);
     }
 }
 
 pub(crate) fn expire_after(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     after_ms: i64,
     condition: ExpireCondition,
 ) -> Reply {
+    let ts = state.ts();
     let now_ms = i64::try_from(ts.wall_ms()).expect("timestamps have 48 bits of milliseconds");
-    expire_at(state, ts, key, now_ms.saturating_add(after_ms), condition)
+    expire_at(state, key, now_ms.saturating_add(after_ms), condition)
 }
 
-pub(crate) fn expire_at(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    at_ms: i64,
-    condition: ExpireCondition,
-) -> Reply {
+pub(crate) fn expire_at(state: &mut Writer<'_>, key: &[u8], at_ms: i64, condition: ExpireCondition) -> Reply {
+    let ts = state.ts();
     let Some(item) = state.get(key) else { return Reply::Int(0) };
     let at_ms = u64::try_from(at_ms).unwrap_or(0);
     if !is_met(condition, item.expires_at_ms(), at_ms) {
         return Reply::Int(0);
     }
-    replace(state, ts, key, due(ts, at_ms));
+    replace(state, key, due(ts, at_ms));
     Reply::Int(1)
 }
 
@@ -85,9 +86,9 @@ pub(crate) fn is_met(condition: ExpireCondition, present_ms: Option<u64>, at_ms:
     }
 }
 
-pub(crate) fn persist(state: &mut ShardState, ts: Timestamp, key: &[u8]) -> Reply {
+pub(crate) fn persist(state: &mut Writer<'_>, key: &[u8]) -> Reply {
     let had_one = state.get(key).is_some_and(|item| item.expires_at_ms().is_some());
-    replace(state, ts, key, Due::Never);
+    replace(state, key, Due::Never);
     Reply::Int(i64::from(had_one))
 }
 

@@ -7,11 +7,12 @@ pub(crate) mod footprint;
 mod scan;
 
 use crate::collection::bounded;
+use crate::report::{Event, Transfer};
 use crate::strings::{content, holds};
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::database::Database;
-use proto::hlc::Timestamp;
 use proto::limits::{MAX_COPIED_BYTES, MAX_WATCH_VALUE_BYTES};
 use proto::ops::{ItemPart, KeyRead, KeyWrite};
 use proto::reply::Reply;
@@ -23,22 +24,29 @@ use storage::state::{
     Blob, Collection, Elements, Item, List, ListEnd, Member, ShardState, Value, decode_item, encode_item,
 };
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> Reply {
+// Redis deletes the destination of these commands, and then creates it.
+const RENAME: Transfer =
+    Transfer { removed: Event::RENAME_FROM, stored: Event::generic("rename_to"), is_new: true };
+const COPY: Transfer = Transfer { removed: Event::DEL, stored: Event::generic("copy_to"), is_new: true };
+const MOVE: Transfer =
+    Transfer { removed: Event::MOVE_FROM, stored: Event::generic("move_to"), is_new: true };
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
     match write {
         KeyWrite::Del { keys } => {
-            Reply::Int(keys.iter().filter(|key| state.remove(key, ts).is_some()).count() as i64)
+            Reply::Int(keys.iter().filter(|key| state.remove(key, Event::DEL).is_some()).count() as i64)
         }
         KeyWrite::Delete { key, condition } => {
             if !holds(condition, state.get(key)) {
                 return Reply::Nil;
             }
-            Reply::Int(i64::from(state.remove(key, ts).is_some()))
+            Reply::Int(i64::from(state.remove(key, Event::DEL).is_some()))
         }
         KeyWrite::ExpireAfter { key, after_ms, condition } => {
-            expiry::expire_after(state, ts, key, *after_ms, *condition)
+            expiry::expire_after(state, key, *after_ms, *condition)
         }
-        KeyWrite::ExpireAt { key, at_ms, condition } => expiry::expire_at(state, ts, key, *at_ms, *condition),
-        KeyWrite::Persist { key } => expiry::persist(state, ts, key),
+        KeyWrite::ExpireAt { key, at_ms, condition } => expiry::expire_at(state, key, *at_ms, *condition),
+        KeyWrite::Persist { key } => expiry::persist(state, key),
         KeyWrite::Rename { from, to, only_if_absent } => {
             if state.get(from).is_none() {
                 return Reply::error("ERR no such key");
@@ -47,8 +55,8 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> 
                 return Reply::Int(0);
             }
             if from != to {
-                let item = state.remove(from, ts).expect("the key exists");
-                state.put(to, again(&item, ts));
+                let item = state.remove(from, RENAME.removed).expect("the key exists");
+                state.put_again(to, item, &RENAME);
             }
             if *only_if_absent { Reply::Int(1) } else { Reply::OK }
         }
@@ -57,34 +65,46 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> 
             if from == to || !replace && state.get(to).is_some() {
                 return Reply::Int(0);
             }
-            let copy = again(item, ts);
-            state.put(to, copy);
+            let copy = item.clone();
+            state.put_again(to, copy, &COPY);
             Reply::Int(1)
         }
         KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
         KeyWrite::Move { from, to } => {
-            let Some(item) = state.remove(from, ts) else { return Reply::Int(0) };
-            state.put(to, again(&item, ts));
+            let Some(item) = state.remove(from, MOVE.removed) else { return Reply::Int(0) };
+            state.put_again(to, item, &MOVE);
             Reply::Int(1)
         }
         KeyWrite::Restore { key, item } => match decode_item(item) {
             Ok(item) => {
-                state.put(key, again(&item, ts));
+                state.put_again(key, item, &Transfer::of_result(Event::RESTORE));
                 Reply::OK
             }
             Err(error) => Reply::error(format!("ERR this is no value: {error}")),
         },
         // `arbitration::strong` deletes the keys of one database alone.
         KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => {
-            state.flush(ts);
+            state.flush();
             Reply::OK
         }
     }
 }
 
-/// The same content and expiry for another key, as a write of this entry.
-fn again(item: &Item, ts: Timestamp) -> Item {
-    Item::new(item.value.clone(), ts, item.expires_at_ms())
+/// The events of a write that stores the value of another key.
+pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
+    match write {
+        KeyWrite::Rename { .. } => Some(RENAME),
+        KeyWrite::Copy { .. } => Some(COPY),
+        KeyWrite::Move { .. } => Some(MOVE),
+        KeyWrite::Del { .. }
+        | KeyWrite::Delete { .. }
+        | KeyWrite::ExpireAfter { .. }
+        | KeyWrite::ExpireAt { .. }
+        | KeyWrite::Persist { .. }
+        | KeyWrite::Flush
+        | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::Restore { .. } => None,
+    }
 }
 
 pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {

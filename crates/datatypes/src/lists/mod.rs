@@ -3,30 +3,31 @@
 pub(crate) mod cost;
 pub(crate) mod footprint;
 
-use crate::collection::{bounded, bounded_pops, bulk, count, edit, either, look};
+use crate::collection::{bounded, bounded_pops, bulk, count, either, look};
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
-use proto::hlc::Timestamp;
 use proto::ops::{End, ListRead, ListWrite};
 use proto::reply::Reply;
 use std::ops::Range;
 use storage::state::{Blob, List, ListEnd, ShardState};
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &ListWrite) -> Reply {
+const TRIM: Event = Event::list("ltrim");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &ListWrite) -> Reply {
     either(match write {
         ListWrite::Push { key, values, end, only_if_present } => {
-            push(state, ts, key, values, *end, *only_if_present)
+            push(state, key, values, *end, *only_if_present)
         }
-        ListWrite::Pop { key, end, count } => pop(state, ts, key, *end, *count),
-        ListWrite::MultiPop { keys, end, count } => multi_pop(state, ts, keys, *end, *count),
-        ListWrite::PopFirst { keys, end } => multi_pop(state, ts, keys, *end, 1).map(flat),
-        ListWrite::Set { key, index, value } => set(state, ts, key, *index, value),
-        ListWrite::Remove { key, count, value } => remove(state, ts, key, *count, value),
-        ListWrite::Trim { key, start, stop } => trim(state, ts, key, *start, *stop),
-        ListWrite::Insert { key, before, pivot, value } => insert(state, ts, key, *before, pivot, value),
-        ListWrite::Move { from, to, from_end, to_end } => {
-            move_element(state, ts, from, to, *from_end, *to_end)
-        }
+        ListWrite::Pop { key, end, count } => pop(state, key, *end, *count),
+        ListWrite::MultiPop { keys, end, count } => multi_pop(state, keys, *end, *count),
+        ListWrite::PopFirst { keys, end } => multi_pop(state, keys, *end, 1).map(flat),
+        ListWrite::Set { key, index, value } => set(state, key, *index, value),
+        ListWrite::Remove { key, count, value } => remove(state, key, *count, value),
+        ListWrite::Trim { key, start, stop } => trim(state, key, *start, *stop),
+        ListWrite::Insert { key, before, pivot, value } => insert(state, key, *before, pivot, value),
+        ListWrite::Move { from, to, from_end, to_end } => move_element(state, from, to, *from_end, *to_end),
     })
 }
 
@@ -94,9 +95,16 @@ fn end_of(end: End) -> ListEnd {
     }
 }
 
+fn push_event(end: End) -> Event {
+    Event::list(if end == End::Left { "lpush" } else { "rpush" })
+}
+
+fn pop_event(end: End) -> Event {
+    Event::list(if end == End::Left { "lpop" } else { "rpop" })
+}
+
 fn push(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     values: &[Bytes],
     end: End,
@@ -105,7 +113,7 @@ fn push(
     if look::<List>(state, key)?.is_none() && only_if_present {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit(state, ts, key, |list: &mut List| {
+    Ok(count(state.edit(key, &[push_event(end)], |list: &mut List| {
         values.iter().for_each(|value| list.push(end_of(end), Blob::from(&value[..])));
         (list.len(), true)
     })))
@@ -120,66 +128,48 @@ fn ahead(list: &List, end: End, wanted: u64) -> Result<Vec<Reply>, Reply> {
     }
 }
 
-fn take(state: &mut ShardState, ts: Timestamp, key: &[u8], end: End, taken: usize, len: usize) {
+fn take(state: &mut Writer<'_>, key: &[u8], end: End, taken: usize, len: usize) {
     if taken == len {
-        state.remove(key, ts);
+        state.remove_elements(key, pop_event(end));
         return;
     }
     if taken > 0 {
-        edit(state, ts, key, |list: &mut List| {
+        state.edit(key, &[pop_event(end)], |list: &mut List| {
             (0..taken).for_each(|_| drop(list.pop(end_of(end))));
             ((), true)
         });
     }
 }
 
-fn pop(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    end: End,
-    wanted: Option<u64>,
-) -> Result<Reply, Reply> {
+fn pop(state: &mut Writer<'_>, key: &[u8], end: End, wanted: Option<u64>) -> Result<Reply, Reply> {
     let Some(list) = look::<List>(state, key)? else {
         return Ok(if wanted.is_some() { Reply::NilArray } else { Reply::Nil });
     };
     let mut popped = ahead(list, end, wanted.unwrap_or(1))?;
     let len = list.len();
-    take(state, ts, key, end, popped.len(), len);
+    take(state, key, end, popped.len(), len);
     Ok(if wanted.is_some() { Reply::Array(popped) } else { popped.remove(0) })
 }
 
-fn multi_pop(
-    state: &mut ShardState,
-    ts: Timestamp,
-    keys: &[Bytes],
-    end: End,
-    wanted: u64,
-) -> Result<Reply, Reply> {
+fn multi_pop(state: &mut Writer<'_>, keys: &[Bytes], end: End, wanted: u64) -> Result<Reply, Reply> {
     for key in keys {
         let Some(list) = look::<List>(state, key)? else { continue };
         let popped = ahead(list, end, wanted)?;
         let len = list.len();
-        take(state, ts, key, end, popped.len(), len);
+        take(state, key, end, popped.len(), len);
         return Ok(Reply::Array(vec![Reply::Bulk(key.slice_ref(plain(key))), Reply::Array(popped)]));
     }
     Ok(Reply::NilArray)
 }
 
-fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], index: i64, value: &[u8]) -> Result<Reply, Reply> {
+fn set(state: &mut Writer<'_>, key: &[u8], index: i64, value: &[u8]) -> Result<Reply, Reply> {
     let list = look::<List>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
     let index = at(index, list.len()).ok_or_else(|| Reply::error("ERR index out of range"))?;
-    edit(state, ts, key, |list: &mut List| (list.set(index, Blob::from(value)), true));
+    state.edit(key, &[Event::list("lset")], |list: &mut List| (list.set(index, Blob::from(value)), true));
     Ok(Reply::OK)
 }
 
-fn remove(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    wanted: i64,
-    value: &[u8],
-) -> Result<Reply, Reply> {
+fn remove(state: &mut Writer<'_>, key: &[u8], wanted: i64, value: &[u8]) -> Result<Reply, Reply> {
     let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Int(0)) };
     let most = match wanted {
         0 => usize::MAX,
@@ -195,28 +185,29 @@ fn remove(
         list.iter().enumerate().filter(is_it).take(most).map(|(index, _)| index).collect()
     };
     if !found.is_empty() {
-        edit(state, ts, key, |list: &mut List| (list.remove_all(&found), true));
+        state.edit(key, &[Event::list("lrem")], |list: &mut List| (list.remove_all(&found), true));
     }
     Ok(count(found.len()))
 }
 
-fn trim(state: &mut ShardState, ts: Timestamp, key: &[u8], start: i64, stop: i64) -> Result<Reply, Reply> {
+fn trim(state: &mut Writer<'_>, key: &[u8], start: i64, stop: i64) -> Result<Reply, Reply> {
     let Some(list) = look::<List>(state, key)? else { return Ok(Reply::OK) };
     let kept = between(start, stop, list.len());
     if kept.is_empty() {
-        state.remove(key, ts);
-    } else if kept != (0..list.len()) {
+        state.remove_elements(key, TRIM);
+    } else if kept == (0..list.len()) {
+        state.touch(key, TRIM);
+    } else {
         if list.len() - kept.len() > FREED_AT_ONCE {
             state.keep_until_freed(key);
         }
-        edit(state, ts, key, |list: &mut List| (list.retain(kept), true));
+        state.edit(key, &[TRIM], |list: &mut List| (list.retain(kept), true));
     }
     Ok(Reply::OK)
 }
 
 fn insert(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     before: bool,
     pivot: &[u8],
@@ -227,39 +218,37 @@ fn insert(
         return Ok(Reply::Int(-1));
     };
     let index = if before { index } else { index + 1 };
-    Ok(count(edit(state, ts, key, |list: &mut List| {
+    Ok(count(state.edit(key, &[Event::list("linsert")], |list: &mut List| {
         list.insert(index, Blob::from(value));
         (list.len(), true)
     })))
 }
 
 fn move_element(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     from: &[u8],
     to: &[u8],
     from_end: End,
     to_end: End,
 ) -> Result<Reply, Reply> {
-    if look::<List>(state, from)?.is_none() {
-        return Ok(Reply::Nil);
-    }
+    let Some(source) = look::<List>(state, from)? else { return Ok(Reply::Nil) };
     look::<List>(state, to)?;
-    let element = if from == to {
+    let index = if from_end == End::Left { 0 } else { source.len() - 1 };
+    let element = source.get(index).expect("no list is empty").clone();
+    let push = |list: &mut List| (list.push(end_of(to_end), element.clone()), true);
+    let pop = |list: &mut List| (drop(list.pop(end_of(from_end))), true);
+    if from == to {
         // This is one step, so that a list of one element does not vanish in between and lose its
         // expiry.
-        edit(state, ts, from, |list: &mut List| {
-            let element = list.pop(end_of(from_end)).expect("no list is empty");
-            list.push(end_of(to_end), element.clone());
-            (element, true)
-        })
-    } else {
-        let element = edit(state, ts, from, |list: &mut List| {
-            (list.pop(end_of(from_end)).expect("no list is empty"), true)
+        state.edit(from, &[push_event(to_end)], |list: &mut List| {
+            pop(list);
+            push(list)
         });
-        edit(state, ts, to, |list: &mut List| (list.push(end_of(to_end), element.clone()), true));
-        element
-    };
+        state.mention(from, pop_event(from_end));
+    } else {
+        state.edit(to, &[push_event(to_end)], push);
+        state.edit(from, &[pop_event(from_end)], pop);
+    }
     Ok(bulk(&element))
 }
 

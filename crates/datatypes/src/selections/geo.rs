@@ -5,10 +5,11 @@
 //! system's, because replicas on different machines must store identical results.
 
 use crate::collection::{bounded, bulk, look, store};
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use libm::{asin, cos, sin};
 use proto::geo;
-use proto::hlc::Timestamp;
 use proto::ops::{Center, GeoQuery, Shape};
 use proto::reply::Reply;
 use proto::score::Score;
@@ -257,11 +258,11 @@ pub(crate) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
 }
 
 pub(crate) fn store_places(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (to, from): (&[u8], &[u8]),
     query: &GeoQuery,
     by_distance: bool,
+    event: Event,
 ) -> Result<Reply, Reply> {
     let mut result = SortedSet::default();
     if let Some(sorted) = look::<SortedSet>(state, from)? {
@@ -272,7 +273,7 @@ pub(crate) fn store_places(
         }
     }
     let len = result.len();
-    Ok(store(state, ts, to, result, len))
+    Ok(store(state, to, result, len, event))
 }
 
 #[cfg(test)]

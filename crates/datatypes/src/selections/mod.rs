@@ -6,18 +6,29 @@ pub(crate) mod geo;
 pub mod sort;
 
 use crate::collection::either;
-use proto::hlc::Timestamp;
+use crate::report::Event;
+use crate::writer::Writer;
 use proto::ops::{SelectionRead, SelectionWrite};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SelectionWrite) -> Reply {
+pub(crate) fn apply(state: &mut Writer<'_>, write: &SelectionWrite) -> Reply {
     either(match write {
         SelectionWrite::GeoSearch { to, from, query, by_distance } => {
-            geo::store_places(state, ts, (to, from), query, *by_distance)
+            geo::store_places(state, (to, from), query, *by_distance, event(write))
         }
-        SelectionWrite::Sorted { to, from, query } => sort::store_sorted(state, ts, (to, from), query),
+        SelectionWrite::Sorted { to, from, query } => {
+            sort::store_sorted(state, (to, from), query, event(write))
+        }
     })
+}
+
+/// The event of the key that gets the result.
+pub(crate) fn event(write: &SelectionWrite) -> Event {
+    match write {
+        SelectionWrite::GeoSearch { .. } => Event::sorted_set("geosearchstore"),
+        SelectionWrite::Sorted { .. } => Event::list("sortstore"),
+    }
 }
 
 pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {

@@ -4,10 +4,11 @@
 //! be in other shards, the sequencer first copies them there ([`named_keys`]).
 
 use crate::collection::{bounded, check_combination_size, store};
+use crate::report::Event;
 use crate::strings::content;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::hlc::Timestamp;
 use proto::limits::MAX_KEY_BYTES;
 use proto::ops::{SetOperation, SortQuery};
 use proto::reply::Reply;
@@ -178,10 +179,10 @@ pub(crate) fn answer(state: &ShardState, key: &[u8], query: &SortQuery) -> Resul
 }
 
 pub(crate) fn store_sorted(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (to, from): (&[u8], &[u8]),
     query: &SortQuery,
+    event: Event,
 ) -> Result<Reply, Reply> {
     let elements = sorted(state, from, query, true)?;
     let mut list = List::default();
@@ -189,5 +190,5 @@ pub(crate) fn store_sorted(
         list.push(ListEnd::Back, Blob::from(&value.unwrap_or_default()[..]));
     }
     let len = list.len();
-    Ok(store(state, ts, to, list, len))
+    Ok(store(state, to, list, len, event))
 }

@@ -4,31 +4,52 @@ pub(crate) mod cost;
 pub(crate) mod footprint;
 
 use crate::collection::{
-    bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, edit, either, look, look_all,
-    scan, store,
+    bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look, look_all, scan,
+    store,
 };
 use crate::random::SeededRandom;
+use crate::report::{Event, Transfer};
+use crate::writer::Writer;
 use bytes::Bytes;
-use proto::hlc::Timestamp;
 use proto::ops::{SetOperation, SetRead, SetWrite};
 use proto::reply::Reply;
 use storage::state::{Element, Elements, Member, ShardState};
 
 type Set = Elements<Member>;
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SetWrite) -> Reply {
+const ADD: Event = Event::set("sadd");
+const REMOVE: Event = Event::set("srem");
+const POP: Event = Event::set("spop");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &SetWrite) -> Reply {
     either(match write {
-        SetWrite::Add { key, members } => add(state, ts, key, members),
-        SetWrite::Remove { key, members } => remove(state, ts, key, members),
-        SetWrite::Pop { key, count, seed } => pop(state, ts, key, *count, *seed),
-        SetWrite::Move { from, to, member } => move_member(state, ts, from, to, member),
+        SetWrite::Add { key, members } => add(state, key, members),
+        SetWrite::Remove { key, members } => remove(state, key, members),
+        SetWrite::Pop { key, count, seed } => pop(state, key, *count, *seed),
+        SetWrite::Move { from, to, member } => move_member(state, from, to, member),
         SetWrite::Store { to, keys, operation } => {
             look_all(state, keys).and_then(|sets| combined(&sets, *operation)).map(|result| {
                 let len = result.len();
-                store(state, ts, to, result, len)
+                store(state, to, result, len, stored_event(*operation))
             })
         }
     })
+}
+
+fn stored_event(operation: SetOperation) -> Event {
+    Event::set(match operation {
+        SetOperation::Intersection => "sinterstore",
+        SetOperation::Union => "sunionstore",
+        SetOperation::Difference => "sdiffstore",
+    })
+}
+
+/// The events of a write that stores a result.
+pub(crate) fn transfer(write: &SetWrite) -> Option<Transfer> {
+    match write {
+        SetWrite::Store { operation, .. } => Some(Transfer::of_result(stored_event(*operation))),
+        SetWrite::Add { .. } | SetWrite::Remove { .. } | SetWrite::Pop { .. } | SetWrite::Move { .. } => None,
+    }
 }
 
 pub(crate) fn read(state: &ShardState, read: &SetRead) -> Reply {
@@ -81,13 +102,13 @@ fn shown(member: &Member) -> Reply {
     bulk(member.name())
 }
 
-fn add(state: &mut ShardState, ts: Timestamp, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
+fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
     let known: Option<&Set> = look(state, key)?;
     // If every member is there already, nothing changes and nothing is copied.
     if known.is_some_and(|set| members.iter().all(|member| set.contains(member))) {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit(state, ts, key, |set: &mut Set| {
+    Ok(count(state.edit(key, &[ADD], |set: &mut Set| {
         let new = members
             .iter()
             .filter(|member| !set.contains(member) && set.insert(Member::new(member)).is_none());
@@ -96,24 +117,18 @@ fn add(state: &mut ShardState, ts: Timestamp, key: &[u8], members: &[Bytes]) -> 
     })))
 }
 
-fn remove(state: &mut ShardState, ts: Timestamp, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
+fn remove(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
     let known: Option<&Set> = look(state, key)?;
     if !known.is_some_and(|set| members.iter().any(|member| set.contains(member))) {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit(state, ts, key, |set: &mut Set| {
+    Ok(count(state.edit(key, &[REMOVE], |set: &mut Set| {
         let gone = members.iter().filter(|member| set.remove(member).is_some()).count();
         (gone, gone > 0)
     })))
 }
 
-fn pop(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    wanted: Option<u64>,
-    seed: u64,
-) -> Result<Reply, Reply> {
+fn pop(state: &mut Writer<'_>, key: &[u8], wanted: Option<u64>, seed: u64) -> Result<Reply, Reply> {
     let nothing = || if wanted.is_some() { Reply::Set(Vec::new()) } else { Reply::Nil };
     let Some(set) = look::<Set>(state, key)? else { return Ok(nothing()) };
     let most = usize::try_from(wanted.unwrap_or(1)).unwrap_or(usize::MAX).min(set.len());
@@ -124,9 +139,9 @@ fn pop(
         return Ok(nothing());
     }
     if indices.len() == set.len() {
-        state.remove(key, ts);
+        state.remove_elements(key, POP);
     } else {
-        edit(state, ts, key, |set: &mut Set| {
+        state.edit(key, &[POP], |set: &mut Set| {
             set.remove_all(&indices);
             ((), true)
         });
@@ -134,21 +149,15 @@ fn pop(
     Ok(if wanted.is_some() { Reply::Set(popped) } else { popped.remove(0) })
 }
 
-fn move_member(
-    state: &mut ShardState,
-    ts: Timestamp,
-    from: &[u8],
-    to: &[u8],
-    member: &[u8],
-) -> Result<Reply, Reply> {
+fn move_member(state: &mut Writer<'_>, from: &[u8], to: &[u8], member: &[u8]) -> Result<Reply, Reply> {
     let Some(source) = look::<Set>(state, from)? else { return Ok(Reply::Int(0)) };
     let target: Option<&Set> = look(state, to)?;
     let is_there = source.contains(member);
     let is_in_both = target.is_some_and(|target| target.contains(member));
     if is_there && from != to {
-        edit(state, ts, from, |set: &mut Set| (drop(set.remove(member)), true));
+        state.edit(from, &[REMOVE], |set: &mut Set| (drop(set.remove(member)), true));
         if !is_in_both {
-            edit(state, ts, to, |set: &mut Set| (drop(set.insert(Member::new(member))), true));
+            state.edit(to, &[ADD], |set: &mut Set| (drop(set.insert(Member::new(member))), true));
         }
     }
     Ok(Reply::Int(i64::from(is_there)))

@@ -6,34 +6,63 @@ pub(crate) mod footprint;
 pub mod unions;
 
 use crate::collection::{
-    bounded, bounded_pairs, bounded_popped_pairs, bulk, count, edit, either, look, scan, store,
+    bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, scan, store,
 };
 use crate::lists::between;
 use crate::random::SeededRandom;
+use crate::report::{Event, Transfer};
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
-use proto::hlc::Timestamp;
-use proto::ops::{AddOptions, NameBound, Range, RangeQuery, ScoreEnd, SortedSetRead, SortedSetWrite};
+use proto::ops::{
+    AddOptions, NameBound, Range, RangeQuery, ScoreEnd, SetOperation, SortedSetRead, SortedSetWrite,
+};
 use proto::reply::Reply;
 use proto::score::Score;
 use std::ops;
 use storage::state::{Element, Ranked, Scored, ShardState, SortedSet};
 use unions::{combined, intersection_size};
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SortedSetWrite) -> Reply {
+const STORE_RANGE: Event = Event::sorted_set("zrangestore");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &SortedSetWrite) -> Reply {
     either(match write {
-        SortedSetWrite::Add { key, options, members } => add(state, ts, key, *options, members),
-        SortedSetWrite::Remove { key, members } => remove(state, ts, key, members),
-        SortedSetWrite::RemoveRange { key, range } => remove_range(state, ts, key, range),
-        SortedSetWrite::Pop { key, end, count } => pop(state, ts, key, *end, *count),
-        SortedSetWrite::MultiPop { keys, end, count } => multi_pop(state, ts, keys, *end, *count),
-        SortedSetWrite::PopFirst { keys, end } => pop_first(state, ts, keys, *end),
-        SortedSetWrite::StoreRange { to, from, query } => store_range(state, ts, to, from, query),
+        SortedSetWrite::Add { key, options, members } => add(state, key, *options, members),
+        SortedSetWrite::Remove { key, members } => remove(state, key, members),
+        SortedSetWrite::RemoveRange { key, range } => remove_range(state, key, range),
+        SortedSetWrite::Pop { key, end, count } => pop(state, key, *end, *count),
+        SortedSetWrite::MultiPop { keys, end, count } => multi_pop(state, keys, *end, *count),
+        SortedSetWrite::PopFirst { keys, end } => pop_first(state, keys, *end),
+        SortedSetWrite::StoreRange { to, from, query } => store_range(state, to, from, query),
         SortedSetWrite::Store { to, combination } => combined(state, combination).map(|result| {
             let len = result.len();
-            store(state, ts, to, result, len)
+            store(state, to, result, len, stored_event(combination.operation))
         }),
     })
+}
+
+fn stored_event(operation: SetOperation) -> Event {
+    Event::sorted_set(match operation {
+        SetOperation::Intersection => "zinterstore",
+        SetOperation::Union => "zunionstore",
+        SetOperation::Difference => "zdiffstore",
+    })
+}
+
+/// The events of a write that stores a result.
+pub(crate) fn transfer(write: &SortedSetWrite) -> Option<Transfer> {
+    match write {
+        SortedSetWrite::StoreRange { .. } => Some(Transfer::of_result(STORE_RANGE)),
+        SortedSetWrite::Store { combination, .. } => {
+            Some(Transfer::of_result(stored_event(combination.operation)))
+        }
+        SortedSetWrite::Add { .. }
+        | SortedSetWrite::Remove { .. }
+        | SortedSetWrite::RemoveRange { .. }
+        | SortedSetWrite::Pop { .. }
+        | SortedSetWrite::MultiPop { .. }
+        | SortedSetWrite::PopFirst { .. } => None,
+    }
 }
 
 pub(crate) fn read(state: &ShardState, read: &SortedSetRead) -> Reply {
@@ -213,8 +242,7 @@ fn outcome(old: Option<Score>, given: Score, options: AddOptions) -> Result<Opti
 }
 
 fn add(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     options: AddOptions,
     members: &[(Score, Bytes)],
@@ -226,7 +254,9 @@ fn add(
         let old = known.and_then(|sorted| sorted.score(member));
         let Some(new) = outcome(old, *given, options)? else { return Ok(Reply::Nil) };
         if old != Some(new) {
-            edit(state, ts, key, |sorted: &mut SortedSet| (sorted.insert(member, new), true));
+            state.edit(key, &[Event::sorted_set("zincr")], |sorted: &mut SortedSet| {
+                (sorted.insert(member, new), true)
+            });
         }
         return Ok(score_reply(new));
     }
@@ -239,7 +269,7 @@ fn add(
     if !members.iter().any(|(given, member)| changes(known.unwrap_or(&empty), *given, member).is_some()) {
         return Ok(Reply::Int(0));
     }
-    let (added, updated) = edit(state, ts, key, |sorted: &mut SortedSet| {
+    let (added, updated) = state.edit(key, &[Event::sorted_set("zadd")], |sorted: &mut SortedSet| {
         let (mut added, mut updated) = (0, 0);
         for (given, member) in members {
             if let Some(new) = changes(sorted, *given, member) {
@@ -254,41 +284,45 @@ fn add(
     Ok(count(if options.ch { added + updated } else { added }))
 }
 
-fn remove(state: &mut ShardState, ts: Timestamp, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
+fn remove(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
     let known: Option<&SortedSet> = look(state, key)?;
     if !known.is_some_and(|sorted| members.iter().any(|member| sorted.score(member).is_some())) {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit(state, ts, key, |sorted: &mut SortedSet| {
+    Ok(count(state.edit(key, &[Event::sorted_set("zrem")], |sorted: &mut SortedSet| {
         let gone = members.iter().filter(|member| sorted.remove(member).is_some()).count();
         (gone, gone > 0)
     })))
 }
 
 /// Removes the members at these indexes.
-fn take(state: &mut ShardState, ts: Timestamp, key: &[u8], places: ops::Range<usize>, len: usize) {
+fn take(state: &mut Writer<'_>, key: &[u8], places: ops::Range<usize>, len: usize, event: Event) {
     if places.len() == len {
-        state.remove(key, ts);
+        state.remove_elements(key, event);
     } else if !places.is_empty() {
-        edit(state, ts, key, |sorted: &mut SortedSet| {
+        state.edit(key, &[event], |sorted: &mut SortedSet| {
             sorted.remove_ranks(places);
             ((), true)
         });
     }
 }
 
-fn remove_range(state: &mut ShardState, ts: Timestamp, key: &[u8], range: &Range) -> Result<Reply, Reply> {
+fn remove_range(state: &mut Writer<'_>, key: &[u8], range: &Range) -> Result<Reply, Reply> {
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Int(0)) };
     let (places, len) = (places(sorted, range, false), sorted.len());
     let gone = places.len();
-    take(state, ts, key, places, len);
+    let name = match range {
+        Range::Rank { .. } => "zremrangebyrank",
+        Range::Score { .. } => "zremrangebyscore",
+        Range::Name { .. } => "zremrangebylex",
+    };
+    take(state, key, places, len, Event::sorted_set(name));
     Ok(count(gone))
 }
 
 /// Pops this many members from an end, and returns them.
 fn popped(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     end: ScoreEnd,
     wanted: u64,
@@ -303,33 +337,22 @@ fn popped(
             bounded_popped_pairs(sorted.order().range(len - wanted..len).rev().map(shown))?,
         ),
     };
-    take(state, ts, key, places, len);
+    let name = if end == ScoreEnd::Min { "zpopmin" } else { "zpopmax" };
+    take(state, key, places, len, Event::sorted_set(name));
     Ok(members)
 }
 
-fn pop(
-    state: &mut ShardState,
-    ts: Timestamp,
-    key: &[u8],
-    end: ScoreEnd,
-    wanted: Option<u64>,
-) -> Result<Reply, Reply> {
-    let members = popped(state, ts, key, end, wanted.unwrap_or(1))?;
+fn pop(state: &mut Writer<'_>, key: &[u8], end: ScoreEnd, wanted: Option<u64>) -> Result<Reply, Reply> {
+    let members = popped(state, key, end, wanted.unwrap_or(1))?;
     Ok(match wanted {
         Some(_) => Reply::Pairs(members),
         None => Reply::Array(members.into_iter().flat_map(|(member, score)| [member, score]).collect()),
     })
 }
 
-fn multi_pop(
-    state: &mut ShardState,
-    ts: Timestamp,
-    keys: &[Bytes],
-    end: ScoreEnd,
-    wanted: u64,
-) -> Result<Reply, Reply> {
+fn multi_pop(state: &mut Writer<'_>, keys: &[Bytes], end: ScoreEnd, wanted: u64) -> Result<Reply, Reply> {
     for key in keys {
-        let members = popped(state, ts, key, end, wanted)?;
+        let members = popped(state, key, end, wanted)?;
         if !members.is_empty() {
             // Each member is an array of two in both protocol versions.
             let members = members.into_iter().map(|(member, score)| Reply::Array(vec![member, score]));
@@ -342,22 +365,16 @@ fn multi_pop(
     Ok(Reply::NilArray)
 }
 
-fn pop_first(state: &mut ShardState, ts: Timestamp, keys: &[Bytes], end: ScoreEnd) -> Result<Reply, Reply> {
+fn pop_first(state: &mut Writer<'_>, keys: &[Bytes], end: ScoreEnd) -> Result<Reply, Reply> {
     for key in keys {
-        if let Some((member, score)) = popped(state, ts, key, end, 1)?.pop() {
+        if let Some((member, score)) = popped(state, key, end, 1)?.pop() {
             return Ok(Reply::Array(vec![Reply::Bulk(key.slice_ref(plain(key))), member, score]));
         }
     }
     Ok(Reply::NilArray)
 }
 
-fn store_range(
-    state: &mut ShardState,
-    ts: Timestamp,
-    to: &[u8],
-    from: &[u8],
-    query: &RangeQuery,
-) -> Result<Reply, Reply> {
+fn store_range(state: &mut Writer<'_>, to: &[u8], from: &[u8], query: &RangeQuery) -> Result<Reply, Reply> {
     let mut result = SortedSet::default();
     if let Some(sorted) = look::<SortedSet>(state, from)? {
         for ranked in selected(sorted, query) {
@@ -365,7 +382,7 @@ fn store_range(
         }
     }
     let len = result.len();
-    Ok(store(state, ts, to, result, len))
+    Ok(store(state, to, result, len, STORE_RANGE))
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 //! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
 
 use super::{as_many_as_fit, id_reply, shown};
-use crate::collection::{count, edit, look};
+use crate::collection::{count, look};
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
-use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor};
 use proto::reply::Reply;
@@ -54,15 +55,31 @@ pub(super) fn of_both<'a>(
 }
 
 fn edit_group<R>(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     group: &[u8],
+    events: &[Event],
     change: impl FnOnce(&mut Group) -> R,
 ) -> R {
-    edit(state, ts, key, |stream: &mut Stream| {
+    state.edit(key, events, |stream: &mut Stream| {
         (stream.edit_group(group, change).expect("the caller checked that the group exists"), true)
     })
+}
+
+/// Changes a group for a consumer, which that may create.
+fn edit_as_consumer(
+    state: &mut Writer<'_>,
+    (key, group, consumer): (&[u8], &[u8], &[u8]),
+    change: impl FnOnce(&mut Group),
+) {
+    let is_created = edit_group(state, key, group, &[], |group| {
+        let existed = group.consumer(consumer).is_some();
+        change(group);
+        !existed && group.consumer(consumer).is_some()
+    });
+    if is_created {
+        state.name_edit(key, Event::stream("xgroup-createconsumer"));
+    }
 }
 
 fn start(stream: &Stream, from: StreamCursor) -> StreamId {
@@ -73,8 +90,7 @@ fn start(stream: &Stream, from: StreamCursor) -> StreamId {
 }
 
 pub(super) fn create(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, group): (&[u8], &[u8]),
     from: StreamCursor,
     entries_read: Option<u64>,
@@ -87,7 +103,7 @@ pub(super) fn create(
     if stream.is_some_and(|stream| stream.group(group).is_some()) {
         return Err(Reply::error("BUSYGROUP Consumer Group name already exists"));
     }
-    edit(state, ts, key, |stream: &mut Stream| {
+    state.edit(key, &[Event::stream("xgroup-create")], |stream: &mut Stream| {
         let last = start(stream, from);
         (stream.add_group(Group::new(Blob::from(group), last, entries_read)), true)
     });
@@ -95,24 +111,21 @@ pub(super) fn create(
 }
 
 pub(super) fn set_id(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, group): (&[u8], &[u8]),
     from: StreamCursor,
     read: Option<u64>,
 ) -> Result<Reply, Reply> {
     let last = start(of_group(state, key, group)?.0, from);
-    edit_group(state, ts, key, group, |group| (group.last, group.read) = (last, read));
+    edit_group(state, key, group, &[Event::stream("xgroup-setid")], |group| {
+        (group.last, group.read) = (last, read)
+    });
     Ok(Reply::OK)
 }
 
-pub(super) fn destroy(
-    state: &mut ShardState,
-    ts: Timestamp,
-    (key, group): (&[u8], &[u8]),
-) -> Result<Reply, Reply> {
+pub(super) fn destroy(state: &mut Writer<'_>, (key, group): (&[u8], &[u8])) -> Result<Reply, Reply> {
     look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
-    let there = edit(state, ts, key, |stream: &mut Stream| {
+    let there = state.edit(key, &[Event::stream("xgroup-destroy")], |stream: &mut Stream| {
         let there = stream.remove_group(group);
         (there, there)
     });
@@ -120,39 +133,44 @@ pub(super) fn destroy(
 }
 
 pub(super) fn create_consumer(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, group, consumer): (&[u8], &[u8], &[u8]),
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
     if !is_there {
-        edit_group(state, ts, key, group, |group| group.touch_consumer(consumer, ts.wall_ms(), false));
+        edit_as_consumer(state, (key, group, consumer), |group| {
+            group.touch_consumer(consumer, ts.wall_ms(), false);
+        });
     }
     Ok(Reply::Int((!is_there).into()))
 }
 
 pub(super) fn delete_consumer(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, group, consumer): (&[u8], &[u8], &[u8]),
 ) -> Result<Reply, Reply> {
     let (_, known) = of_group(state, key, group)?;
     if known.consumer(consumer).is_none() {
         return Ok(Reply::Int(0));
     }
-    Ok(count(edit_group(state, ts, key, group, |group| group.remove_consumer(consumer)).unwrap_or(0)))
+    Ok(count(
+        edit_group(state, key, group, &[Event::stream("xgroup-delconsumer")], |group| {
+            group.remove_consumer(consumer)
+        })
+        .unwrap_or(0),
+    ))
 }
 
 pub(super) fn acknowledge(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, group): (&[u8], &[u8]),
     ids: &[StreamId],
 ) -> Result<Reply, Reply> {
     if look::<Stream>(state, key)?.and_then(|stream| stream.group(group)).is_none() {
         return Ok(Reply::Int(0));
     }
-    let done = edit(state, ts, key, |stream: &mut Stream| {
+    let done = state.edit(key, &[], |stream: &mut Stream| {
         let take_back =
             |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
         let done = stream.edit_group(group, take_back).unwrap_or(0);
@@ -230,8 +248,7 @@ pub(super) struct Reader<'a> {
 }
 
 pub(super) fn read(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     keys: &[Bytes],
     after: &[Option<StreamId>],
     reader: &Reader<'_>,
@@ -242,8 +259,8 @@ pub(super) fn read(
     let (mut found, mut left_bytes) = (Vec::new(), MAX_POPPED_BYTES);
     for (key, after) in keys.iter().zip(after) {
         let entries = match after {
-            Some(after) => read_held(state, ts, key, *after, reader, left_bytes)?,
-            None => read_new(state, ts, key, reader, left_bytes)?,
+            Some(after) => read_held(state, key, *after, reader, left_bytes)?,
+            None => read_new(state, key, reader, left_bytes)?,
         };
         if let Some(entries) = entries {
             let entries = Reply::Array(entries);
@@ -256,20 +273,20 @@ pub(super) fn read(
 
 /// Delivers entries that are new to the group.
 fn read_new(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     reader: &Reader<'_>,
     left_bytes: usize,
 ) -> Result<Option<Vec<Reply>>, Reply> {
+    let ts = state.ts();
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let first = group.last.next().map_or(stream.len(), |next| stream.place(next));
     let entries = as_many_as_fit(stream.entries().range(first..usize::MAX).take(reader.most), left_bytes);
     let is_revised = reader.no_ack.is_revised();
     if entries.is_empty() || left_bytes == 0 {
         if is_revised {
-            edit_group(state, ts, key, reader.group, |group| {
-                group.touch_consumer(reader.consumer, ts.wall_ms(), false)
+            edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+                group.touch_consumer(reader.consumer, ts.wall_ms(), false);
             });
         }
         return Ok(None);
@@ -286,7 +303,7 @@ fn read_new(
     }
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
-    edit_group(state, ts, key, reader.group, |group| {
+    edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
         group.touch_consumer(reader.consumer, ts.wall_ms(), reader.no_ack != Flag::RevisedOn);
         if !reader.no_ack.is_on() {
             ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
@@ -298,13 +315,13 @@ fn read_new(
 
 /// Redelivers a consumer's pending entries.
 fn read_held(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     after: StreamId,
     reader: &Reader<'_>,
     left_bytes: usize,
 ) -> Result<Option<Vec<Reply>>, Reply> {
+    let ts = state.ts();
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let held = group.consumer(reader.consumer).map(|consumer| consumer.pending_ids());
     let first = held.map_or(0, |held| held.partition_point(|id| *id <= after));
@@ -320,7 +337,7 @@ fn read_held(
         shown_entries.push(reply);
         again.extend(entry.and(group.pending_entry(*id)).map(|given| (*id, given.times + 1)));
     }
-    edit_group(state, ts, key, reader.group, |group| {
+    edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
         group.touch_consumer(reader.consumer, ts.wall_ms(), false);
         again.into_iter().for_each(|(id, times)| group.deliver(id, reader.consumer, ts.wall_ms(), times));
     });
@@ -336,13 +353,13 @@ fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
 }
 
 pub(super) fn claim(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, name, consumer): (&[u8], &[u8], &[u8]),
     min_idle_ms: u64,
     ids: &[StreamId],
     options: &ClaimOptions,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
     let is_revised = options.only_ids.is_revised();
@@ -378,7 +395,7 @@ pub(super) fn claim(
     }
     let last = group.last.max(options.last);
     if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
-        edit_group(state, ts, key, name, |group| {
+        edit_as_consumer(state, (key, name, consumer), |group| {
             group.last = last;
             gone.iter().for_each(|id| drop(group.remove_pending(*id)));
             if is_revised || !taken.is_empty() {
@@ -391,13 +408,13 @@ pub(super) fn claim(
 }
 
 pub(super) fn auto_claim(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     (key, name, consumer): (&[u8], &[u8], &[u8]),
     min_idle_ms: u64,
     (from, most): (StreamId, u64),
     only_ids: Flag,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     /// The number of pending entries examined per requested entry.
     const SCAN_FACTOR: u64 = 10;
     let now_ms = ts.wall_ms();
@@ -424,7 +441,7 @@ pub(super) fn auto_claim(
         }
     }
     if is_revised || !gone.is_empty() || !taken.is_empty() {
-        edit_group(state, ts, key, name, |group| {
+        edit_as_consumer(state, (key, name, consumer), |group| {
             gone.iter().for_each(|id| drop(group.remove_pending(*id)));
             if is_revised || !taken.is_empty() {
                 group.touch_consumer(consumer, now_ms, !taken.is_empty());

@@ -7,10 +7,11 @@ pub(crate) mod footprint;
 mod groups;
 mod info;
 
-use crate::collection::{bounded, count, edit, either, look};
+use crate::collection::{bounded, count, either, look};
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
-use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
 use proto::reply::Reply;
@@ -24,48 +25,51 @@ const NODE_BYTES: usize = 4_096;
 /// If more entries than this are cut off, their memory is freed later.
 const FREED_AT_ONCE: usize = 1_024;
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Reply {
+const TRIM: Event = Event::stream("xtrim");
+const DELETE: Event = Event::stream("xdel");
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &StreamWrite) -> Reply {
     either(match write {
         StreamWrite::Add { key, id, fields, trim, only_if_present } => {
-            add(state, ts, key, *id, fields, *trim, *only_if_present)
+            add(state, key, *id, fields, *trim, *only_if_present)
         }
-        StreamWrite::Delete { key, ids } => delete(state, ts, key, ids),
+        StreamWrite::Delete { key, ids } => delete(state, key, ids),
         StreamWrite::DeleteEx { key, group, ids, references } => {
-            delete_each(state, ts, key, group.as_deref(), ids, *references)
+            delete_each(state, key, group.as_deref(), ids, *references)
         }
-        StreamWrite::Trim { key, trim } => cut(state, ts, key, *trim),
+        StreamWrite::Trim { key, trim } => cut(state, key, *trim),
         StreamWrite::RevisedSetId { key, last, newest_deleted } => check_above_deleted(state, key, *last)
-            .and_then(|()| set_id(state, ts, key, *last, None, *newest_deleted)),
+            .and_then(|()| set_id(state, key, *last, None, *newest_deleted)),
         StreamWrite::RevisedSetCounters { key, last, added, newest_deleted } => {
             check_above_deleted(state, key, *last)
-                .and_then(|()| set_id(state, ts, key, *last, Some(*added), *newest_deleted))
+                .and_then(|()| set_id(state, key, *last, Some(*added), *newest_deleted))
         }
         StreamWrite::SetId { key, last, added, newest_deleted } => {
-            set_id(state, ts, key, *last, *added, *newest_deleted)
+            set_id(state, key, *last, *added, *newest_deleted)
         }
         StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
-            groups::create(state, ts, (key, group), *from, *entries_read, *make_stream)
+            groups::create(state, (key, group), *from, *entries_read, *make_stream)
         }
         StreamWrite::SetGroup { key, group, from, entries_read } => {
-            groups::set_id(state, ts, (key, group), *from, *entries_read)
+            groups::set_id(state, (key, group), *from, *entries_read)
         }
-        StreamWrite::DestroyGroup { key, group } => groups::destroy(state, ts, (key, group)),
+        StreamWrite::DestroyGroup { key, group } => groups::destroy(state, (key, group)),
         StreamWrite::CreateConsumer { key, group, consumer } => {
-            groups::create_consumer(state, ts, (key, group, consumer))
+            groups::create_consumer(state, (key, group, consumer))
         }
         StreamWrite::DeleteConsumer { key, group, consumer } => {
-            groups::delete_consumer(state, ts, (key, group, consumer))
+            groups::delete_consumer(state, (key, group, consumer))
         }
         StreamWrite::ReadGroup { keys, after, group, consumer, count, no_ack } => {
             let reader = groups::Reader { group, consumer, most: at_most(*count), no_ack: *no_ack };
-            groups::read(state, ts, keys, after, &reader)
+            groups::read(state, keys, after, &reader)
         }
-        StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, ts, (key, group), ids),
+        StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, (key, group), ids),
         StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
-            groups::claim(state, ts, (key, group, consumer), *min_idle_ms, ids, options)
+            groups::claim(state, (key, group, consumer), *min_idle_ms, ids, options)
         }
         StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
-            groups::auto_claim(state, ts, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+            groups::auto_claim(state, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
         }
     })
 }
@@ -148,14 +152,14 @@ fn new_id(wanted: NewId, last: StreamId, now_ms: u64) -> Result<StreamId, Reply>
 }
 
 fn add(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     id: NewId,
     fields: &[(Bytes, Bytes)],
     trim: Option<Trim>,
     only_if_present: bool,
 ) -> Result<Reply, Reply> {
+    let ts = state.ts();
     let stream = look::<Stream>(state, key)?;
     if stream.is_none() && only_if_present {
         return Ok(Reply::Nil);
@@ -167,13 +171,15 @@ fn add(
     {
         state.keep_until_freed(key);
     }
-    edit(state, ts, key, |stream: &mut Stream| {
+    let trimmed = state.edit(key, &[Event::stream("xadd")], |stream: &mut Stream| {
         stream.add(Entry::new(id, fields.iter().map(|(name, value)| (&name[..], &value[..]))));
-        if let Some(trim) = trim {
-            stream.trim(excess(stream, trim));
-        }
-        ((), true)
+        let trimmed = trim.map_or(0, |trim| excess(stream, trim));
+        stream.trim(trimmed);
+        (trimmed, true)
     });
+    if trimmed > 0 {
+        state.mention(key, TRIM);
+    }
     Ok(id_reply(id))
 }
 
@@ -197,23 +203,23 @@ fn excess(stream: &Stream, trim: Trim) -> usize {
     if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
 }
 
-fn cut(state: &mut ShardState, ts: Timestamp, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
+fn cut(state: &mut Writer<'_>, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
     let Some(stream) = look::<Stream>(state, key)? else { return Ok(Reply::Int(0)) };
     let excess = excess(stream, trim);
     if excess > FREED_AT_ONCE {
         state.keep_until_freed(key);
     }
     if excess > 0 {
-        edit(state, ts, key, |stream: &mut Stream| (stream.trim(excess), true));
+        state.edit(key, &[TRIM], |stream: &mut Stream| (stream.trim(excess), true));
     }
     Ok(count(excess))
 }
 
-fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], ids: &[StreamId]) -> Result<Reply, Reply> {
+fn delete(state: &mut Writer<'_>, key: &[u8], ids: &[StreamId]) -> Result<Reply, Reply> {
     if look::<Stream>(state, key)?.is_none() {
         return Ok(Reply::Int(0));
     }
-    let deleted = edit(state, ts, key, |stream: &mut Stream| {
+    let deleted = state.edit(key, &[DELETE], |stream: &mut Stream| {
         let deleted = ids.iter().filter(|id| stream.remove(**id)).count();
         (deleted, deleted > 0)
     });
@@ -222,8 +228,7 @@ fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], ids: &[StreamId]) -
 
 /// XDELEX, and XACKDEL, which affects only the IDs that are pending in its group.
 fn delete_each(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     group: Option<&[u8]>,
     ids: &[StreamId],
@@ -233,7 +238,8 @@ fn delete_each(
     const DELETED: Reply = Reply::Int(1);
     const STILL_NEEDED: Reply = Reply::Int(2);
     look::<Stream>(state, key)?;
-    Ok(edit(state, ts, key, |stream: &mut Stream| {
+    let mut has_deleted = false;
+    let reply = state.edit(key, &[], |stream: &mut Stream| {
         let mut is_changed = false;
         let one = |&id: &StreamId| {
             let acknowledge = |stream: &mut Stream, name: &[u8]| {
@@ -255,12 +261,16 @@ fn delete_each(
                 References::Keep | References::Respect => {}
             }
             let existed = stream.remove(id);
-            is_changed |= existed;
+            has_deleted |= existed;
             if existed || group.is_some() { DELETED } else { NOT_FOUND }
         };
         let replies = ids.iter().map(one).collect();
-        (Reply::Array(replies), is_changed)
-    }))
+        (Reply::Array(replies), is_changed || has_deleted)
+    });
+    if has_deleted {
+        state.name_edit(key, DELETE);
+    }
+    Ok(reply)
 }
 
 /// Rejects a last ID after which the ID of a deleted entry could be assigned again.
@@ -274,8 +284,7 @@ fn check_above_deleted(state: &ShardState, key: &[u8], last: StreamId) -> Result
 }
 
 fn set_id(
-    state: &mut ShardState,
-    ts: Timestamp,
+    state: &mut Writer<'_>,
     key: &[u8],
     last: StreamId,
     added: Option<u64>,
@@ -296,7 +305,7 @@ fn set_id(
     counters.last = last;
     counters.added = added.unwrap_or(counters.added);
     counters.newest_deleted = newest_deleted.unwrap_or(counters.newest_deleted);
-    edit(state, ts, key, |stream: &mut Stream| (stream.set_counters(counters), true));
+    state.edit(key, &[Event::stream("xsetid")], |stream: &mut Stream| (stream.set_counters(counters), true));
     Ok(Reply::OK)
 }
 

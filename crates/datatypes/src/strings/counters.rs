@@ -2,12 +2,13 @@
 
 use super::{content, replace};
 use crate::long_double::LongDouble;
+use crate::report::Event;
+use crate::writer::Writer;
 use proto::commands::number::parse_i64;
-use proto::hlc::Timestamp;
 use proto::reply::Reply;
-use storage::state::{Blob, ShardState};
+use storage::state::Blob;
 
-pub(super) fn increase(state: &mut ShardState, ts: Timestamp, key: &[u8], delta: i64) -> Reply {
+pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply {
     let old = match state.get(key) {
         None => 0,
         Some(item) => match parse_i64(content(item)) {
@@ -18,11 +19,11 @@ pub(super) fn increase(state: &mut ShardState, ts: Timestamp, key: &[u8], delta:
     let Some(new) = old.checked_add(delta) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    replace(state, ts, key, Blob::from(new.to_string().as_bytes()));
+    replace(state, key, Blob::from(new.to_string().as_bytes()), Event::string("incrby"));
     Reply::Int(new)
 }
 
-pub(super) fn increase_float(state: &mut ShardState, ts: Timestamp, key: &[u8], delta: &[u8]) -> Reply {
+pub(super) fn increase_float(state: &mut Writer<'_>, key: &[u8], delta: &[u8]) -> Reply {
     let old = match state.get(key) {
         None => Some(LongDouble::ZERO),
         Some(item) => LongDouble::parse(content(item)),
@@ -33,6 +34,6 @@ pub(super) fn increase_float(state: &mut ShardState, ts: Timestamp, key: &[u8], 
     let Some(text) = old.plus(delta).to_text() else {
         return Reply::error("ERR increment would produce NaN or Infinity");
     };
-    replace(state, ts, key, Blob::from(text.as_bytes()));
+    replace(state, key, Blob::from(text.as_bytes()), Event::string("incrbyfloat"));
     Reply::bulk(text)
 }

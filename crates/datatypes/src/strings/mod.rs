@@ -6,17 +6,22 @@ pub(crate) mod footprint;
 mod lcs;
 
 use crate::keys::expiry;
+use crate::report::Event;
+use crate::writer::Writer;
 use bytes::Bytes;
-use proto::hlc::Timestamp;
 use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
 use storage::state::{Blob, Item, ShardState, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub(crate) const SET: Event = Event::string("set");
+const APPEND: Event = Event::string("append");
+
 const DIGEST_DIGITS: usize = 16;
 
-pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) -> Reply {
+pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
+    let ts = state.ts();
     if let Some(key) = reads_a_string(write)
         && !holds_string_or_nothing(state, key)
     {
@@ -32,7 +37,7 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
             get: false,
             integer_reply: false,
         } => {
-            set(state, ts, key, value, *expiry);
+            set(state, key, value, *expiry);
             Reply::OK
         }
         StringWrite::DelEx { key, .. } if !holds_string_or_nothing(state, key) => {
@@ -49,7 +54,7 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
             let old_reply = if *get { bulk_or_nil(old) } else { Reply::Nil };
             let holds = holds(condition, old);
             if holds {
-                set(state, ts, key, value, *expiry);
+                set(state, key, value, *expiry);
             }
             match (get, integer_reply) {
                 (true, _) => old_reply,
@@ -64,50 +69,50 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
             if !holds(condition, old) {
                 return Reply::Nil;
             }
-            set(state, ts, key, value, *expiry);
+            set(state, key, value, *expiry);
             Reply::Int(i64::from(created))
         }
         StringWrite::GetEx { key, expiry } => {
             let Some(item) = state.get(key) else { return Reply::Nil };
             let reply = bulk(item);
             let due = expiry::resolve(*expiry, item, ts);
-            expiry::replace(state, ts, key, due);
+            expiry::replace(state, key, due);
             reply
         }
         StringWrite::GetDel { key } => {
             let reply = bulk_or_nil(state.get(key));
-            state.remove(key, ts);
+            state.remove(key, Event::DEL);
             reply
         }
-        StringWrite::Append { key, value } => append(state, ts, key, value),
-        StringWrite::SetRange { key, offset, value } => set_range(state, ts, key, *offset, value),
-        StringWrite::IncrBy { key, delta } => counters::increase(state, ts, key, *delta),
-        StringWrite::IncrByFloat { key, delta } => counters::increase_float(state, ts, key, delta),
+        StringWrite::Append { key, value } => append(state, key, value),
+        StringWrite::SetRange { key, offset, value } => set_range(state, key, *offset, value),
+        StringWrite::IncrBy { key, delta } => counters::increase(state, key, *delta),
+        StringWrite::IncrByFloat { key, delta } => counters::increase_float(state, key, delta),
         StringWrite::MSet { pairs } => {
-            pairs.iter().for_each(|(key, value)| set(state, ts, key, value, SetExpiry::Never));
+            pairs.iter().for_each(|(key, value)| set(state, key, value, SetExpiry::Never));
             Reply::OK
         }
         StringWrite::MSetNx { pairs } => {
             let free = pairs.iter().all(|(key, _)| state.get(key).is_none());
             if free {
-                pairs.iter().for_each(|(key, value)| set(state, ts, key, value, SetExpiry::Never));
+                pairs.iter().for_each(|(key, value)| set(state, key, value, SetExpiry::Never));
             }
             Reply::Int(i64::from(free))
         }
         StringWrite::MSetEx { pairs, expiry, presence } => {
             let is_met = pairs.iter().all(|(key, _)| presence.allows(state.get(key).is_some()));
             if is_met {
-                pairs.iter().for_each(|(key, value)| set(state, ts, key, value, *expiry));
+                pairs.iter().for_each(|(key, value)| set_among_others(state, key, value, *expiry));
             }
             Reply::Int(i64::from(is_met))
         }
         StringWrite::DelEx { key, condition } => {
             let is_met = holds(condition, state.get(key));
-            Reply::Int(i64::from(is_met && state.remove(key, ts).is_some()))
+            Reply::Int(i64::from(is_met && state.remove(key, Event::DEL).is_some()))
         }
         StringWrite::DelIfEq { key, value } => {
             let equals = state.get(key).is_some_and(|item| content(item) == value);
-            Reply::Int(i64::from(equals && state.remove(key, ts).is_some()))
+            Reply::Int(i64::from(equals && state.remove(key, Event::DEL).is_some()))
         }
     }
 }
@@ -215,8 +220,25 @@ fn bulk_or_nil(item: Option<&Item>) -> Reply {
     item.map_or(Reply::Nil, bulk)
 }
 
-/// Writes a value with an expiry. An expiry in the past deletes the key.
-fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8], expiry: SetExpiry) {
+/// Like `store`, with the events of SET.
+fn set(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
+    if store(state, key, value, expiry, &[SET]) && is_time(expiry) {
+        state.mention(key, Event::EXPIRE);
+    }
+}
+
+/// Writes one key of an MSETEX, which reports the expiry first.
+fn set_among_others(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
+    store(state, key, value, expiry, if is_time(expiry) { &[Event::EXPIRE, SET] } else { &[SET] });
+}
+
+fn is_time(expiry: SetExpiry) -> bool {
+    matches!(expiry, SetExpiry::AfterMs(_) | SetExpiry::AtMs(_))
+}
+
+/// Writes a value with an expiry. An expiry in the past deletes the key, and `false` is returned.
+fn store(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry, events: &[Event]) -> bool {
+    let ts = state.ts();
     let due = match expiry {
         SetExpiry::Never => expiry::Due::Never,
         SetExpiry::Keep => {
@@ -225,21 +247,21 @@ fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8], expiry: 
         SetExpiry::AfterMs(ms) => expiry::due(ts, ts.wall_ms().saturating_add(ms)),
         SetExpiry::AtMs(ms) => expiry::due(ts, ms),
     };
-    let expires_at_ms = match due {
-        expiry::Due::Never => return state.put_string(key, value, ts),
-        expiry::Due::At(ms) => Some(ms),
-        expiry::Due::Past => {
-            state.remove(key, ts);
-            return;
+    match due {
+        expiry::Due::Never => state.put_string(key, value, events),
+        expiry::Due::At(ms) => {
+            state.put(key, Item::new(Value::String(Blob::from(value)), ts, Some(ms)), events)
         }
-    };
-    state.put(key, Item::new(Value::String(Blob::from(value)), ts, expires_at_ms));
+        expiry::Due::Past => drop(state.remove(key, Event::DEL)),
+    }
+    !matches!(due, expiry::Due::Past)
 }
 
 /// Replaces the value of a key, and keeps the expiry.
-pub(crate) fn replace(state: &mut ShardState, ts: Timestamp, key: &[u8], value: Blob) {
+pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], value: Blob, event: Event) {
+    let ts = state.ts();
     let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put_changed(key, Item::new(Value::String(value), ts, expires_at_ms));
+    state.put_changed(key, Item::new(Value::String(value), ts, expires_at_ms), event);
 }
 
 fn too_long(length: u64) -> Option<Reply> {
@@ -247,9 +269,10 @@ fn too_long(length: u64) -> Option<Reply> {
         .then(|| Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)"))
 }
 
-fn append(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8]) -> Reply {
+fn append(state: &mut Writer<'_>, key: &[u8], value: &[u8]) -> Reply {
+    let ts = state.ts();
     let Some(old) = state.get(key) else {
-        set(state, ts, key, value, SetExpiry::Never);
+        state.put_string(key, value, &[APPEND]);
         return Reply::Int(value.len() as i64);
     };
     let old_content = content(old);
@@ -259,11 +282,12 @@ fn append(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8]) -> Re
     }
     let joined = Blob::from([old_content, value].concat());
     let item = Item::new(Value::String(joined), ts, old.expires_at_ms()).edited();
-    state.put_changed(key, item);
+    state.put_changed(key, item, APPEND);
     Reply::Int(length as i64)
 }
 
-fn set_range(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, value: &[u8]) -> Reply {
+fn set_range(state: &mut Writer<'_>, key: &[u8], offset: u64, value: &[u8]) -> Reply {
+    let ts = state.ts();
     let old = state.get(key);
     let old_content = old.map_or(&[][..], content);
     if value.is_empty() {
@@ -280,7 +304,7 @@ fn set_range(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, val
     changed[start..end].copy_from_slice(value);
     let item =
         Item::new(Value::String(Blob::from(&changed[..])), ts, old.and_then(Item::expires_at_ms)).edited();
-    state.put_changed(key, item);
+    state.put_changed(key, item, Event::string("setrange"));
     Reply::Int(changed.len() as i64)
 }
 

@@ -405,14 +405,12 @@ impl ShardMachine {
     /// Resolves a tentative write, and emits its keyspace notifications.
     fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
         self.keep_departed_ids();
-        let before = self.before(&operation.write);
-        let later: Vec<_> = operation.writes().skip(1).map(|write| (self.before(write), write)).collect();
         let endangered = self.value_that_may_expire_late(at, operation);
         let is_duplicate = arbitration::is_duplicate(&*self, operation);
-        let verdict = arbitration::resolve(self, at, operation);
+        let verdict = self.observing(&operation.write, None, |shard, report| {
+            arbitration::resolve(shard, at, operation, report)
+        });
         self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
-        self.notify_written(before, &operation.write, None);
-        later.into_iter().for_each(|(before, write)| self.notify_events(before, write, None, false));
         Applied::Tentative {
             dot: operation.dot,
             at,

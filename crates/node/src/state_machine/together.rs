@@ -55,9 +55,9 @@ impl ShardMachine {
 
     /// Applies one strong write and emits its keyspace notifications.
     pub(super) fn apply_write(&mut self, at: Timestamp, write: &Write, dots: &mut Dots) -> Applied {
-        let before = self.before(write);
-        let (applied, seen) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
-        self.notify_written(before, write, Some(&applied.reply));
+        let (applied, seen) = self.observing(write, None, |shard, report| {
+            arbitration::apply_strong(&mut shard.state, &mut shard.arbitration, at, write, report)
+        });
         dots.join(&seen);
         applied
     }

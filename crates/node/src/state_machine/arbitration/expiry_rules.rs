@@ -308,6 +308,7 @@ impl Resolver<'_> {
         let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
         restored.past = Past::born_at(item.past.born_ms());
         self.state.put_with_past(self.key, restored);
+        self.report.note_restored(self.key);
         self.state.sweep_fields_of(self.key);
         let folded = self.arbitration.strip(&mut dots).max(folded);
         self.arbitration.kept.join(&dots);

@@ -16,6 +16,7 @@ use super::rules::{Context, rule};
 use crate::state_machine::origin_filters::OriginFilters;
 use crate::state_machine::{Committed, ShardMachine};
 use bytes::Bytes;
+use datatypes::Report;
 use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
 use proto::tentative::{Dot, Dots, Operation};
@@ -152,7 +153,14 @@ impl KeptValue {
                 ended.extend(state.remove(key, STANDSTILL));
             }
             let scene = (&mut state, &mut arbitration, filters);
-            rule(scene, Context::Overlay(STANDSTILL), operation, lifetime, &mut || Supply::Nothing);
+            rule(
+                scene,
+                Context::Overlay(STANDSTILL),
+                operation,
+                lifetime,
+                &mut || Supply::Nothing,
+                &mut Report::new(false),
+            );
             if operation.dot.number > complete.of(operation.dot.origin) {
                 self.duplicates.insert(operation.dot);
             }

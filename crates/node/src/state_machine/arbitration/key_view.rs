@@ -19,6 +19,7 @@ use crate::planted::Planted;
 use crate::state_machine::Committed;
 use crate::state_machine::followed::KeyChange;
 use bytes::Bytes;
+use datatypes::Report;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::ClientRequestId;
@@ -205,7 +206,7 @@ impl KeyView {
             answer => answer,
         };
         let scene = (&mut self.state, &mut self.history, &shard.shard.filters);
-        let resolution = rule(scene, place, operation, lifetime, copy);
+        let resolution = rule(scene, place, operation, lifetime, copy, &mut Report::new(false));
         if resolution.replaces {
             (self.replaced, self.shown, self.lacks_copy) = (self.newest, None, false);
         }

@@ -12,6 +12,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::dedup::IdState;
 use crate::state_machine::{Committed, ShardMachine};
+use datatypes::Report;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
@@ -114,7 +115,12 @@ fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
 }
 
 /// Resolves a tentative write that was committed at this timestamp.
-pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Operation) -> Verdict {
+pub(crate) fn resolve(
+    shard: &mut ShardMachine,
+    at: Timestamp,
+    operation: &Operation,
+    report: &mut Report,
+) -> Verdict {
     let (origin, arbitration) = (operation.dot.origin, &shard.arbitration);
     let mark = arbitration.mark(origin);
     if operation.dot.number <= mark {
@@ -145,7 +151,14 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
         }
         Attempt::First | Attempt::Untracked => {
             let scene = (&mut shard.state, &mut shard.arbitration, &shard.filters);
-            rule(scene, Context::Log(at), operation, operation.lifetime(), &mut || attached_copy(operation))
+            rule(
+                scene,
+                Context::Log(at),
+                operation,
+                operation.lifetime(),
+                &mut || attached_copy(operation),
+                report,
+            )
         }
     };
     let Resolution { verdict, reply, version, losses, .. } = resolution;

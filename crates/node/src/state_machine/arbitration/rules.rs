@@ -15,6 +15,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
+use datatypes::Report;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
@@ -101,6 +102,7 @@ pub(super) fn rule(
     operation: &Operation,
     lifetime: Option<Lifetime>,
     copy: &mut dyn FnMut() -> Supply,
+    report: &mut Report,
 ) -> Resolution {
     let Some(key) = single_key(&operation.write) else { return Resolution::nothing() };
     let known = Known::of(state, arbitration, key);
@@ -108,7 +110,8 @@ pub(super) fn rule(
         Some(details) => details.removes,
         None => !operation.write.is_effect(),
     };
-    let mut resolver = Resolver { state, arbitration, filters, place, operation, key, known, removes };
+    let mut resolver =
+        Resolver { state, arbitration, filters, place, operation, key, known, removes, report };
     match lifetime {
         Some(lifetime) => resolver.resolve_with(lifetime, copy),
         None => resolver.resolve_part(&operation.write),
@@ -126,6 +129,7 @@ pub(super) struct Resolver<'a> {
     pub(super) known: Known,
     /// Whether the write removes or replaces something, so that a copy without it is outdated.
     pub(super) removes: bool,
+    pub(super) report: &'a mut Report,
 }
 
 impl Resolver<'_> {
@@ -153,7 +157,7 @@ impl Resolver<'_> {
     }
 
     pub(super) fn apply(&mut self, write: &Write) -> Resolution {
-        let applied = datatypes::apply(self.state, self.place.at(), write);
+        let applied = datatypes::apply_reporting(self.state, self.place.at(), write, self.report);
         Resolution { reply: applied.reply, version: applied.version, ..Resolution::nothing() }
     }
 

@@ -20,8 +20,8 @@
 use super::Arbitration;
 use super::marks::{ElementMark, KeyHistory};
 use bytes::Bytes;
-use datatypes::Applied;
 use datatypes::footprint::{Assertion, Part, footprint};
+use datatypes::{Applied, Report};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyWrite, StringWrite, Write, WriteScope, single_key};
@@ -65,10 +65,11 @@ pub(crate) fn apply(
     arbitration: &mut Arbitration,
     at: Timestamp,
     write: &Write,
+    report: &mut Report,
 ) -> (Applied, Dots) {
     if let Some((key, _)) = write.as_plain_set() {
         arbitration.keys.take(key);
-        return (datatypes::apply(state, at, write), Dots::NONE);
+        return (datatypes::apply_reporting(state, at, write, report), Dots::NONE);
     }
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
@@ -78,13 +79,13 @@ pub(crate) fn apply(
         | Write::String(StringWrite::GetEx { key, .. })
             if state.records_births() && is_permanent(state, key) =>
         {
-            let result = apply_to_keys(state, arbitration, at, write);
+            let result = apply_to_keys(state, arbitration, at, write, report);
             if !is_permanent(state, key) {
                 arbitration.keys.update(key, || KeyHistory::strongly(at), |history| history.later.timed = at);
             }
             result
         }
-        _ => apply_to_keys(state, arbitration, at, write),
+        _ => apply_to_keys(state, arbitration, at, write, report),
     }
 }
 
@@ -93,13 +94,14 @@ fn apply_to_keys(
     arbitration: &mut Arbitration,
     at: Timestamp,
     write: &Write,
+    report: &mut Report,
 ) -> (Applied, Dots) {
     // Most others are of one key, in a shard without histories.
     if arbitration.keys.is_empty()
         && let Some(key) = single_key(write)
     {
         let len = state.len();
-        let applied = datatypes::apply(state, at, write);
+        let applied = datatypes::apply_reporting(state, at, write, report);
         if state.len() < len {
             arbitration.keys.put(key, KeyHistory::strongly(at));
         } else if !was_changed(state, key, at) && counts_as_write(state, key, write, &applied) {
@@ -118,12 +120,12 @@ fn apply_to_keys(
             arbitration.note_flush(state, at);
             arbitration.flushed = at;
             arbitration.keys = super::Marks::default();
-            (datatypes::apply(state, at, write), Dots::NONE)
+            (datatypes::apply_reporting(state, at, write, report), Dots::NONE)
         }
-        Touch::Blindly(key) => several(state, arbitration, at, write, &[key], false),
-        Touch::SeveralBlindly(keys) => several(state, arbitration, at, write, &keys, false),
-        Touch::Several(keys) => several(state, arbitration, at, write, &keys, true),
-        Touch::Key(key) => one(state, arbitration, at, write, key),
+        Touch::Blindly(key) => several(state, arbitration, at, write, &[key], false, report),
+        Touch::SeveralBlindly(keys) => several(state, arbitration, at, write, &keys, false, report),
+        Touch::Several(keys) => several(state, arbitration, at, write, &keys, true, report),
+        Touch::Key(key) => one(state, arbitration, at, write, key, report),
     }
 }
 
@@ -136,12 +138,14 @@ fn flush_database(
     database: Database,
 ) -> (Applied, Dots) {
     let (flush, has_quota) = (Write::Key(KeyWrite::Flush), state.records_births());
+    // A flush has no events, however it deletes its keys.
+    let unreported = &mut Report::new(false);
     if has_quota {
         arbitration.flushed_databases.retain(|(other, _)| *other != database);
         arbitration.flushed_databases.push((database, at));
     }
     if state.len_in(database) == state.len() && !has_quota {
-        return apply(state, arbitration, at, &flush);
+        return apply(state, arbitration, at, &flush, unreported);
     }
     // An overdue item of another database still stands for its last strong write.
     if state.len_in(database) == state.len() && state.overdue_len() == 0 {
@@ -151,7 +155,7 @@ fn flush_database(
         return (datatypes::apply(state, at, &flush), Dots::NONE);
     }
     let keys = state.iter_database(database).map(|(key, _)| Bytes::copy_from_slice(key)).collect();
-    let (applied, dots) = apply(state, arbitration, at, &Write::Key(KeyWrite::Del { keys }));
+    let (applied, dots) = apply(state, arbitration, at, &Write::Key(KeyWrite::Del { keys }), unreported);
     (Applied { reply: Reply::OK, ..applied }, dots)
 }
 
@@ -162,9 +166,10 @@ fn one(
     at: Timestamp,
     write: &Write,
     key: &Bytes,
+    report: &mut Report,
 ) -> (Applied, Dots) {
     let len = state.len();
-    let applied = datatypes::apply(state, at, write);
+    let applied = datatypes::apply_reporting(state, at, write, report);
     let mut dots = Dots::NONE;
     arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
     if state.len() < len {
@@ -241,9 +246,10 @@ fn several(
     write: &Write,
     keys: &[&Bytes],
     looks: bool,
+    report: &mut Report,
 ) -> (Applied, Dots) {
     let were_there: Vec<bool> = keys.iter().map(|key| state.get(key).is_some()).collect();
-    let applied = datatypes::apply(state, at, write);
+    let applied = datatypes::apply_reporting(state, at, write, report);
     let (mut dots, mut folded, mut answered) = (Dots::NONE, Timestamp::ZERO, Dots::NONE);
     for key in keys {
         if looks || reveals_presence(write) {

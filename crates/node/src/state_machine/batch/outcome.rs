@@ -10,6 +10,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::{ShardMachine, arbitration};
 use bytes::Bytes;
+use datatypes::Report;
 use datatypes::footprint::footprint;
 use proto::batch::Effect;
 use proto::hlc::Timestamp;
@@ -47,10 +48,10 @@ impl ShardMachine {
 
     fn apply_effect(&mut self, at: Timestamp, effect: &Effect, prepared: &PreparedPart) {
         let Effect { write, cause, .. } = effect;
-        let before = self.before(write);
-        let (applied, _) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
-        prepared.staged.replace_placeholder(&mut self.state, effect);
-        self.notify_written(before, cause.as_deref().unwrap_or(write), Some(&applied.reply));
+        self.observing(write, cause.as_deref(), |shard, report| {
+            arbitration::apply_strong(&mut shard.state, &mut shard.arbitration, at, write, report);
+            prepared.staged.replace_placeholder(&mut shard.state, effect);
+        });
     }
 
     /// Gives a key the value that the trial run has left.
@@ -64,7 +65,13 @@ impl ShardMachine {
             None => {
                 reached(Mark::TrialResultInstalled);
                 let delete = Write::Key(KeyWrite::Del { keys: vec![key.clone()] });
-                arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, &delete);
+                arbitration::apply_strong(
+                    &mut self.state,
+                    &mut self.arbitration,
+                    at,
+                    &delete,
+                    &mut Report::new(false),
+                );
                 return;
             }
         };

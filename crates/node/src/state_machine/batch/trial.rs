@@ -8,6 +8,7 @@ use super::locks::keys_of_write;
 use crate::planted::Planted;
 use crate::state_machine::{ShardMachine, arbitration, query};
 use bytes::Bytes;
+use datatypes::Report;
 use proto::batch::{Effect, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
@@ -45,16 +46,30 @@ impl<'a> Trial<'a> {
 
     /// Applies an effect to the copies.
     pub(in crate::state_machine) fn effect(&mut self, effect: &'a Effect) {
-        self.write(&effect.write);
+        self.effect_reporting(effect, &mut Report::new(false));
+    }
+
+    /// The same, adding its changes to a report.
+    pub(in crate::state_machine) fn effect_reporting(&mut self, effect: &'a Effect, report: &mut Report) {
+        self.write_reporting(&effect.write, report);
         self.prepared.staged.replace_placeholder(&mut self.copies, effect);
     }
 
     /// Applies a write to the copies.
     pub(in crate::state_machine) fn write(&mut self, write: &'a Write) -> Reply {
+        self.write_reporting(write, &mut Report::new(false))
+    }
+
+    /// The same, adding its changes to a report.
+    pub(in crate::state_machine) fn write_reporting(
+        &mut self,
+        write: &'a Write,
+        report: &mut Report,
+    ) -> Reply {
         let at = self.copies.last();
         self.pending.push(write);
         let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {
-            return datatypes::apply(&mut self.copies, at, write).reply;
+            return datatypes::apply_reporting(&mut self.copies, at, write, report).reply;
         };
         for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
             self.copies.remove(key, at);

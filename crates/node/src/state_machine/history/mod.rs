@@ -8,6 +8,7 @@
 
 mod backlog;
 mod changes;
+mod protocol_13;
 mod recording;
 mod scopes;
 mod stored;
@@ -15,6 +16,7 @@ mod stored;
 mod tests;
 
 pub(crate) use changes::Account;
+pub(super) use protocol_13::Before;
 pub(crate) use scopes::Recording;
 pub(crate) use stored::StoredHistory;
 
@@ -28,7 +30,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
 
-/// How a history stays within its size. This is part of the log's semantics.
+/// How a history finds changes and stays within its size. This is part of the log's semantics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Rules {
     /// Protocol 13: it drops its oldest change, and has a fixed number of scopes.

@@ -1,22 +1,22 @@
 //! Records the changes that entries make: one for each write and key, and one for each expiry or
-//! eviction. Their names are those of `key_events`, and are part of the log's semantics.
+//! eviction. Their names are those of keyspace notifications, and are part of the log's semantics.
 //!
 //! The changes of a batch carry its commit time, which is earlier than the entry that applies the
 //! part. No watcher has passed that time, because the locks hold back the safe time.
 
 use super::changes::Entry;
-use super::{ChangeHistory, Rules};
+use super::{Before, ChangeHistory, Rules};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::PreparedPart;
 use crate::state_machine::batch::locks::keys_of_write;
 use crate::state_machine::batch::trial::Trial;
-use crate::state_machine::key_events::Before;
 use bytes::Bytes;
+use datatypes::Report;
 use datatypes::keys::summary_of;
 use proto::hlc::Timestamp;
 use proto::log_entry::LogEntry;
-use proto::ops::{KeyWrite, Step, Write};
+use proto::ops::{KeyWrite, Step, Write, single_key};
 use proto::watch::{Scope, StoredChange};
 use std::collections::BTreeSet;
 use storage::state::{Item, ShardState};
@@ -35,12 +35,26 @@ fn change_of(state: &ShardState, key: &[u8], event: &'static str) -> StoredChang
 }
 
 impl ChangeHistory {
-    /// Records a write that has turned the keys `before` into those of `state`. `times` replaces
-    /// the commit time and the version. Returns the changed keys.
+    /// Whether a write names a recorded key.
+    pub(in crate::state_machine) fn records_write(&self, write: &Write) -> bool {
+        single_key(write)
+            .map_or_else(|| write.scope().keys().iter().any(|key| self.records(key)), |key| self.records(key))
+    }
+
+    /// What the rules of protocol 13 need to know before a write is applied.
+    pub(in crate::state_machine) fn before(&self, state: &ShardState, write: &Write) -> Vec<Before> {
+        match self.rules {
+            Rules::OneQueue => Before::capture(state, write, |key| self.records(key)),
+            Rules::Accounts => Vec::new(),
+        }
+    }
+
+    /// Records a write that has led to `state`. `times` replaces the commit time and the version.
+    /// Returns the changed keys.
     pub(in crate::state_machine) fn record_write<'a>(
         &mut self,
         state: &ShardState,
-        before: &'a [Before],
+        (before, report): (&'a [Before], &'a Report),
         write: &Write,
         times: Option<(Timestamp, Timestamp)>,
     ) -> Vec<&'a Bytes> {
@@ -50,13 +64,19 @@ impl ChangeHistory {
             Write::Key(KeyWrite::FlushDatabase { database }) => self.flush(Some(*database), at),
             _ => {}
         }
+        let events = match self.rules {
+            Rules::OneQueue => {
+                before.iter().filter_map(|before| Some((&before.key, before.event(state, write)?))).collect()
+            }
+            Rules::Accounts => report.summary(state),
+        };
         let mut changed = Vec::new();
-        for before in before {
-            if let Some(event) = before.event(state, write).filter(|_| self.records(&before.key)) {
-                let change = change_of(state, &before.key, event);
+        for (key, event) in events {
+            if self.records(key) {
+                let change = change_of(state, key, event);
                 let version = times.map_or(change.version, |(_, version)| version);
                 self.push(StoredChange { at, version, ..change });
-                changed.push(&before.key);
+                changed.push(key);
             }
         }
         changed
@@ -173,8 +193,8 @@ impl ShardMachine {
             return changed;
         }
         let mut trial = Trial::new(self, prepared);
-        // A write shows in its key's version, unless that happens to be the batch's time already.
-        for key in prepared.locks.named() {
+        // Protocol 13 finds a write by its key's version, which may be the batch's time already.
+        for key in prepared.locks.named().iter().filter(|_| history.rules == Rules::OneQueue) {
             if let Some(item) = trial.copies.get(key).filter(|item| item.version == part.time) {
                 let earlier = Item::new(item.value.clone(), Timestamp::ZERO, item.expires_at_ms());
                 trial.copies.put(key, earlier);
@@ -184,19 +204,16 @@ impl ShardMachine {
         for (write, effect) in
             effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
         {
-            let before = Before::capture(&trial.copies, write, |key| history.records(key));
+            let (before, mut report) = (history.before(&trial.copies, write), Report::new(true));
             match effect {
-                Some(effect) => trial.effect(effect),
-                None => drop(trial.write(write)),
+                Some(effect) => trial.effect_reporting(effect, &mut report),
+                None => drop(trial.write_reporting(write, &mut report)),
             }
             let cause = effect.and_then(|effect| effect.cause.as_deref());
+            cause.into_iter().for_each(|command| report.attribute_to(command));
             let times = Some((committed, self.state.last()));
-            changed.extend(
-                history
-                    .record_write(&trial.copies, &before, cause.unwrap_or(write), times)
-                    .into_iter()
-                    .cloned(),
-            );
+            let keys = history.record_write(&trial.copies, (&before, &report), cause.unwrap_or(write), times);
+            changed.extend(keys.into_iter().cloned());
         }
         changed
     }

@@ -1,0 +1,165 @@
+//! What a write has changed, as the events of Redis's keyspace notifications.
+//!
+//! A key's *main* event names the write. Others accompany it, such as `new`, or the `del` after the
+//! last element. Watches store the names of main events, so these are part of the log's semantics.
+
+use crate::{bitmaps, keys, selections, sets, sorted_sets};
+use bytes::Bytes;
+use proto::key_events::KeyEvents;
+use proto::ops::Write;
+use std::collections::BTreeMap;
+use storage::state::ShardState;
+
+/// A keyspace event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The class that enables its notifications.
+    pub class: KeyEvents,
+    /// Its name in Redis.
+    pub name: &'static str,
+}
+
+impl Event {
+    pub(crate) const NEW: Event = Event { class: KeyEvents::NEW, name: "new" };
+    pub(crate) const DEL: Event = Event::generic("del");
+    pub(crate) const EXPIRE: Event = Event::generic("expire");
+    pub(crate) const RESTORE: Event = Event::generic("restore");
+    pub(crate) const RENAME_FROM: Event = Event::generic("rename_from");
+    pub(crate) const MOVE_FROM: Event = Event::generic("move_from");
+
+    pub(crate) const fn generic(name: &'static str) -> Event {
+        Event { class: KeyEvents::GENERIC, name }
+    }
+
+    pub(crate) const fn string(name: &'static str) -> Event {
+        Event { class: KeyEvents::STRING, name }
+    }
+
+    pub(crate) const fn hash(name: &'static str) -> Event {
+        Event { class: KeyEvents::HASH, name }
+    }
+
+    pub(crate) const fn list(name: &'static str) -> Event {
+        Event { class: KeyEvents::LIST, name }
+    }
+
+    pub(crate) const fn set(name: &'static str) -> Event {
+        Event { class: KeyEvents::SET, name }
+    }
+
+    pub(crate) const fn sorted_set(name: &'static str) -> Event {
+        Event { class: KeyEvents::SORTED_SET, name }
+    }
+
+    pub(crate) const fn stream(name: &'static str) -> Event {
+        Event { class: KeyEvents::STREAM, name }
+    }
+}
+
+/// The events of a command that stores a whole value which comes from other keys.
+pub(crate) struct Transfer {
+    /// The event of the key that it deletes: its source, or the destination of an empty result.
+    pub(crate) removed: Event,
+    pub(crate) stored: Event,
+    /// Whether the destination counts as new even if it existed.
+    pub(crate) is_new: bool,
+}
+
+impl Transfer {
+    /// The events of a command that stores a result and leaves its sources.
+    pub(crate) fn of_result(stored: Event) -> Transfer {
+        Transfer { removed: Event::DEL, stored, is_new: false }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Main(Event),
+    Accompanying(Event),
+}
+
+/// The changes that writes have made, in order.
+#[derive(Debug)]
+pub struct Report {
+    changes: Vec<(Bytes, Role)>,
+    lists_events: bool,
+}
+
+impl Report {
+    /// An empty report. Unless it lists events, it allocates nothing for them.
+    #[inline]
+    pub fn new(lists_events: bool) -> Report {
+        Report { changes: Vec::new(), lists_events }
+    }
+
+    /// Whether it lists events.
+    #[inline]
+    pub fn lists_events(&self) -> bool {
+        self.lists_events
+    }
+
+    #[inline]
+    pub(crate) fn add(&mut self, key: &[u8], role: Role) {
+        if self.lists_events {
+            self.changes.push((Bytes::copy_from_slice(key), role));
+        }
+    }
+
+    /// Records that the caller has brought an expired value back.
+    pub fn note_restored(&mut self, key: &[u8]) {
+        self.add(key, Role::Accompanying(Event::NEW));
+    }
+
+    /// The events, in the order of their notifications.
+    pub fn events(&self) -> impl Iterator<Item = (&Bytes, Event)> {
+        self.changes.iter().map(|(key, Role::Main(event) | Role::Accompanying(event))| (key, *event))
+    }
+
+    /// For each changed key, the one event that a watch reports. `state` is the state afterwards.
+    pub fn summary(&self, state: &ShardState) -> Vec<(&Bytes, &'static str)> {
+        let (mut places, mut keys) = (BTreeMap::new(), Vec::new());
+        for (key, role) in &self.changes {
+            let place = *places.entry(key).or_insert_with(|| {
+                keys.push((key, *role == Role::Accompanying(Event::NEW), None));
+                keys.len() - 1
+            });
+            if let Role::Main(event) = role {
+                keys[place].2.get_or_insert(*event);
+            }
+        }
+        let named = keys.into_iter().filter_map(|(key, is_new, main)| {
+            let event = match main {
+                _ if state.get(key).is_some() => main.unwrap_or(Event::RESTORE),
+                _ if is_new => return None,
+                Some(moved @ (Event::RENAME_FROM | Event::MOVE_FROM)) => moved,
+                Some(_) | None => Event::DEL,
+            };
+            Some((key, event.name))
+        });
+        named.collect()
+    }
+
+    /// Gives the events of one key the names that they have in a cross-shard command. That shard
+    /// has applied only the command's result: a `Restore` or a deletion.
+    pub fn attribute_to(&mut self, command: &Write) {
+        let transfer = match command {
+            Write::Key(write) => keys::transfer(write),
+            Write::Set(write) => sets::transfer(write),
+            Write::SortedSet(write) => sorted_sets::transfer(write),
+            Write::Bitmap(write) => bitmaps::transfer(write),
+            Write::Selection(write) => Some(Transfer::of_result(selections::event(write))),
+            // Their results are writes of elements, with the same events.
+            Write::String(_) | Write::Hash(_) | Write::List(_) | Write::Stream(_) => None,
+        };
+        let Some(transfer) = transfer else { return };
+        let Some((key, role)) = self.changes.pop() else { return };
+        if role == Role::Main(Event::RESTORE) {
+            if transfer.is_new && self.changes.is_empty() {
+                self.add(&key, Role::Accompanying(Event::NEW));
+            }
+            self.changes.push((key, Role::Main(transfer.stored)));
+        } else {
+            self.changes.push((key, Role::Main(transfer.removed)));
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The state as a write sees it. It can be read freely, and every change names its events, so a
+//! change cannot be missing from the report.
+//!
+//! Where a method takes several events, the last one is the main event.
+
+use crate::report::{Event, Report, Role, Transfer};
+use proto::hlc::Timestamp;
+use std::ops::Deref;
+use storage::state::{Collection, Item, ShardState};
+
+/// A shard's values during one write.
+pub(crate) struct Writer<'a> {
+    state: &'a mut ShardState,
+    report: &'a mut Report,
+}
+
+impl Deref for Writer<'_> {
+    type Target = ShardState;
+
+    fn deref(&self) -> &ShardState {
+        self.state
+    }
+}
+
+impl<'a> Writer<'a> {
+    /// The state must be at the time of the write.
+    pub(crate) fn new(state: &'a mut ShardState, report: &'a mut Report) -> Writer<'a> {
+        Writer { state, report }
+    }
+
+    /// The commit timestamp of the write.
+    pub(crate) fn ts(&self) -> Timestamp {
+        self.state.last()
+    }
+
+    /// Reports an event that accompanies a change.
+    pub(crate) fn mention(&mut self, key: &[u8], event: Event) {
+        self.report.add(key, Role::Accompanying(event));
+    }
+
+    fn record(&mut self, key: &[u8], events: &[Event]) {
+        if let Some((main, earlier)) = events.split_last() {
+            earlier.iter().for_each(|event| self.mention(key, *event));
+            self.report.add(key, Role::Main(*main));
+        }
+    }
+
+    /// Reports a value that is about to be stored.
+    fn record_stored(&mut self, key: &[u8], events: &[Event]) {
+        if self.report.lists_events() && self.get(key).is_none() {
+            self.mention(key, Event::NEW);
+        }
+        self.record(key, events);
+    }
+
+    /// Stores a new value.
+    pub(crate) fn put(&mut self, key: &[u8], item: Item, events: &[Event]) {
+        self.record_stored(key, events);
+        self.state.put(key, item);
+    }
+
+    /// Stores a string without expiry.
+    pub(crate) fn put_string(&mut self, key: &[u8], value: &[u8], events: &[Event]) {
+        self.record_stored(key, events);
+        self.state.put_string(key, value, self.state.last());
+    }
+
+    /// Stores the next version of a key's value.
+    pub(crate) fn put_changed(&mut self, key: &[u8], item: Item, event: Event) {
+        self.record_stored(key, &[event]);
+        self.state.put_changed(key, item);
+    }
+
+    /// Stores the content and expiry of an item under another key.
+    pub(crate) fn put_again(&mut self, key: &[u8], item: Item, transfer: &Transfer) {
+        if transfer.is_new && self.report.lists_events() && self.get(key).is_some() {
+            self.mention(key, Event::NEW);
+        }
+        let expires_at_ms = item.expires_at_ms();
+        self.put(key, Item::new(item.value, self.ts(), expires_at_ms), &[transfer.stored]);
+    }
+
+    /// Deletes a key, if it exists.
+    pub(crate) fn remove(&mut self, key: &[u8], event: Event) -> Option<Item> {
+        let item = self.state.remove(key, self.state.last())?;
+        self.record(key, &[event]);
+        Some(item)
+    }
+
+    /// Removes all elements of a collection, and so its key.
+    pub(crate) fn remove_elements(&mut self, key: &[u8], event: Event) {
+        if self.remove(key, event).is_some() {
+            self.mention(key, Event::DEL);
+        }
+    }
+
+    /// Changes a key's collection in place, or makes one. `change` also returns whether it changed
+    /// anything. A collection that is empty afterwards deletes its key.
+    ///
+    /// # Panics
+    /// If the key holds something else. `collection::look` checks that.
+    pub(crate) fn edit<C: Collection, R>(
+        &mut self,
+        key: &[u8],
+        events: &[Event],
+        change: impl FnOnce(&mut C) -> (R, bool),
+    ) -> R {
+        if self.get(key).is_none() {
+            let mut collection = C::default();
+            let (result, changed) = change(&mut collection);
+            if changed {
+                self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
+            }
+            return result;
+        }
+        let edited = self.state.edit(key, self.state.last(), |value| {
+            let (result, changed) = change(C::of_mut(value).expect("the caller checked the type"));
+            ((result, changed), changed)
+        });
+        let (result, changed) = edited.expect("the key exists");
+        if changed {
+            self.record(key, events);
+            if self.report.lists_events() && self.get(key).is_none() {
+                self.mention(key, Event::DEL);
+            }
+        }
+        result
+    }
+
+    /// Reports the event of an edit, if only the edit could determine it.
+    pub(crate) fn name_edit(&mut self, key: &[u8], event: Event) {
+        self.record(key, &[event]);
+    }
+
+    /// Reports a write that leaves an existing key as it was, and that Redis counts as a change.
+    pub(crate) fn touch(&mut self, key: &[u8], event: Event) {
+        self.record(key, &[event]);
+    }
+
+    /// Reports a value that was written to an absent key and has expired at once.
+    pub(crate) fn pass_through(&mut self, key: &[u8], events: &[Event]) {
+        self.record_stored(key, events);
+        self.mention(key, Event::DEL);
+    }
+
+    /// Call this before a change that removes much of a large value.
+    pub(crate) fn keep_until_freed(&mut self, key: &[u8]) {
+        self.state.keep_until_freed(key);
+    }
+
+    /// Deletes every key. That has no events.
+    pub(crate) fn flush(&mut self) {
+        self.state.flush(self.state.last());
+    }
+}
