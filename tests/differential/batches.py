@@ -91,9 +91,8 @@ def transaction(
         # The difference has been checked above, and this is its consequence.
         checker.record(end, context)
     else:
-        absent = watched and int(client.quartet.require("EXISTS", *watched).data) < len(watched)
         touching = tuple(each for each in between if not set(watched).isdisjoint(each.keys))
-        checker.check(end, replace(context, watches_absent_key=bool(absent), since_watch=touching), redis_result, result)
+        checker.check(end, replace(context, since_watch=touching), redis_result, result)
     if redis_result != result:
         for each in commands:
             checker.distrust(each)

@@ -56,7 +56,6 @@ class Context:
     standalone: bool = False
     # For EXEC: the state of the watched keys, and the commands on them since WATCH.
     watched_unchanged: bool = False
-    watches_absent_key: bool = False
     since_watch: tuple[Command, ...] = ()
 
     def __str__(self) -> str:

@@ -105,14 +105,9 @@ def error(value: Reply, pattern: str) -> bool:
     return value.is_error and re.search(pattern.encode(), value.data, re.DOTALL) is not None
 
 
-def sets_past_expiry(command: Command, *names: str) -> bool:
-    # Only HSETEX accepts a TTL of 0.
-    past = rb" ([EP]XAT \d{1,7}|[EP]X 0)\b" if command.name == "HSETEX" else rb" [EP]XAT \d{1,7}\b"
-    return command.name in names and re.search(past, b" ".join(command.upper)) is not None
-
-
 def expired_msetex_keys(case: Case) -> set[bytes]:
-    return {key for earlier, _ in case.history if sets_past_expiry(earlier, "MSETEX") for key in earlier.keys}
+    commands = (earlier for earlier, _ in case.history if earlier.name == "MSETEX")
+    return {key for each in commands if re.search(rb" [EP]XAT \d{1,7}\b", b" ".join(each.upper)) for key in each.keys}
 
 
 def number(value: Reply) -> float | None:
@@ -222,35 +217,6 @@ def deferred_publish_count(case: Case) -> bool:
 def script_cache_is_local(command: Command) -> bool:
     """SCRIPT FLUSH does not wait for the caches of other nodes, so the test repeats it on every node."""
     return command.name == "SCRIPT FLUSH"
-
-
-@effect
-def watch_of_absent_key(case: Case) -> bool:
-    """A command that deletes a watched key, or removes from it, aborts the transaction even if the key is absent."""
-    removes = any(re.fullmatch("DEL|DELEX|UNLINK|HDEL|[SZ]REM|[SZ].*STORE", each.name) for each in case.context.since_watch)
-    return case.named("EXEC") and removes and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
-
-
-@effect
-def watch_sees_consumer_groups(case: Case) -> bool:
-    """A change to a consumer group counts as a change to the watched stream; in Redis it does not."""
-    groups = any(re.fullmatch("XGROUP .*|XREADGROUP|XACK(DEL)?|XDELEX|X(AUTO)?CLAIM|XSETID", each.name) for each in case.context.since_watch)
-    return case.named("EXEC") and groups and case.quartet.is_nil and case.redis.kind == "*"
-
-
-@effect
-def watch_sees_unchanged_bits(case: Case) -> bool:
-    """SETBIT and BITFIELD count as a change to a watched key even when they leave its value as it was."""
-    bits = any(each.name in ("SETBIT", "BITFIELD") for each in case.context.since_watch)
-    return case.named("EXEC") and bits and case.context.watched_unchanged and case.quartet.is_nil and case.redis.kind == "*"
-
-
-@effect
-def watch_ignores_writes_without_effect(case: Case) -> bool:
-    """These commands do not abort a transaction if they leave the watched key as it was. In Redis they do."""
-    names = "LTRIM|H?P?EXPIREAT|GETEX"
-    written = any(re.fullmatch(names, each.name) or sets_past_expiry(each, "MSETEX", "HSETEX") for each in case.context.since_watch)
-    return case.named("EXEC") and written and case.context.watched_unchanged and case.redis.is_nil and case.quartet.kind == "*"
 
 
 # Streams, sorted sets and geospatial indexes.

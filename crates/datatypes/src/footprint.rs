@@ -48,7 +48,7 @@ pub enum Names<'a> {
 pub enum Assertion<'a> {
     /// Nothing: its condition was not met.
     Nothing,
-    /// Its keys or elements are present or absent, as the write would have left them.
+    /// Its keys, elements or bits are present or absent, as the write would have left them.
     Presence,
     /// This key is absent, because the result to store was empty.
     Destination(&'a Bytes),

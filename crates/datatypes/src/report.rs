@@ -76,6 +76,8 @@ impl Transfer {
 pub(crate) enum Role {
     Main(Event),
     Accompanying(Event),
+    /// The key was absent before and after the write, and had a value in between.
+    Transient,
 }
 
 /// The changes that writes have made, in order.
@@ -83,13 +85,14 @@ pub(crate) enum Role {
 pub struct Report {
     changes: Vec<(Bytes, Role)>,
     lists_events: bool,
+    has_changes: bool,
 }
 
 impl Report {
     /// An empty report. Unless it lists events, it allocates nothing for them.
     #[inline]
     pub fn new(lists_events: bool) -> Report {
-        Report { changes: Vec::new(), lists_events }
+        Report { changes: Vec::new(), lists_events, has_changes: false }
     }
 
     /// Whether it lists events.
@@ -100,9 +103,21 @@ impl Report {
 
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], role: Role) {
-        if self.lists_events {
+        self.has_changes = true;
+        if self.lists_events || matches!(role, Role::Transient) {
             self.changes.push((Bytes::copy_from_slice(key), role));
         }
+    }
+
+    /// Whether any key was created or deleted, or had an event. A plain SET counts only if events
+    /// are listed.
+    pub fn has_changes(&self) -> bool {
+        self.has_changes
+    }
+
+    /// The keys that were absent before and after a write, and had a value in between.
+    pub fn transient_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.changes.iter().filter(|(_, role)| *role == Role::Transient).map(|(key, _)| key)
     }
 
     /// Records that the caller has brought an expired value back.
@@ -112,7 +127,10 @@ impl Report {
 
     /// The events, in the order of their notifications.
     pub fn events(&self) -> impl Iterator<Item = (&Bytes, Event)> {
-        self.changes.iter().map(|(key, Role::Main(event) | Role::Accompanying(event))| (key, *event))
+        self.changes.iter().filter_map(|(key, role)| match role {
+            Role::Main(event) | Role::Accompanying(event) => Some((key, *event)),
+            Role::Transient => None,
+        })
     }
 
     /// For each changed key, the one event that a watch reports. `state` is the state afterwards.

@@ -2,11 +2,15 @@
 //! change cannot be missing from the report.
 //!
 //! Where a method takes several events, the last one is the main event.
+//!
+//! `WATCH` detects a change by the key's version. In a *revised* state, versions follow what Redis
+//! counts as a modification. A shard's state is revised from its first quota on, so that the
+//! entries of peer protocol 13 keep their effect.
 
 use crate::report::{Event, Report, Role, Transfer};
 use proto::hlc::Timestamp;
 use std::ops::Deref;
-use storage::state::{Collection, Item, ShardState};
+use storage::state::{Collection, Edited, Item, ShardState};
 
 /// A shard's values during one write.
 pub(crate) struct Writer<'a> {
@@ -31,6 +35,10 @@ impl<'a> Writer<'a> {
     /// The commit timestamp of the write.
     pub(crate) fn ts(&self) -> Timestamp {
         self.state.last()
+    }
+
+    fn is_revised(&self) -> bool {
+        self.state.records_births()
     }
 
     /// Reports an event that accompanies a change.
@@ -99,23 +107,26 @@ impl<'a> Writer<'a> {
     ///
     /// # Panics
     /// If the key holds something else. `collection::look` checks that.
-    pub(crate) fn edit<C: Collection, R>(
+    pub(crate) fn edit<C: Collection, R, E: Into<Edited>>(
         &mut self,
         key: &[u8],
         events: &[Event],
-        change: impl FnOnce(&mut C) -> (R, bool),
+        change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
         if self.get(key).is_none() {
             let mut collection = C::default();
-            let (result, changed) = change(&mut collection);
-            if changed {
+            let (result, edited) = change(&mut collection);
+            if edited.into() != Edited::No {
                 self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
             }
             return result;
         }
+        let is_revised = self.is_revised();
         let edited = self.state.edit(key, self.state.last(), |value| {
-            let (result, changed) = change(C::of_mut(value).expect("the caller checked the type"));
-            ((result, changed), changed)
+            let (result, edited) = change(C::of_mut(value).expect("the caller checked the type"));
+            let edited = edited.into();
+            let changed = edited != Edited::No;
+            ((result, changed), if is_revised { edited } else { changed.into() })
         });
         let (result, changed) = edited.expect("the key exists");
         if changed {
@@ -134,13 +145,31 @@ impl<'a> Writer<'a> {
 
     /// Reports a write that leaves an existing key as it was, and that Redis counts as a change.
     pub(crate) fn touch(&mut self, key: &[u8], event: Event) {
+        if self.is_revised() {
+            self.state.edit(key, self.state.last(), |_| ((), true));
+        }
         self.record(key, &[event]);
+    }
+
+    /// Stores a string that a write has left as it was, and that Redis does not count as changed.
+    /// Only its encoding may differ.
+    pub(crate) fn put_unchanged(&mut self, key: &[u8], mut item: Item) {
+        if !self.is_revised() {
+            return self.state.put_changed(key, item);
+        }
+        if let Some(old) = self.get(key).filter(|old| old.is_edited() != item.is_edited()) {
+            (item.version, item.past) = (old.version, old.past);
+            self.state.put_with_past(key, item);
+        }
     }
 
     /// Reports a value that was written to an absent key and has expired at once.
     pub(crate) fn pass_through(&mut self, key: &[u8], events: &[Event]) {
         self.record_stored(key, events);
         self.mention(key, Event::DEL);
+        if self.is_revised() {
+            self.report.add(key, Role::Transient);
+        }
     }
 
     /// Call this before a change that removes much of a large value.

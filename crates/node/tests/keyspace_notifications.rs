@@ -19,7 +19,7 @@ fn told(letters: &str) -> Cluster {
     subscribed(cluster, letters)
 }
 
-fn subscribed(mut cluster: Cluster, letters: &str) -> Cluster {
+pub(crate) fn subscribed(mut cluster: Cluster, letters: &str) -> Cluster {
     let subscription = Subscription::Pattern(Bytes::from_static(b"__key*"));
     cluster
         .inputs
@@ -41,7 +41,7 @@ fn set_classes(cluster: &mut Cluster, letters: &str) {
 }
 
 /// The messages that the client has received since the last call: `CHANNEL MESSAGE`.
-fn heard(cluster: &mut Cluster) -> Vec<String> {
+pub(crate) fn heard(cluster: &mut Cluster) -> Vec<String> {
     cluster.pass(50);
     let message = |push: Reply| match push {
         Reply::Push(words) => match &words[..] {

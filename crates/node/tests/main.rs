@@ -54,5 +54,6 @@ mod transactions;
 mod unreachable_origins;
 mod versions;
 mod waits;
+mod watched_keys;
 mod watches;
 mod work_limit;

@@ -24,14 +24,14 @@ fn outcome(cluster: &mut Cluster, at: usize, command: Command) -> Outcome {
     cluster.outcome_of(at, request, "a command")
 }
 
-fn reply(outcome: Outcome) -> Reply {
+pub(crate) fn reply(outcome: Outcome) -> Reply {
     match outcome {
         Outcome::Done { reply, .. } => reply,
         Outcome::Failed(failure) => panic!("{failure:?}"),
     }
 }
 
-fn watch(cluster: &mut Cluster, at: usize, keys: &str) -> Vec<Watch> {
+pub(crate) fn watch(cluster: &mut Cluster, at: usize, keys: &str) -> Vec<Watch> {
     let keys = words(keys);
     let Reply::Array(seen) = reply(outcome(cluster, at, Command::Watch { keys: keys.clone() })) else {
         panic!("an array")
@@ -47,7 +47,7 @@ fn watch(cluster: &mut Cluster, at: usize, keys: &str) -> Vec<Watch> {
     keys.into_iter().zip(seen).map(one).collect()
 }
 
-fn exec(cluster: &mut Cluster, at: usize, watches: Vec<Watch>, lines: &[&str]) -> Outcome {
+pub(crate) fn exec(cluster: &mut Cluster, at: usize, watches: Vec<Watch>, lines: &[&str]) -> Outcome {
     let commands = lines.iter().map(|line| parse(&words(line)).expect(line)).collect();
     outcome(cluster, at, Command::Transaction { watches, commands })
 }
@@ -115,6 +115,8 @@ fn a_watch_of_an_absent_key_fails_only_if_that_key_has_existed() {
     for (between, is_done) in [
         ("", true),
         ("FLUSHALL", true),
+        ("DEL {a}absent", true),
+        ("SET {a}absent 1, DEL {a}absent, DEL {a}absent", false),
         ("SET {a}absent 1, DEL {a}absent", false),
         ("SET {a}absent 1 PX 500", false),
         ("SET@causal {a}absent 1, DEL@causal {a}absent", false),

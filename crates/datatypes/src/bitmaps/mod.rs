@@ -91,14 +91,16 @@ fn copy(bytes: &[u8], bits: u64) -> Vec<u8> {
     copy
 }
 
-fn put(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>) {
-    let ts = state.ts();
-    let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put_changed(
-        key,
-        Item::new(Value::String(Blob::from(bytes)), ts, expires_at_ms).edited(),
-        Event::string("setbit"),
-    );
+fn put(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>, has_changed_bits: bool) {
+    let old = state.get(key);
+    let is_changed = has_changed_bits || old.is_none_or(|old| content(old).len() < bytes.len());
+    let item =
+        Item::new(Value::String(Blob::from(bytes)), state.ts(), old.and_then(Item::expires_at_ms)).edited();
+    if is_changed {
+        state.put_changed(key, item, Event::string("setbit"));
+    } else {
+        state.put_unchanged(key, item);
+    }
 }
 
 fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {
@@ -106,7 +108,7 @@ fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Rep
     let before = bit_at(old, offset);
     let mut bytes = copy(old, offset + 1);
     put_bit(&mut bytes, offset, bit);
-    put(state, key, bytes);
+    put(state, key, bytes, before != bit);
     Ok(Reply::Int(before.into()))
 }
 
@@ -227,7 +229,7 @@ fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply
         BitStep::Get(_) => None,
     });
     let mut bytes = copy(string(state, key)?, written.max().unwrap_or(0));
-    let mut replies = Vec::with_capacity(steps.len());
+    let (mut replies, mut has_changed_bits) = (Vec::with_capacity(steps.len()), false);
     for step in steps {
         let (field, wanted, answers_old, overflow) = match *step {
             BitStep::Get(field) => {
@@ -247,11 +249,12 @@ fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply
         let new = fitted(field, wanted, overflow);
         if let Some(new) = new {
             put_number(&mut bytes, field, new);
+            has_changed_bits |= new != old;
         }
         let shown = if answers_old { new.map(|_| old) } else { new };
         replies.push(shown.map_or(Reply::Nil, |number| Reply::Int(number as i64)));
     }
-    put(state, key, bytes);
+    put(state, key, bytes, has_changed_bits);
     Ok(Reply::Array(replies))
 }
 

@@ -32,8 +32,8 @@ pub(crate) fn resolve(expiry: SetExpiry, item: &Item, ts: Timestamp) -> Due {
     }
 }
 
-/// Sets the expiry of a present key. If that changes it, this is a write of the key, and its
-/// version moves.
+/// Sets the expiry of a present key. This is a write of the key, unless it only finds that there is
+/// no expiry to remove.
 pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], due: Due) {
     let ts = state.ts();
     let Some(item) = state.get(key) else { return };

@@ -1,8 +1,10 @@
 //! Consumer group commands: delivering, acknowledging and claiming entries.
 //!
+//! As in Redis, `WATCH` ignores these changes, so they are quiet edits.
+//!
 //! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
 
-use super::{as_many_as_fit, id_reply, shown};
+use super::{as_many_as_fit, id_reply, quietly_if, shown};
 use crate::collection::{count, look};
 use crate::report::Event;
 use crate::writer::Writer;
@@ -13,7 +15,7 @@ use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
-use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
+use storage::state::{Blob, Edited, Entry, Group, PendingEntry, ShardState, Stream};
 
 fn needs_stream() -> Reply {
     Reply::error(
@@ -62,7 +64,7 @@ fn edit_group<R>(
     change: impl FnOnce(&mut Group) -> R,
 ) -> R {
     state.edit(key, events, |stream: &mut Stream| {
-        (stream.edit_group(group, change).expect("the caller checked that the group exists"), true)
+        (stream.edit_group(group, change).expect("the caller checked that the group exists"), Edited::Quietly)
     })
 }
 
@@ -105,7 +107,7 @@ pub(super) fn create(
     }
     state.edit(key, &[Event::stream("xgroup-create")], |stream: &mut Stream| {
         let last = start(stream, from);
-        (stream.add_group(Group::new(Blob::from(group), last, entries_read)), true)
+        (stream.add_group(Group::new(Blob::from(group), last, entries_read)), Edited::Quietly)
     });
     Ok(Reply::OK)
 }
@@ -127,7 +129,7 @@ pub(super) fn destroy(state: &mut Writer<'_>, (key, group): (&[u8], &[u8])) -> R
     look::<Stream>(state, key)?.ok_or_else(needs_stream)?;
     let there = state.edit(key, &[Event::stream("xgroup-destroy")], |stream: &mut Stream| {
         let there = stream.remove_group(group);
-        (there, there)
+        (there, quietly_if(there))
     });
     Ok(Reply::Int(there.into()))
 }
@@ -174,7 +176,7 @@ pub(super) fn acknowledge(
         let take_back =
             |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
         let done = stream.edit_group(group, take_back).unwrap_or(0);
-        (done, done > 0)
+        (done, quietly_if(done > 0))
     });
     Ok(count(done))
 }

@@ -16,7 +16,7 @@ use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Entry, Group, ShardState, Stream};
+use storage::state::{Edited, Entry, Group, ShardState, Stream};
 
 /// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(crate) const NODE_ENTRIES: usize = 100;
@@ -128,6 +128,11 @@ pub(crate) fn as_many_as_fit<'a>(
         is_first || bytes <= max_bytes
     };
     entries.take_while(fits).collect()
+}
+
+/// The result of an edit that can change only groups.
+fn quietly_if(is_changed: bool) -> Edited {
+    if is_changed { Edited::Quietly } else { Edited::No }
 }
 
 /// 0 means all.
@@ -265,7 +270,7 @@ fn delete_each(
             if existed || group.is_some() { DELETED } else { NOT_FOUND }
         };
         let replies = ids.iter().map(one).collect();
-        (Reply::Array(replies), is_changed || has_deleted)
+        (Reply::Array(replies), if has_deleted { Edited::Yes } else { quietly_if(is_changed) })
     });
     if has_deleted {
         state.name_edit(key, DELETE);
@@ -305,7 +310,9 @@ fn set_id(
     counters.last = last;
     counters.added = added.unwrap_or(counters.added);
     counters.newest_deleted = newest_deleted.unwrap_or(counters.newest_deleted);
-    state.edit(key, &[Event::stream("xsetid")], |stream: &mut Stream| (stream.set_counters(counters), true));
+    state.edit(key, &[Event::stream("xsetid")], |stream: &mut Stream| {
+        (stream.set_counters(counters), Edited::Quietly)
+    });
     Ok(Reply::OK)
 }
 

@@ -227,9 +227,14 @@ fn set(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
     }
 }
 
-/// Writes one key of an MSETEX, which reports the expiry first.
+/// Writes one key of an MSETEX. Unlike SET, it reports the expiry first, and modifies an absent key
+/// even if the expiry has passed.
 fn set_among_others(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
-    store(state, key, value, expiry, if is_time(expiry) { &[Event::EXPIRE, SET] } else { &[SET] });
+    let events: &[Event] = if is_time(expiry) { &[Event::EXPIRE, SET] } else { &[SET] };
+    let was_absent = state.get(key).is_none();
+    if !store(state, key, value, expiry, events) && was_absent {
+        state.pass_through(key, events);
+    }
 }
 
 fn is_time(expiry: SetExpiry) -> bool {

@@ -218,7 +218,7 @@ pub(super) fn screen(
     let has_changed = |watch: &Watch| {
         let item =
             ctx.replica(group_of(ctx.routing, &watch.key)).and_then(|shard| shard.state.get(&watch.key));
-        item.is_some_and(|item| item.version > watch.version.unwrap_or(watch.as_of))
+        item.is_some_and(|item| item.modified_at() > watch.version.unwrap_or(watch.as_of))
     };
     if watches.iter().any(|watch| contended.has_changed(watch) || has_changed(watch)) {
         return queued.reply(Reply::NilArray);

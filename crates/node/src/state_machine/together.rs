@@ -98,7 +98,7 @@ impl ShardMachine {
     /// history shows that. Where the history is forgotten, any later deletion in its slot counts.
     fn is_as_it_was(&self, watch: &Watch) -> bool {
         match (self.state.get(&watch.key), watch.version) {
-            (Some(item), Some(version)) => item.version == version,
+            (Some(item), Some(version)) => item.is_unmodified_since(version),
             (None, None) => !self.arbitration.was_there_since(&self.state, &watch.key, watch.as_of),
             _ => false,
         }

@@ -14,8 +14,9 @@
 //! has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4: the record
 //! continues the collection of the previous record. The other flags hold the item's `Past`. Flag 8:
 //! the time of birth follows. Flag 16: it is the time of the version. Flag 32: the key is open.
-//! Flag 64: its history was compacted. The format version is 1. Kinds 2 to 7 and the flags from 4
-//! on were added later, and builds without them reject them.
+//! Flag 64: its history was compacted. Flag 128: the stream's version is quiet. The format version
+//! is 1. Kinds 2 to 7 and the flags from 4 on were added later, and builds without them reject
+//! them.
 //!
 //! A string is one record. A collection takes as many as it needs: a record ends with the element
 //! that brings its size to `RECORD_BYTES`. An item therefore has exactly one encoding, and no
@@ -55,7 +56,8 @@ const FLAG_BORN: u8 = 8;
 const FLAG_BORN_AT_VERSION: u8 = 16;
 const FLAG_OPEN: u8 = 32;
 const FLAG_COMPACTED: u8 = 64;
-const FLAGS_OF_PAST: u8 = FLAG_BORN | FLAG_BORN_AT_VERSION | FLAG_OPEN | FLAG_COMPACTED;
+const FLAG_QUIET: u8 = 128;
+const FLAGS_OF_PAST: u8 = FLAG_BORN | FLAG_BORN_AT_VERSION | FLAG_OPEN | FLAG_COMPACTED | FLAG_QUIET;
 /// A record of a collection ends once its elements have this many bytes.
 const RECORD_BYTES: usize = 64 * 1024;
 /// Everything before the key's bytes.
@@ -108,6 +110,28 @@ impl Item {
         self.expires_at_ms.map(NonZeroU64::get)
     }
 
+    /// The version of the last change that `WATCH` detects. It is the item's version, unless only a
+    /// stream's groups or counters have changed since.
+    pub fn modified_at(&self) -> Timestamp {
+        match &self.value {
+            Value::Stream(stream) if self.past.is_quiet() => stream.modified_at(),
+            _ => self.version,
+        }
+    }
+
+    /// Whether a `WATCH` that saw this version of the key has nothing to detect.
+    pub fn is_unmodified_since(&self, version: Timestamp) -> bool {
+        (self.modified_at()..=self.version).contains(&version)
+    }
+
+    /// Sets [`Item::modified_at`] of a stream, until the next write.
+    pub(super) fn set_modified_at(&mut self, version: Timestamp) {
+        if let Some(stream) = Stream::of_mut(&mut self.value) {
+            stream.set_modified_at(version);
+            self.past = self.past.with_quiet(true);
+        }
+    }
+
     /// The earliest expiry of a field, if the value is a hash.
     pub(super) fn field_expiry_ms(&self) -> Option<u64> {
         Hash::of(&self.value)?.first_expiry_ms()
@@ -132,6 +156,7 @@ impl Item {
         };
         born | (u8::from(self.past.is_open()) * FLAG_OPEN)
             | (u8::from(self.past.is_compacted()) * FLAG_COMPACTED)
+            | (u8::from(self.past.is_quiet()) * FLAG_QUIET)
     }
 
     #[inline(always)]
@@ -341,11 +366,12 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let kind = number::<1>(&mut rest)? as u8;
     let flag = match kind {
         KIND_STRING => FLAG_EDITED,
+        KIND_STREAM => FLAG_CONTINUES | FLAG_QUIET,
         KIND_SET..=KIND_EXPIRING_HASH => FLAG_CONTINUES,
         _ => return Err(ItemError::Kind(kind)),
     };
     let flags = number::<1>(&mut rest)? as u8;
-    if flags & !(FLAG_EXPIRES | FLAGS_OF_PAST | flag) != 0 {
+    if flags & !(FLAG_EXPIRES | (FLAGS_OF_PAST & !FLAG_QUIET) | flag) != 0 {
         return Err(ItemError::Flags);
     }
     let version = Timestamp(number::<8>(&mut rest)?);
@@ -358,8 +384,10 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         FLAG_BORN => number::<8>(&mut rest)?,
         _ => version.wall_ms(),
     };
-    let past =
-        Past::born_at(born_ms).with_open(flags & FLAG_OPEN != 0).with_compacted(flags & FLAG_COMPACTED != 0);
+    let past = Past::born_at(born_ms)
+        .with_open(flags & FLAG_OPEN != 0)
+        .with_compacted(flags & FLAG_COMPACTED != 0)
+        .with_quiet(flags & FLAG_QUIET != 0);
     let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
     let value = match kind {
         KIND_SET => decode_run::<Elements<Member>, _>(&mut rest, Element::decode, Elements::push)?,

@@ -83,6 +83,23 @@ pub struct Expired {
     pub item: Option<Item>,
 }
 
+/// What an edit has done to a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edited {
+    /// Nothing.
+    No,
+    /// It has changed only what `WATCH` ignores: the groups or counters of a stream.
+    Quietly,
+    /// It has changed the value.
+    Yes,
+}
+
+impl From<bool> for Edited {
+    fn from(is_changed: bool) -> Edited {
+        if is_changed { Edited::Yes } else { Edited::No }
+    }
+}
+
 /// The data of one shard: a range of slots.
 #[derive(Clone, Debug)]
 pub struct ShardState {
@@ -270,6 +287,12 @@ impl ShardState {
         }
     }
 
+    /// Restores [`Item::modified_at`] of a stream that was just replaced by an equivalent copy.
+    pub fn set_modified_at(&mut self, key: &[u8], version: Timestamp) {
+        let index = self.index(slot_of(key));
+        Arc::make_mut(&mut self.slots[index]).edit(key, |item| item.set_modified_at(version));
+    }
+
     /// Stores an item exactly as it is, and returns the one that it replaces.
     pub fn put_with_past(&mut self, key: &[u8], item: Item) -> Option<Item> {
         self.settle(key);
@@ -310,22 +333,26 @@ impl ShardState {
     /// Changes the value of a key in place; `None` if the key is absent. `change` also returns
     /// whether it changed anything. If so, the version becomes `at`. The expiry stays. A collection
     /// that is empty afterwards deletes its key.
-    pub fn edit<R>(
+    pub fn edit<R, E: Into<Edited>>(
         &mut self,
         key: &[u8],
         at: Timestamp,
-        change: impl FnOnce(&mut Value) -> (R, bool),
+        change: impl FnOnce(&mut Value) -> (R, E),
     ) -> Option<R> {
         let index = self.index(slot_of(key));
         self.get(key)?;
         let content = Arc::make_mut(&mut self.slots[index]);
         self.bytes -= content.bytes();
         let (result, emptied) = content.edit(key, |item| {
-            let before_ms = item.field_expiry_ms();
-            let (result, changed) = change(&mut item.value);
+            let (before_ms, modified_at) = (item.field_expiry_ms(), item.modified_at());
+            let (result, edited) = change(&mut item.value);
+            let edited = edited.into();
             self.field_expiries.moved(key, before_ms, item.field_expiry_ms());
-            if changed {
+            if edited != Edited::No {
                 (item.version, item.past) = (at, item.past.after_write());
+            }
+            if edited == Edited::Quietly {
+                item.set_modified_at(modified_at);
             }
             (result, item.value.is_empty_collection())
         })?;

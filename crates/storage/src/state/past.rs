@@ -1,12 +1,13 @@
-//! What an item tells arbitration about its past: when its value was created, and two flags.
+//! What an item tells arbitration about its past: when its value was created, and three flags.
 //!
 //! The flags describe the item's current version, so every write clears them. Items of a shard that
 //! does not record births have none of this.
 
 /// The bits that hold a time in milliseconds, as in a timestamp.
 const BORN_BITS: u64 = (1 << 48) - 1;
-const OPEN: u64 = 1 << 62;
-const COMPACTED: u64 = 1 << 63;
+const OPEN: u64 = 1 << 61;
+const COMPACTED: u64 = 1 << 62;
+const QUIET: u64 = 1 << 63;
 
 /// The past of an item.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,6 +37,17 @@ impl Past {
     /// strong write.
     pub fn is_compacted(self) -> bool {
         self.0 & COMPACTED != 0
+    }
+
+    /// Whether the item is a stream whose version comes from a change that `WATCH` ignores
+    /// (`Item::modified_at`).
+    pub fn is_quiet(self) -> bool {
+        self.0 & QUIET != 0
+    }
+
+    /// The same with this value of [`Past::is_quiet`].
+    pub(super) fn with_quiet(self, is_quiet: bool) -> Past {
+        Past(self.0 & !QUIET | if is_quiet { QUIET } else { 0 })
     }
 
     /// The same with this value of [`Past::is_open`].

@@ -9,6 +9,7 @@
 //! ```text
 //! part      | u8 | bytes                          an id: ms u64 le, number u64 le; a name: u32 le n, n bytes
 //! counters  | 1  | last id | entries added u64 le | newest deleted id
+//!           | 6  | the same | modified at u64 le, not 0
 //! entry     | 2  | id | fields and values, each u32 le n, n bytes, as one name
 //! group     | 3  | name | last delivered id | entries read u64 le, u64::MAX if unknown
 //! consumer  | 4  | group | name | last seen ms u64 le | last active ms u64 le, 0 if never
@@ -24,6 +25,7 @@ use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
 use super::stream_group::{Consumer, Group, PendingEntry};
 use bytes::{BufMut, BytesMut};
+use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
@@ -106,7 +108,7 @@ pub struct Counters {
 /// A unit of a stream's encoding in snapshots and digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Part {
-    Counters(Counters),
+    Counters(Counters, Timestamp),
     Entry(Entry),
     Group { name: Blob, last: StreamId, read: Option<u64> },
     Consumer { group: Blob, name: Blob, seen_ms: u64, active_ms: Option<u64> },
@@ -122,14 +124,22 @@ fn take_id(input: &mut &[u8]) -> Result<StreamId, ItemError> {
     Ok(StreamId { ms: number::<8>(input)?, number: number::<8>(input)? })
 }
 
+fn take_counters(input: &mut &[u8]) -> Result<Counters, ItemError> {
+    Ok(Counters { last: take_id(input)?, added: number::<8>(input)?, newest_deleted: take_id(input)? })
+}
+
 impl Part {
     pub(super) fn encode(&self, out: &mut BytesMut) {
         match self {
-            Part::Counters(counters) => {
-                out.put_u8(1);
+            Part::Counters(counters, modified_at) => {
+                let has_time = *modified_at != Timestamp::ZERO;
+                out.put_u8(if has_time { 6 } else { 1 });
                 put_id(out, counters.last);
                 out.put_u64_le(counters.added);
                 put_id(out, counters.newest_deleted);
+                if has_time {
+                    out.put_u64_le(modified_at.0);
+                }
             }
             Part::Entry(entry) => {
                 out.put_u8(2);
@@ -163,11 +173,11 @@ impl Part {
     pub(super) fn decode(input: &mut &[u8]) -> Result<Part, ItemError> {
         let name = |input: &mut &[u8]| piece(input, MAX_KEY_BYTES).map(Blob::from);
         Ok(match number::<1>(input)? {
-            1 => Part::Counters(Counters {
-                last: take_id(input)?,
-                added: number::<8>(input)?,
-                newest_deleted: take_id(input)?,
-            }),
+            1 => Part::Counters(take_counters(input)?, Timestamp::ZERO),
+            6 => match (take_counters(input)?, number::<8>(input)?) {
+                (_, 0) => return Err(ItemError::Flags),
+                (counters, modified_at) => Part::Counters(counters, Timestamp(modified_at)),
+            },
             2 => Part::Entry(Entry {
                 id: take_id(input)?,
                 content: Blob::from(piece(input, MAX_VALUE_BYTES)?),
@@ -203,6 +213,8 @@ impl Part {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stream {
     counters: Counters,
+    /// `Item::modified_at`, as of the latest quiet change. It counts only while the item is quiet.
+    modified_at: Timestamp,
     entries: Sequence<Entry>,
     groups: BTreeMap<Blob, Arc<Group>>,
     /// The digests of all entries and groups.
@@ -236,6 +248,14 @@ impl Stream {
     /// Sets its counters.
     pub fn set_counters(&mut self, counters: Counters) {
         self.counters = counters;
+    }
+
+    pub(super) fn modified_at(&self) -> Timestamp {
+        self.modified_at
+    }
+
+    pub(super) fn set_modified_at(&mut self, version: Timestamp) {
+        self.modified_at = version;
     }
 
     /// The number of entries before this id, whether or not there is one with it.
@@ -355,7 +375,7 @@ impl Stream {
 
     /// The digest of all parts.
     pub(super) fn sum(&self) -> u128 {
-        self.sum.wrapping_add(Part::Counters(self.counters).digest())
+        self.sum.wrapping_add(Part::Counters(self.counters, self.modified_at).digest())
     }
 
     /// The approximate memory use of the entries and groups.
@@ -370,7 +390,7 @@ impl Stream {
 
     /// The parts from this one on.
     pub(super) fn parts_from(&self, index: usize) -> impl Iterator<Item = Part> {
-        let counters = (index == 0).then_some(Part::Counters(self.counters));
+        let counters = (index == 0).then_some(Part::Counters(self.counters, self.modified_at));
         let entries = self.entries.range(index.saturating_sub(1)..usize::MAX).cloned().map(Part::Entry);
         let mut skipped = index.saturating_sub(1 + self.len());
         let groups = self.groups().flat_map(move |group| {
@@ -384,9 +404,9 @@ impl Stream {
     /// Appends a decoded part. Returns `false` if it is out of order.
     pub(super) fn push(&mut self, part: Part) -> bool {
         match part {
-            Part::Counters(counters) => {
+            Part::Counters(counters, modified_at) => {
                 let is_first = *self == Stream::default();
-                self.counters = counters;
+                (self.counters, self.modified_at) = (counters, modified_at);
                 return is_first;
             }
             Part::Entry(entry) => {
@@ -502,7 +522,8 @@ mod tests {
         let mut stream = Stream::default();
         assert!(!stream.push(Part::Entry(entry(5))), "there are no counters");
         let counters = Counters { last: id(9), added: 9, ..Counters::default() };
-        assert!(stream.push(Part::Counters(counters)) && !stream.push(Part::Counters(counters)));
+        let part = Part::Counters(counters, Timestamp::ZERO);
+        assert!(stream.push(part.clone()) && !stream.push(part));
         assert!(stream.push(Part::Entry(entry(5))) && !stream.push(Part::Entry(entry(5))));
         assert!(!stream.push(Part::Entry(entry(10))), "greater than the last ID");
         let group = || Blob::from(&b"g"[..]);

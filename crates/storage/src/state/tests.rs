@@ -443,3 +443,28 @@ fn the_check_finds_an_expiry_that_the_index_lacks() {
     state.forget_expiry(slot_of(b"a"), b"a", Some(100));
     state.check_invariants();
 }
+
+#[test]
+fn quiet_changes_of_a_stream_move_its_version_but_are_no_modification_also_after_decoding() {
+    let mut state = ShardState::sparse(Timestamp(9));
+    state.put(b"s", Item::new(Stream::default().into_value(), Timestamp(2), None));
+    let unmodified_since = |state: &ShardState| {
+        let item = decode_item(&encode_item(b"s", state.get(b"s").expect("it exists"))).expect("it is valid");
+        assert_eq!(Some(&item), state.get(b"s"));
+        (1..9).filter(|version| item.is_unmodified_since(Timestamp(*version))).collect::<Vec<u64>>()
+    };
+    for (at, edited, versions) in [
+        (3, Edited::Quietly, &[2, 3][..]),
+        (4, Edited::Quietly, &[2, 3, 4]),
+        (4, Edited::Yes, &[4]),
+        (4, Edited::Quietly, &[4]),
+        (5, Edited::No, &[4]),
+        (6, Edited::Quietly, &[4, 5, 6]),
+    ] {
+        state.edit(b"s", Timestamp(at), |_| ((), edited));
+        assert_eq!(unmodified_since(&state), versions, "{edited:?} at {at}");
+    }
+    let copy = state.get(b"s").expect("it exists").clone();
+    state.put_changed(b"s", copy);
+    assert_eq!(unmodified_since(&state), [6]);
+}

@@ -51,7 +51,7 @@ impl Known {
                 &implied
             }
         };
-        let (is_partial, forgotten) = (history.later.is_partial, history.later.forgotten);
+        let (is_partial, forgotten) = (history.later.coverage.is_partial, history.later.forgotten);
         Known {
             strong: history.strong,
             winner: history.winner,

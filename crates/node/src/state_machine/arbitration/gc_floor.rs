@@ -70,7 +70,7 @@ impl Arbitration {
             if are_few && mark.dots.is_empty() && mark.resolved_at <= self.gc_floor {
                 reached(Mark::MarkForgotten);
                 self.slots.keep(&key, &mark.dots, mark.folded);
-                self.watched.note_dropped(&key, mark.resolved_at);
+                self.watched.note_dropped(&key, mark.modified_at());
             } else {
                 self.keys.put(&key, mark);
             }
@@ -131,7 +131,7 @@ impl Arbitration {
     fn forget(&mut self, key: &[u8]) {
         let Some(mark) = self.keys.take(key) else { return impossible() };
         self.slots.keep(key, &mark.dots, mark.folded);
-        self.watched.note_dropped(key, mark.resolved_at);
+        self.watched.note_dropped(key, mark.modified_at());
     }
 
     /// The planted bug: the history of a deleted key is dropped at once.

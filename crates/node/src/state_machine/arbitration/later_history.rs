@@ -1,5 +1,5 @@
-//! The part of a key's history that only a shard with a quota keeps: what compaction and the
-//! restoring of expired values need to know.
+//! The part of a key's history that only a shard with a quota keeps: what compaction, the
+//! restoring of expired values and `WATCH` need to know.
 //!
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 
@@ -11,13 +11,53 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LaterHistory {
-    /// Whether earlier writes of the key may be in the filters.
-    pub(super) is_partial: bool,
-    /// None of those is later than this. It is zero if the key cannot have existed.
+    pub(super) coverage: Coverage,
+    /// No write in the filters is later than this. It is zero if the key cannot have existed.
     pub(super) forgotten: Timestamp,
     /// When the key last got an expiry, other than by SET.
     pub(super) timed: Timestamp,
     weak: Option<Box<WeakWrites>>,
+}
+
+/// What a history's times stand for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredCoverage", into = "StoredCoverage")]
+pub(super) struct Coverage {
+    /// Whether earlier writes of the key may be in the filters.
+    pub(super) is_partial: bool,
+    /// Whether the writes after `modified_at` found the key absent and left it so.
+    ends_unmodified: bool,
+    modified_at: Timestamp,
+}
+
+/// Most histories take one byte here.
+#[derive(Serialize, Deserialize)]
+enum StoredCoverage {
+    Complete,
+    Partial,
+    EndsUnmodified { is_partial: bool, modified_at: Timestamp },
+}
+
+impl From<Coverage> for StoredCoverage {
+    fn from(Coverage { is_partial, ends_unmodified, modified_at }: Coverage) -> StoredCoverage {
+        match (ends_unmodified, is_partial) {
+            (true, _) => StoredCoverage::EndsUnmodified { is_partial, modified_at },
+            (false, true) => StoredCoverage::Partial,
+            (false, false) => StoredCoverage::Complete,
+        }
+    }
+}
+
+impl From<StoredCoverage> for Coverage {
+    fn from(stored: StoredCoverage) -> Coverage {
+        match stored {
+            StoredCoverage::Complete => Coverage::default(),
+            StoredCoverage::Partial => Coverage { is_partial: true, ..Coverage::default() },
+            StoredCoverage::EndsUnmodified { is_partial, modified_at } => {
+                Coverage { is_partial, ends_unmodified: true, modified_at }
+            }
+        }
+    }
 }
 
 impl LaterHistory {
@@ -60,8 +100,22 @@ impl WeakWrites {
 impl KeyHistory {
     /// The same history, of a key whose earlier writes may be in the filters.
     pub(super) fn with_unknown_past(mut self, is_partial: bool, forgotten: Timestamp) -> KeyHistory {
-        (self.later.is_partial, self.later.forgotten) = (is_partial, forgotten);
+        (self.later.coverage.is_partial, self.later.forgotten) = (is_partial, forgotten);
         self
+    }
+
+    /// The newest change that `WATCH` detects; zero if the history has none.
+    pub(super) fn modified_at(&self) -> Timestamp {
+        let Coverage { ends_unmodified, modified_at, .. } = self.later.coverage;
+        if ends_unmodified { modified_at } else { self.resolved_at }
+    }
+
+    /// Moves the history to a change at this time. Only in a shard with a quota may a write that
+    /// found the key absent and left it so count as no modification.
+    pub(super) fn advance(&mut self, at: Timestamp, is_modified: bool) {
+        let modified_at = if is_modified { Timestamp::ZERO } else { self.modified_at() };
+        self.later.coverage = Coverage { ends_unmodified: !is_modified, modified_at, ..self.later.coverage };
+        self.resolved_at = self.resolved_at.max(at);
     }
 
     /// The record of the tentative writes, to be changed.
@@ -136,4 +190,20 @@ impl KeyHistory {
 
 fn value_of(operation: &Operation) -> Option<(Origin, u64)> {
     operation.found().map(|found| (operation.dot.origin, found.born_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_that_leave_a_key_absent_are_no_modification_also_after_decoding() {
+        let mut history = KeyHistory::strongly(Timestamp(3)).with_unknown_past(true, Timestamp(1));
+        for (at, is_modified, modified_at) in [(4, false, 3), (5, false, 3), (5, true, 5), (6, false, 5)] {
+            history.advance(Timestamp(at), is_modified);
+            let bytes = postcard::to_stdvec(&history.later).expect("encoding to memory cannot fail");
+            assert_eq!(postcard::from_bytes(&bytes), Ok(history.later.clone()));
+            assert_eq!((history.resolved_at, history.modified_at()), (Timestamp(at), Timestamp(modified_at)));
+        }
+    }
 }

@@ -355,8 +355,10 @@ impl Arbitration {
     /// Whether a key that is absent, and was absent at this time, may have been there in between.
     pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
         match self.keys.get(key) {
-            Some(mark) => mark.resolved_at > as_of,
-            None => {
+            Some(mark) if mark.resolved_at <= as_of => false,
+            Some(mark) if mark.modified_at() > Timestamp::ZERO => mark.modified_at() > as_of,
+            // An earlier history may have been dropped.
+            _ => {
                 self.horizon().max(self.flushed).max(self.flush_of_database(key)) > as_of
                     && state.newest_deletion(slot_of(key)) > as_of
             }

@@ -169,10 +169,13 @@ impl Resolver<'_> {
         // have been forgotten, so it counts as a strong write from now on. Other assignments lose
         // nothing by that: whatever is above the gc floor has seen the deletion.
         let strong = strong.max(deleted.min(self.arbitration.gc_floor));
+        let is_modified = self.report.has_changes()
+            || !(matches!(self.place, Context::Log(_)) && self.state.records_births())
+            || self.state.get(self.key).is_some();
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
         self.arbitration.keys.update(self.key, new, |history| {
             change(history, at);
-            history.resolved_at = history.resolved_at.max(at);
+            history.advance(at, is_modified);
         });
     }
 

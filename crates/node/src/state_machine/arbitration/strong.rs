@@ -11,7 +11,8 @@
 //! A write that changes nothing still counts if its reply asserts presence or absence: DEL of an
 //! absent key, SADD of an existing member. Its client relies on that reply, so a write that had not
 //! seen it must not undo it. It leaves a history until the gc floor has passed it. An absent key's
-//! slot also gets a newer deletion, to which hints always lose.
+//! slot also gets a newer deletion, to which hints always lose. Once the shard has a quota, `WATCH`
+//! ignores such a history.
 //!
 //! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) records nothing.
 //! Once the shard has a quota, a removal of an absent key always counts, because a holder may still
@@ -73,7 +74,7 @@ pub(crate) fn apply(
     }
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
-    match write {
+    let result = match write {
         Write::Key(KeyWrite::FlushDatabase { database }) => flush_database(state, arbitration, at, *database),
         Write::Key(KeyWrite::ExpireAfter { key, .. } | KeyWrite::ExpireAt { key, .. })
         | Write::String(StringWrite::GetEx { key, .. })
@@ -86,7 +87,12 @@ pub(crate) fn apply(
             result
         }
         _ => apply_to_keys(state, arbitration, at, write, report),
+    };
+    for key in report.transient_keys() {
+        note_write(arbitration, state, key, at, write, true);
+        state.note_absence(key, at);
     }
+    result
 }
 
 fn apply_to_keys(
@@ -105,8 +111,7 @@ fn apply_to_keys(
         if state.len() < len {
             arbitration.keys.put(key, KeyHistory::strongly(at));
         } else if !was_changed(state, key, at) && counts_as_write(state, key, write, &applied) {
-            note_write(arbitration, state, key, at, write);
-            state.note_absence(key, at);
+            note_assertion(arbitration, state, key, at, write);
         }
         let mut dots = Dots::NONE;
         let looks = || matches!(touch(write), Touch::Key(_)) || reveals_presence(write);
@@ -179,11 +184,10 @@ fn one(
         arbitration.keys.put(key, tombstone);
     } else if was_changed(state, key, at) {
         if arbitration.keys.get(key).is_some() {
-            note_write(arbitration, state, key, at, write);
+            note_write(arbitration, state, key, at, write, true);
         }
     } else if counts_as_write(state, key, write, &applied) {
-        note_write(arbitration, state, key, at, write);
-        state.note_absence(key, at);
+        note_assertion(arbitration, state, key, at, write);
     }
     (applied, dots)
 }
@@ -205,12 +209,31 @@ fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Appl
         }
 }
 
+/// Records a write that changed nothing and counts as a write.
+fn note_assertion(
+    arbitration: &mut Arbitration,
+    state: &mut ShardState,
+    key: &Bytes,
+    at: Timestamp,
+    write: &Write,
+) {
+    note_write(arbitration, state, key, at, write, !state.records_births() || state.get(key).is_some());
+    state.note_absence(key, at);
+}
+
 /// Records a strong write in its key's history.
-fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at: Timestamp, write: &Write) {
+fn note_write(
+    arbitration: &mut Arbitration,
+    state: &ShardState,
+    key: &Bytes,
+    at: Timestamp,
+    write: &Write,
+    is_modified: bool,
+) {
     let gc_floor = arbitration.gc_floor;
     let mut mark = arbitration.keys.take(key).unwrap_or_else(|| arbitration.implied_history(state, key));
     mark.strong = at;
-    mark.resolved_at = mark.resolved_at.max(at);
+    mark.advance(at, is_modified);
     let part = footprint(write).part;
     if let Part::Named(names) = part {
         for name in names.to_vec() {
@@ -263,8 +286,14 @@ fn several(
     for (key, was_there) in keys.iter().zip(were_there) {
         let mark = || KeyHistory { dots: dots.clone(), folded, ..KeyHistory::strongly(at) };
         if state.get(key).is_none() && (was_there || counts_as_write(state, key, write, &applied)) {
+            let (timed, modified_at) =
+                arbitration.keys.get(key).map(|it| (it.later.timed, it.modified_at())).unwrap_or_default();
             let mut tombstone = mark();
-            tombstone.later.timed = arbitration.keys.get(key).map_or(Timestamp::ZERO, |it| it.later.timed);
+            tombstone.later.timed = timed;
+            if !was_there && state.records_births() {
+                tombstone.resolved_at = modified_at;
+                tombstone.advance(at, false);
+            }
             arbitration.keys.put(key, tombstone);
             state.note_absence(key, at);
         } else if was_changed(state, key, at) {
@@ -290,7 +319,7 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
             continue;
         }
         let mut mark = known.unwrap_or_else(|| KeyHistory::new(version));
-        mark.resolved_at = mark.resolved_at.max(at);
+        mark.advance(at, true);
         arbitration.keys.put(&key, mark);
     }
 }
@@ -299,6 +328,6 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
 pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
     let known = arbitration.keys.take(&hash.key);
     let mut mark = known.unwrap_or_else(|| arbitration.history_of_version(hash.version, hash.past));
-    mark.resolved_at = mark.resolved_at.max(hash.at);
+    mark.advance(hash.at, true);
     arbitration.keys.put(&hash.key, mark);
 }

@@ -77,7 +77,7 @@ impl Arbitration {
             if state.get(key).is_some() || state.overdue(key).is_some() {
                 *complete_after = at;
             } else if let Some(history) = self.keys.get(key) {
-                *complete_after = history.resolved_at.max(*complete_after);
+                *complete_after = history.modified_at().max(*complete_after);
             }
         }
     }
@@ -87,7 +87,7 @@ impl Arbitration {
         let (key, as_of) = (&watch.key, watch.as_of);
         if watch.version.is_none()
             && self.watched.complete_after(key).is_some_and(|after| after <= as_of)
-            && self.keys.get(key).is_none_or(|history| history.resolved_at <= as_of)
+            && self.keys.get(key).is_none_or(|history| history.modified_at() <= as_of)
             && state.get(key).is_none()
             && state.overdue(key).is_none()
         {

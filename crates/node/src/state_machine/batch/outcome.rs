@@ -5,7 +5,7 @@
 //! passed could make a difference, the trial run is repeated, and its result replaces the keys.
 
 use super::PreparedPart;
-use super::trial::{Trial, written_keys};
+use super::trial::{Trial, is_changed_only_quietly, written_keys};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::{ShardMachine, arbitration};
@@ -79,7 +79,13 @@ impl ShardMachine {
             reached(Mark::TrialResultInstalled);
             self.arbitration.note_replaced(key, at);
         }
+        let quiet =
+            self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(copies, key));
+        let modified_at = quiet.map(Item::modified_at);
         self.state.put(key, with_version(item, at));
+        if let Some(version) = modified_at {
+            self.state.set_modified_at(key, version);
+        }
         if has_expired(item, at) {
             self.state.note_absence(key, at);
             self.batches.expired_ms = at.wall_ms();

@@ -36,6 +36,9 @@ impl<'a> Trial<'a> {
         let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
         let mut copies =
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
+        if shard.state.records_births() {
+            copies.record_births();
+        }
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {
                 copies.load(key, item.clone());
@@ -108,6 +111,11 @@ impl<'a> Trial<'a> {
         }
         state
     }
+}
+
+/// Whether a trial run has changed a stream, and only in ways that `WATCH` ignores.
+pub(super) fn is_changed_only_quietly(copies: &ShardState, key: &[u8]) -> bool {
+    copies.get(key).is_some_and(|item| item.past.is_quiet() && item.modified_at() != copies.last())
 }
 
 fn is_flushed(flush: &Write, key: &[u8]) -> bool {
@@ -189,8 +197,10 @@ impl ShardMachine {
             vote.replies.push(reply);
         }
         let version = |item: Option<&Item>| item.map(|item| item.version);
-        let is_unwritten =
-            |key: &Bytes| version(trial.copies.get(key)) == version(prepared.original(&self.state, key));
+        let is_unwritten = |key: &Bytes| {
+            version(trial.copies.get(key)) == version(prepared.original(&self.state, key))
+                || is_changed_only_quietly(&trial.copies, key)
+        };
         let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
         vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
     }
@@ -200,7 +210,7 @@ impl ShardMachine {
         match (prepared.original(&self.state, &watch.key), watch.version) {
             (Some(item), Some(version)) => {
                 let time_ms = prepared.part.time.wall_ms();
-                item.version != version || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
+                !item.is_unmodified_since(version) || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
             }
             (None, None) => {
                 let mut watch = watch.clone();
