@@ -59,8 +59,8 @@ pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked 
     with_sum(draw.ledger, body)
 }
 
-/// The sequencer stops its first run between the reads and the writes. Each write depends on a read,
-/// so shipped calls need several round trips.
+/// The sequencer stops its first run between the reads and the writes. Each write depends on a
+/// read, so shipped calls need several round trips.
 fn transfer_by_heavy_script(draw: &mut Draw<'_>) -> Checked {
     let mut lines = for_each("GET", &TALLIES);
     let [from, to] = TALLIES;
