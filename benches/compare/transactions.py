@@ -75,11 +75,9 @@ def transactions(options: Namespace) -> str | None:
         print(f"{nodes} nodes with `--cores {cores}`, medians of {options.runs}\n")
         with ExitStack() as stack:
             targets = start(stack, options, nodes, cores)
-            # Of another build, database 0 takes part only in the bulk loads.
-            current = {who: it for who, it in targets.items() if not who.endswith(" db0")}
-            Comparison(options, current, errors).throughput(loads)
+            Comparison(options, targets, errors).throughput(loads)
             if "beside" in loads:
-                Comparison(options, current, errors).bystanders()
+                Comparison(options, targets, errors).bystanders()
             Comparison(options, targets, errors).bulk_loads(loads)
     counts = "; ".join(f"{kind}: {count:,}" for kind, count in errors.items())
     return f"requests failed ({counts})" if errors else None
@@ -116,7 +114,8 @@ def start(stack: ExitStack, options: Namespace, nodes: int, cores: int) -> dict[
     targets = {who: targets[who] for who in options.stores}
     for build, binary in options.before.items():
         store = cluster(binary)
-        targets |= {f"{build} db{number}": Target(store, store.ports, number) for number in (0, 1)}
+        databases = (0, 1) if "db1" in options.stores else (0,)
+        targets |= {f"{build} db{number}": Target(store, store.ports, number) for number in databases}
     for target in targets.values():
         client = applications.Client(target.ports[0])
         client.do(*(["SCRIPT", "LOAD", text] for text in SCRIPTS))
