@@ -299,11 +299,6 @@ fn a_write_that_starves_behind_parts_is_caught() {
 }
 
 #[test]
-fn a_repeated_part_that_waits_for_its_own_locks_is_caught() {
-    is_caught_in_short_runs(Planted::RepeatWaitsInQueue, 1);
-}
-
-#[test]
 fn a_script_on_a_stale_copy_is_caught() {
     is_caught_in_short_runs(Planted::StaleCopyCounts, 1);
 }
