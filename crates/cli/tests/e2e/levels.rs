@@ -3,6 +3,7 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::socket::until;
 use crate::support::web::{Response, get, request};
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{ErrorKind, Level, Options, Reply, Session, SetOptions};
@@ -347,6 +348,9 @@ fn a_ladder_falls_back_on_an_isolated_node_and_reports_the_level() {
     const LADDER: &str = "linearizable;200ms,sequential";
     let cluster = TestCluster::start(3);
     let mut redis = RespClient::to(&cluster.node(1).resp);
+    // An isolated node would read from its cut, which may not have the key yet.
+    expect_exit(&cluster.quartet(&["settings", "--stable-reads", "off"]), 0);
+    until("stable reads are off", || redis.text("INFO quartet").contains("stable_reads:off"));
     redis.text("SET k v");
     let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("a reply");
     assert_eq!(meta.text("level"), "linearizable", "as long as all is well");

@@ -110,12 +110,13 @@ fn the_budget_is_a_setting_and_one_transaction_has_one() {
     };
     assert!(transaction().contains("5000000 work units"));
     assert_eq!(send_commands(&client, &["GET", "k"]), "1");
-    for bad in ["0", "-1", "many", "99999999999999"] {
+    for bad in ["0", "-1", "99999999999999"] {
         assert!(
             send_commands(&client, &["CONFIG", "SET", "script-budget", bad]).contains("must be between"),
             "{bad}"
         );
     }
+    assert!(send_commands(&client, &["CONFIG", "SET", "script-budget", "many"]).contains("integer"));
     assert!(send_commands(&client, &["CONFIG", "GET", "script-budget"]).contains("5000000"));
     send_commands(&client, &["CONFIG", "SET", "script-budget", "7000000"]);
     assert_eq!(transaction(), "*2");
