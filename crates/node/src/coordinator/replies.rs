@@ -386,12 +386,16 @@ impl Coordinator {
             self.too_wide.insert(id);
             return;
         }
-        if let Some(kept) = &mut connection_session {
-            (**kept).clone_from(&session);
-        }
         // The position of a sequential read depends on what it observed, not on watermarks that
         // arrived in the meantime.
         let place = flight.session_after(&flight.session).hlc;
+        // A linearizable step may have replaced dots by a time that the connection has not seen.
+        if level == Level::Sequential {
+            session.see(place);
+        }
+        if let Some(kept) = &mut connection_session {
+            (**kept).clone_from(&session);
+        }
         let Some(mut flight) = self.in_flight.swap_remove(&id) else { return impossible() };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
         let mut connection = self.connections.get_mut(&flight.connection);

@@ -202,6 +202,26 @@ fn a_resolved_dot_stays_a_dot_until_the_cut_has_passed_it() {
     });
 }
 
+/// The linearizable step replaces the session's dot by a time that is ahead of the cut.
+#[test]
+fn a_sequential_read_follows_one_that_has_stepped_down() {
+    let cluster = &mut settled(Planted::Nothing);
+    let is_lost =
+        |message: &Message| brings(message, B, AWAY) || matches!(message, Message::ForwardRead { .. });
+    cluster.lost = Some(Box::new(is_lost));
+    let client = Client::new(cluster, AWAY);
+    client.ask(cluster, "INCR@causal a");
+    cluster.pass(50);
+    let places = ["linearizable;30ms,sequential", "sequential"].map(|ladder| {
+        let request = client.send(cluster, "GET {a}other", Some(ladder));
+        match cluster.outcome_of(AWAY, request, ladder) {
+            Outcome::Done { certificate, .. } => certificate.as_of,
+            failed => panic!("{failed:?}"),
+        }
+    });
+    assert!(places.is_sorted(), "{places:?}");
+}
+
 #[test]
 fn own_writes_stay_visible_on_the_earlier_state_after_they_are_resolved() {
     story(Planted::ResolvedWritesOmitted, |cluster| {
