@@ -351,7 +351,7 @@ def test_slow_log(cluster):
         same(written["client_name"], b"a-name")
         holds(written["duration"] > 0 and abs(written["start_time"] - time.time()) < 60, str(written))
         holds(slow.slowlog_len() >= 2, "both are kept")
-        refused("argument must be a number", slow.config_set, "slowlog-max-len", "many")
+        refused("parsed into an integer", slow.config_set, "slowlog-max-len", "many")
         refused("count should be greater", slow.slowlog_get, -2)
     finally:
         slow.config_set("slowlog-log-slower-than", 10_000)

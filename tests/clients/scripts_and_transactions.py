@@ -207,10 +207,9 @@ def test_a_script_of_a_numbered_database_can_compute_the_command_that_leaves_it(
         wire.do("SELECT", 5)
         wire.do("SET", "computed", 1)
         same(wire.do("EVAL", script, 0, "EVOM"), 1)
-        # A script that has always stayed may be running beside later requests, so it cannot restart.
+        # It also works for a script that has always stayed.
         script += " -- stays at first"
         same(wire.do("EVAL", script, 0, "TES"), OK)
-        is_error(wire.do("EVAL", script, 0, "EVOM"), "TRYAGAIN")
         same(wire.do("EVAL", script, 0, "EVOM"), 0)
         same(transaction(wire, ("GETDEL", "computed"), ("SELECT", 6), ("GETDEL", "computed")), [b"6", OK, b"1"])
 
