@@ -239,6 +239,8 @@ planted! {
     ShippedVersionUnchecked,
     /// The answer to a shipped call counts although the earlier calls differ.
     AnswerOfOtherCalls,
+    /// The sequencer finds a lost shard only by a batch's timeout.
+    LostShardAwaited,
     /// Each shard runs its part at its own time.
     TimePerShard,
     /// A read of several shards accepts the first reply of each.

@@ -11,6 +11,7 @@
 //! * `faults`: the fault plan and its injection.
 //! * `workload`: the clients and their history.
 //! * `disasters`: backup, restore and forced recovery.
+//! * `drills`: experiments that bound the bytes and waiting times of cross-shard requests.
 //! * `checkers`: the invariants.
 //! * `runner`: the phases of a run, batches, shrinking and the command line.
 //! * `trace`, `coverage`: the record of a run, and counts of what it reached.
@@ -22,6 +23,7 @@
 pub mod checkers;
 pub mod coverage;
 pub mod disasters;
+pub mod drills;
 pub mod faults;
 pub mod params;
 pub mod runner;

@@ -364,6 +364,11 @@ fn a_command_that_overtakes_a_pipelined_transaction_is_caught() {
 }
 
 #[test]
+fn a_batch_that_waits_for_a_lost_shard_is_caught() {
+    is_caught_in_short_runs(Planted::LostShardAwaited, 1);
+}
+
+#[test]
 fn a_watch_that_skips_a_slow_shard_is_caught() {
     is_caught_by_watchers(Planted::WatchSkipsSlowShard, 1);
 }

@@ -103,6 +103,7 @@ caught! {
     AbortsAfterProposing by a_deposed_sequencer_does_not_abort_a_proposed_commit: "batches";
     StuckLockStopsQueue by a_lock_without_an_outcome_does_not_delay_other_keys_for_long: "batches";
     LaterVersionBesideLock by a_locked_key_is_not_read_together_with_a_later_write: "batches";
+    LostShardAwaited by lost_shards_delay_no_bystander: "batches";
     NewLeaderForgetsLocks by a_new_leader_takes_over_the_locks_of_a_batch: "batches";
     AnyOutcomeUnlocks by the_outcome_of_an_earlier_batch_releases_no_lock: "batches";
     ReplyBeforeSync by a_write_is_acknowledged_only_when_a_majority_has_it_on_disk: "logs";

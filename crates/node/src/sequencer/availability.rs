@@ -4,6 +4,7 @@
 //! also unavailable after it has let a batch time out, until its log has advanced.
 
 use super::SequencerContext;
+use crate::planted::Planted;
 use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -48,6 +49,9 @@ impl Availability {
 
     /// Finds the unreachable shards, unless all were reachable during this tick.
     pub(super) fn refresh(&mut self, ctx: &SequencerContext<'_>) {
+        if ctx.planted.is(Planted::LostShardAwaited) {
+            return;
+        }
         if !std::mem::replace(&mut self.is_fresh, true) || !self.unreachable.is_empty() {
             let shards = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
             self.unreachable = shards.filter(|group| !ctx.outbox.is_available(*group, ctx.routing)).collect();

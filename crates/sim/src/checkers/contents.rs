@@ -9,6 +9,7 @@
 //! replies (`weak`).
 
 use super::collections::Collections;
+use crate::drills::is_drill_key;
 use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::is_offline_key;
 use crate::world::id_of;
@@ -71,10 +72,10 @@ fn wrong(explanation: String) -> Failure {
 }
 
 /// Elements popped from a queue or a pool are checked through the replies (`workload::together`,
-/// `workload::transacting`), and collections that expire by `lifetimes`.
+/// `workload::transacting`), collections that expire by `lifetimes`, and those of `drills` there.
 fn is_checked_elsewhere(write: &Write) -> bool {
     match write {
-        _ if single_key(write).is_some_and(|key| is_offline_key(key)) => true,
+        _ if single_key(write).is_some_and(|key| is_offline_key(key) || is_drill_key(key)) => true,
         Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
         Write::List(ListWrite::PopFirst { .. }) => true,
         Write::Set(SetWrite::Add { key, .. }) => key.ends_with(b"pool"),

@@ -5,6 +5,7 @@
 //! Not here: time. The caller decides when to stop.
 
 use crate::coverage::Coverage;
+use crate::drills::DrillCounts;
 use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
 use std::fmt;
@@ -76,6 +77,7 @@ pub struct Summary {
     weak_replies: u64,
     batches: Vec<u64>,
     contended: u64,
+    drills: DrillCounts,
     user_changes: Vec<u64>,
     watched_changes: Vec<u64>,
     healing_ns: Vec<u64>,
@@ -108,6 +110,7 @@ impl Summary {
         self.weak_replies += result.checked.weak_replies;
         self.batches.push(stats.batches);
         self.contended += u64::from(stats.has_contended);
+        self.drills.add(stats.drills);
         self.user_changes.push(result.evidence.user_changes);
         self.watched_changes.push(result.evidence.watched_changes);
         self.healing_ns.push(result.healing_ns);
@@ -168,6 +171,11 @@ impl fmt::Display for Summary {
             self.batches.iter().sum::<u64>(),
             self.batches.iter().filter(|batches| **batches > 0).count(),
             self.contended
+        )?;
+        let DrillCounts { large_values, outages, lost_shards, full_memory } = self.drills;
+        writeln!(
+            f,
+            "  drills: {large_values} with a large value, {outages} outages of {lost_shards} shards, {full_memory} at the memory limit"
         )?;
         writeln!(
             f,

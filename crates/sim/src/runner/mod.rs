@@ -4,8 +4,8 @@
 //! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
 //! at every level. Clients then contend for two keys, and their waiting times are checked. Once the
-//! bookkeeping has drained, the nodes' contents and the clients' history are checked, and a
-//! disaster may follow (`disasters`), or on slow links a check of the traffic.
+//! bookkeeping has drained, the nodes' contents and the clients' history are checked. Then
+//! come the `drills` or a disaster (`disasters`), and on slow links a check of the traffic.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
 //! * `verdict`: classes of failure and their exit codes.
@@ -271,6 +271,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     }
     if world.failure.is_none() {
         (world.transacting, world.offline, world.pinned) = (None, None, None);
+        crate::drills::run(world);
         let stats = world.workload.stats;
         crate::disasters::run(world);
         if world.failure.is_none() && world.params.checks_traffic {

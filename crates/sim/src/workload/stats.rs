@@ -1,5 +1,7 @@
 //! Counts of the clients' operations in one run.
 
+use crate::drills::DrillCounts;
+
 /// Counts of the clients' operations, for the summary of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WorkloadStats {
@@ -23,4 +25,6 @@ pub struct WorkloadStats {
     pub batches: u64,
     /// Whether waiting times under contention were checked.
     pub has_contended: bool,
+    /// The drills that have run.
+    pub drills: DrillCounts,
 }

@@ -97,6 +97,11 @@ impl World {
         {
             return;
         }
+        if self.callers.as_mut().is_some_and(|callers| callers.receives(&answer)) {
+            return self.note(node, "answers", || {
+                format!("connection {}: {:?}", answer.connection.0, answer.outcome)
+            });
+        }
         if let Err(failure) = self
             .transactor_receives(node, &answer)
             .and_then(|()| self.watcher_receives(node, &answer))

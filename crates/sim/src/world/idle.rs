@@ -12,11 +12,17 @@ use std::collections::BTreeSet;
 impl World {
     /// Three nodes without clients or faults, which have converged.
     pub(crate) fn idle(replicas: usize, shards: u32) -> World {
+        World::idle_with(|params| (params.replicas, params.shards) = (replicas, shards))
+    }
+
+    /// The same with other parameters.
+    pub(crate) fn idle_with(change: impl FnOnce(&mut Params)) -> World {
         let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
-        (params.nodes, params.replicas, params.shards, params.max_cores) = (3, replicas, shards, 1);
+        (params.nodes, params.max_cores) = (3, 1);
         (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
         (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
         params.limits.only_clients = Some(BTreeSet::new());
+        change(&mut params);
         let mut world = World::new(params, TraceParams::default());
         world.heal();
         world.converge();

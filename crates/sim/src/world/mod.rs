@@ -32,6 +32,7 @@ pub mod wires;
 use crate::checkers::Checkers;
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
+use crate::drills::callers::Callers;
 use crate::faults::membership::Operator;
 use crate::faults::silent_links::SilentLinkFaults;
 use crate::faults::{Fault, Plan};
@@ -181,6 +182,8 @@ pub struct World {
     pub(crate) writers: Option<Writers>,
     /// The writer of the traffic checker.
     pub(crate) bulk_writer: Option<BulkWriter>,
+    /// The clients of the drills.
+    pub(crate) callers: Option<Callers>,
     pub(crate) backups: Backups,
     pub(crate) operator: Operator,
     /// How many of the plan's faults were due.
@@ -240,6 +243,7 @@ impl World {
             faults_due: 0,
             writers: None,
             bulk_writer: None,
+            callers: None,
             transacting: None,
             watchers: None,
             offline: None,

@@ -1,7 +1,7 @@
 //! Keys that MSET and DEL only write together.
 //!
 //! * *Mirrors* all have the same value, or are all absent. MGET, EXISTS and DEL see that at both
-//!   strong levels, and so does a script that lists all keys.
+//!   strong levels, and so do scripts that list or scan all keys.
 //! * *Links* each hold the name of the next one, and form one cycle. A script that follows them
 //!   learns each key's name at run time, and must return to the first after visiting all.
 
@@ -11,6 +11,7 @@ use proto::reply::Reply;
 use std::collections::BTreeSet;
 
 const INVARIANT: &str = "commands on several keys are atomic";
+const ALL_KEYS: &str = "a script sees all keys at one point in time";
 const MIRRORS: [&str; 4] = ["{a}mirror", "{b}mirror", "{b}other-mirror", "{c}mirror"];
 const LINKS: [&str; 7] = ["link-0", "link-1", "link-2", "link-3", "link-4", "link-5", "link-6"];
 
@@ -26,6 +27,7 @@ pub(super) fn draw_values(draw: &mut Draw<'_>) -> Vec<Checked> {
         3 => counts(format!("{}@{level} {keys}", draw.random.pick(&["DEL", "UNLINK"]))),
         4 | 5 => counts(format!("EXISTS@{level} {keys}")),
         6 => count_all_keys(draw.unique),
+        7 => scan_all_keys(draw),
         _ => Checked::new(INVARIANT, request(&format!("MGET@{level} {keys}")), |received| {
             the_same(received.replies).map(drop)
         }),
@@ -47,13 +49,32 @@ fn count_all_keys(unique: u64) -> Checked {
         format!("SET {{c}}census {unique}"),
         "DBSIZE".to_owned(),
     ];
-    Checked::new("a script sees all keys at one point in time", script("census", 1, &lines), |received| {
+    Checked::new(ALL_KEYS, script("census", 1, &lines), |received| {
         let [existed, named, listed, size, all, _, size_after] = received.replies else {
             return Err("replies are missing".to_owned());
         };
         all_or_none(named)?;
         require(named == listed && size == all, "the counts differ")?;
         require(number(size_after)? == number(size)? + 1 - number(existed)?, "its own write is not counted")
+    })
+}
+
+/// A script that scans for the mirrors in several pages, and for a key that it has just toggled.
+fn scan_all_keys(draw: &mut Draw<'_>) -> Checked {
+    let (count, creates) = (*draw.random.pick(&[100, 1_000]), draw.random.chance(1, 2));
+    let lines = [
+        format!("EXISTS {}", MIRRORS.join(" ")),
+        format!("SCANALL *mirror {count}"),
+        if creates { "SET {b}scanned 1" } else { "DEL {b}scanned" }.to_owned(),
+        "SCANALL *scanned 1000".to_owned(),
+    ];
+    Checked::new(ALL_KEYS, script("scan", 1, &lines), move |received| {
+        let [named, scanned, _, toggled] = received.replies else {
+            return Err("replies are missing".to_owned());
+        };
+        all_or_none(named)?;
+        require(named == scanned, "the counts differ")?;
+        require(*toggled == Reply::Int(creates.into()), "the scan misses its own write")
     })
 }
 

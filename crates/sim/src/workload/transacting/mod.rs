@@ -4,7 +4,8 @@
 //! take effect once. Every reply is checked against it, and so are backups and the final state.
 //! From time to time all clients send requests of one scenario, so that they contend.
 //!
-//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `cache`: the scenarios.
+//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `stamps`, `cache`: the
+//!   scenarios.
 //! * `requests`: builds requests with their checks. `scripts`: the interpreter.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
@@ -19,6 +20,7 @@ mod moves;
 mod pipelines;
 mod requests;
 mod scripts;
+mod stamps;
 mod tally;
 
 use crate::runner::verdict::Failure;
@@ -35,7 +37,7 @@ use proto::reply::Reply;
 use requests::{Checked, Draw};
 use std::collections::BTreeMap;
 
-pub(crate) use requests::{request, transaction};
+pub(crate) use requests::{number, request, script, transaction};
 pub(crate) use scripts::Scripts;
 
 /// The clients that take part in the scenarios.
@@ -51,7 +53,7 @@ const FIRST_CONNECTION: u64 = 1 << 40;
 /// Draws the requests that a client sends together.
 type Scenario = fn(&mut Draw<'_>) -> Vec<Checked>;
 
-const SCENARIOS: [Scenario; 10] = [
+const SCENARIOS: [Scenario; 11] = [
     counters::draw,
     counters::draw,
     moves::draw_moves,
@@ -62,6 +64,7 @@ const SCENARIOS: [Scenario; 10] = [
     expiry::draw,
     expiry::draw,
     pipelines::draw,
+    stamps::draw,
 ];
 
 /// What the clients have sent and received, as far as the checks need it.
@@ -71,6 +74,7 @@ struct Ledger {
     pool: moves::Pool,
     tally: tally::Tally,
     pipelines: pipelines::Pipelines,
+    stamps: stamps::Stamps,
 }
 
 /// A request in flight.
@@ -166,12 +170,12 @@ impl World {
     }
 
     /// The usual time of one consensus round, in nanoseconds.
-    fn round_ns(&self) -> u64 {
+    pub(crate) fn round_ns(&self) -> u64 {
         let (network, disk) = (self.params.network, self.params.disk);
         2 * network.latency_ns + disk.sync_ns + 2 * disk.operation_ns + self.params.batch_ns
     }
 
-    pub(super) fn serving_process(&self, node: usize) -> Option<u64> {
+    pub(crate) fn serving_process(&self, node: usize) -> Option<u64> {
         let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
         (process.core().is_some() && !process.stopping).then_some(process.number)
     }

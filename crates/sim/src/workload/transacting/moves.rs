@@ -1,6 +1,7 @@
 //! Data that moves between shards.
 //!
-//! * LMOVE passes elements between two lists, whose lengths add up to the number of pushes.
+//! * LMOVE and a script pass elements between two lists, whose lengths add up to the number of
+//!   pushes.
 //! * RENAME passes a value between two keys, of which exactly one exists once it was created.
 //! * SPOP takes members from a *pool*, in a transaction or in a script that adds them to another
 //!   set. The shard must remove the very member that the reply names.
@@ -44,7 +45,12 @@ pub(super) fn draw_moves(draw: &mut Draw<'_>) -> Vec<Checked> {
             Checked::plain(transaction(&lines))
         }
         1 => Checked::plain(request(&format!("MSETNX {} contents {{c}}parcel-created 1", PARCELS[from]))),
-        2..5 => Checked::plain(request(&format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[1 - from]))),
+        2..4 => Checked::plain(request(&format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[1 - from]))),
+        // It begins by freeing memory, so it also runs at the limit.
+        4 => {
+            let lines = [format!("LPOP {}", LISTS[from]), format!("RPUSH {} $0", LISTS[1 - from])];
+            Checked::plain(draw.script("requeue", &lines))
+        }
         5..7 => Checked::new(
             MOVES,
             request(&format!("RENAME {} {}", PARCELS[from], PARCELS[1 - from])),

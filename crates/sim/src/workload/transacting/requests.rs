@@ -141,7 +141,7 @@ pub(crate) fn transaction(lines: &[String]) -> Request {
 }
 
 /// A script that runs these lines (`scripts`), and declares the keys of the first `declared`.
-pub(super) fn script(name: &str, declared: usize, lines: &[String]) -> Request {
+pub(crate) fn script(name: &str, declared: usize, lines: &[String]) -> Request {
     let keys = lines.iter().take(declared).filter_map(|line| line.split(' ').nth(1));
     let keys: Vec<&str> = keys.filter(|key| !key.contains(['$', '*'])).collect();
     let mut words = words(format!("EVAL {name} {} {}", keys.len(), keys.join(" ")).trim_end());
@@ -150,7 +150,7 @@ pub(super) fn script(name: &str, declared: usize, lines: &[String]) -> Request {
 }
 
 /// The number in a reply. An absent key counts as 0.
-pub(super) fn number(reply: &Reply) -> Result<i64, String> {
+pub(crate) fn number(reply: &Reply) -> Result<i64, String> {
     let number = match reply {
         Reply::Nil => Some(0),
         Reply::Int(number) => Some(*number),

@@ -8,6 +8,7 @@
 //! | `$2` | the reply to line 2, counted from 0. If that is nil, this line is skipped and nil too |
 //! | `$2+1`, `$2-1` | that reply as a number, with an offset |
 //! | `#` before the command | the length of the reply instead of the reply |
+//! | `SCANALL pattern count` | scans to the end, and returns the number of distinct keys |
 //! | `WORK` as the whole line | uses so much of the budget that the script ends its batch |
 //! | `HEAVY` as the whole line | uses more than is allowed on inputs that no vote has confirmed |
 
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use proto::limits::{MAX_BATCH_SCRIPT_UNITS, MAX_UNCONFIRMED_UNITS};
 use proto::reply::Reply;
 use proto::script::{Data, Interpreter, Script};
+use std::collections::BTreeSet;
 
 /// The interpreter.
 pub(crate) struct Scripts;
@@ -36,11 +38,30 @@ fn run_line(line: &str, earlier: &[Reply], data: &mut dyn Data) -> Reply {
         data.budget().spend(if line == "WORK" { MAX_BATCH_SCRIPT_UNITS } else { 2 * MAX_UNCONFIRMED_UNITS });
         return Reply::OK;
     }
+    if let Some(options) = line.strip_prefix("SCANALL ") {
+        return scan_all(options, data);
+    }
     let command = line.trim_start_matches('#');
     let argv: Option<Vec<Bytes>> = words(command).into_iter().map(|word| expand(word, earlier)).collect();
     match argv.map_or(Reply::Nil, |argv| data.call(&argv)) {
         Reply::Array(elements) if command != line => Reply::Int(elements.len() as i64),
         reply => reply,
+    }
+}
+
+fn scan_all(options: &str, data: &mut dyn Data) -> Reply {
+    let (pattern, count) = options.split_once(' ').expect("a pattern and a count");
+    let mut argv = words(&format!("SCAN 0 MATCH {pattern} COUNT {count}"));
+    let mut keys = BTreeSet::new();
+    loop {
+        let reply = data.call(&argv);
+        let Reply::Array(parts) = &reply else { return reply };
+        let [Reply::Bulk(cursor), Reply::Array(page)] = &parts[..] else { return reply };
+        keys.extend(page.iter().map(|key| format!("{key:?}")));
+        if cursor == "0" {
+            return Reply::Int(keys.len() as i64);
+        }
+        argv[1] = cursor.clone();
     }
 }
 

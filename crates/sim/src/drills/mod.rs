@@ -1,0 +1,79 @@
+//! Drills: short experiments that bound the cost of cross-shard requests.
+//!
+//! They run last, on a converged cluster without other clients or faults, so that every byte and
+//! every delay has one possible cause. Their requests are in no history.
+//!
+//! * `large_values`: the bytes of a request do not depend on the size of a remote value.
+//! * `outage`: several nodes fail together, and requests for the remaining shards continue.
+//! * `full_memory`: at the memory limit, a script can still move data between shards.
+//! * `callers`: the clients of the drills. `layout`: finds shards, and keys in them.
+
+pub(crate) mod callers;
+mod full_memory;
+mod large_values;
+mod layout;
+mod outage;
+
+use crate::disasters::Disaster;
+use crate::runner::run_until_quiescent;
+use crate::runner::verdict::Failure;
+use crate::world::World;
+use crate::world::random::Random;
+use callers::Callers;
+use layout::Layout;
+
+pub(crate) use layout::is_drill_key;
+
+/// How often each drill has run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DrillCounts {
+    /// Drills with a large value that the sequencer's node lacks.
+    pub large_values: u64,
+    /// Outages.
+    pub outages: u64,
+    /// The shards that have lost their quorum in them.
+    pub lost_shards: u64,
+    /// Drills at the memory limit.
+    pub full_memory: u64,
+}
+
+impl DrillCounts {
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: DrillCounts) {
+        self.large_values += other.large_values;
+        self.outages += other.outages;
+        self.lost_shards += other.lost_shards;
+        self.full_memory += other.full_memory;
+    }
+}
+
+/// A drill does nothing if the cluster has no shards that suit it.
+type Drill = fn(&mut World, &Layout, &mut Random) -> Result<(), Failure>;
+
+/// Runs the drills that suit a world whose waiting times could be checked.
+pub(crate) fn run(world: &mut World) {
+    if !world.workload.stats.has_contended || world.params.disasters.at_end != Disaster::None {
+        return;
+    }
+    let drills: &[Drill] = match world.params.memory_limit_bytes {
+        Some(_) => &[full_memory::run],
+        None => &[large_values::run, outage::run],
+    };
+    let mut random = Random::new(world.params.seed).fork("drills", world.params.limits.variant);
+    drills.iter().for_each(|drill| run_one(world, *drill, &mut random));
+}
+
+fn run_one(world: &mut World, drill: Drill, random: &mut Random) {
+    let Some(layout) = Layout::of(world).filter(|_| world.failure.is_none()) else { return };
+    world.callers.get_or_insert_with(Callers::default);
+    if let Err(failure) = drill(world, &layout, random) {
+        world.fail(failure);
+    }
+}
+
+/// Runs until the cluster has converged again.
+fn settle(world: &mut World) -> Result<(), Failure> {
+    let now = world.now();
+    run_until_quiescent(world, now);
+    world.failure.clone().map_or(Ok(()), Err)
+}
