@@ -15,7 +15,7 @@ use crate::sorted_sets::unions::members;
 use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_VALUE_BYTES};
-use proto::ops::{GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
+use proto::ops::{BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
 use storage::state::{Hash, ShardState, Stream};
 
@@ -38,18 +38,34 @@ const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
 pub(crate) enum Task<'a> {
     /// Nothing that could take long.
     Bounded,
-    /// It copies, hashes or counts the bytes of a string.
-    Scans(&'a Bytes),
-    /// It counts the bits in a range of a string. The range is usually short.
-    ScansRange,
+    /// It adds two numbers with extended precision.
+    AddsFloat,
+    /// It hashes a string.
+    Hashes(&'a Bytes),
+    /// It replaces a string by an edited copy.
+    Rewrites(&'a Bytes),
+    /// It copies a value that is small, or whose copy shares most of its memory.
+    Copies(&'a Bytes),
+    /// It counts the bits of a string, or of a range, which is usually short.
+    CountsBits(&'a Bytes, Option<BitRange>),
+    /// It searches a range of a string for a bit, and usually finds it early.
+    FindsBit(&'a Bytes, BitRange),
     /// It finds the longest common subsequence of two strings.
     Compares(&'a Bytes, &'a Bytes),
     /// It matches the keys of a database, or of the whole shard.
     ListsKeys(Option<Database>),
-    /// It searches a list for an element.
-    Searches(&'a Bytes),
+    /// It matches about this many keys.
+    ScansKeys(u32),
+    /// It matches about this many elements of a collection.
+    ScansElements(&'a Bytes, u32),
+    /// It searches at most `most` elements of a list.
+    Searches {
+        key: &'a Bytes,
+        most: u64,
+        until: Until,
+    },
     /// It combines sets, sorted or not.
-    Combines(&'a [Bytes], SetOperation),
+    Combines(&'a [Bytes], SetOperation, Combined),
     /// It combines strings bit by bit.
     CombinesBits(&'a [Bytes]),
     /// It merges this many HyperLogLogs.
@@ -72,6 +88,33 @@ pub(crate) enum Task<'a> {
     ReturnsString(&'a Bytes),
     /// The same for fields of a hash.
     ReturnsFields(&'a Bytes, &'a [Bytes]),
+    /// A read returns many strings, and has no bound of its own on its reply.
+    ReturnsStrings(&'a [Bytes]),
+}
+
+/// How the reply of a search shows that it has ended early.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Until {
+    /// It is a position, and not negative or nil.
+    Position,
+    /// It is this count. Zero means all, so that the search never ends early.
+    Count(u64),
+}
+
+/// What becomes of a combination of sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Combined {
+    /// It is returned or counted whole.
+    Read,
+    CountedUpToLimit,
+    Stored,
+}
+
+impl Combined {
+    /// For a count with this limit, where 0 is none.
+    pub(crate) fn counted(limit: u64) -> Combined {
+        if limit == 0 { Combined::Read } else { Combined::CountedUpToLimit }
+    }
 }
 
 /// The error for this much work, if it exceeds the limit.
@@ -130,12 +173,12 @@ pub fn potential_of_write(write: &Write) -> u64 {
 }
 
 #[inline]
-fn read_task(read: &Read) -> Task<'_> {
+pub(crate) fn read_task(read: &Read) -> Task<'_> {
     for_type!(Read, read, datatype, read => datatype::cost::read_task(read))
 }
 
 #[inline]
-fn write_task(write: &Write) -> Task<'_> {
+pub(crate) fn write_task(write: &Write) -> Task<'_> {
     for_type!(Write, write, datatype, write => datatype::cost::write_task(write))
 }
 
@@ -154,11 +197,20 @@ impl Task<'_> {
         matches!(self, Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..))
     }
 
-    fn work(&self, state: &ShardState) -> u64 {
+    pub(crate) fn work(&self, state: &ShardState) -> u64 {
         let bytes = |key: &Bytes| bytes_of(state, key);
         match *self {
-            Task::Bounded | Task::ScansRange => 0,
-            Task::Scans(key) => bytes(key) / BYTES_AT_ONCE,
+            Task::Bounded
+            | Task::AddsFloat
+            | Task::Copies(_)
+            | Task::CountsBits(_, Some(_))
+            | Task::FindsBit(..)
+            | Task::ScansKeys(_)
+            | Task::ScansElements(..)
+            | Task::ReturnsStrings(_) => 0,
+            Task::Hashes(key) | Task::Rewrites(key) | Task::CountsBits(key, None) => {
+                bytes(key) / BYTES_AT_ONCE
+            }
             Task::Compares(first, second) => {
                 4 * (bytes(first).saturating_mul(bytes(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
             }
@@ -166,8 +218,8 @@ impl Task<'_> {
                 database.map_or(state.len(), |database| state.len_in(database)) as u64 * VISITED / 8
             }
             // A search usually ends early, so this is a fraction of the worst case.
-            Task::Searches(key) => lists::len(state, key) as u64,
-            Task::Combines(keys, operation) => combined(state, keys, operation),
+            Task::Searches { key, .. } => lists::len(state, key) as u64,
+            Task::Combines(keys, operation, _) => combined(state, keys, operation),
             Task::CombinesBits(keys) => {
                 keys.iter().map(bytes).max().unwrap_or(0).saturating_mul(keys.len() as u64)
             }
@@ -192,11 +244,20 @@ impl Task<'_> {
 
     fn potential(&self) -> u64 {
         match *self {
-            Task::Bounded | Task::ListsKeys(_) | Task::MergesSketches(_) | Task::ChecksGroups(..) => 0,
-            Task::Scans(_) | Task::ScansRange => LARGE_STRING / BYTES_AT_ONCE,
+            Task::Bounded
+            | Task::AddsFloat
+            | Task::Copies(_)
+            | Task::FindsBit(..)
+            | Task::ListsKeys(_)
+            | Task::ScansKeys(_)
+            | Task::ScansElements(..)
+            | Task::MergesSketches(_)
+            | Task::ChecksGroups(..)
+            | Task::ReturnsStrings(_) => 0,
+            Task::Hashes(_) | Task::Rewrites(_) | Task::CountsBits(..) => LARGE_STRING / BYTES_AT_ONCE,
             Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
-            Task::Searches(_) => LARGE_COLLECTION,
-            Task::Combines(keys, _) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
+            Task::Searches { .. } => LARGE_COLLECTION,
+            Task::Combines(keys, ..) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
             Task::CombinesBits(keys) => keys.len() as u64 * LARGE_STRING,
             // With patterns, every element can name the same large value.
             Task::Sorts { query, .. } if query.by.is_some() || !query.get.is_empty() => u64::MAX,

@@ -26,19 +26,19 @@ pub(crate) fn effort(state: &ShardState, read: &BitmapRead) -> usize {
 
 pub(crate) fn read_task(read: &BitmapRead) -> Task<'_> {
     match read {
-        BitmapRead::Count { key, range: None } => Task::Scans(key),
-        BitmapRead::Count { range: Some(_), .. } => Task::ScansRange,
+        BitmapRead::Count { key, range } => Task::CountsBits(key, *range),
+        BitmapRead::Position { key, range, .. } => Task::FindsBit(key, *range),
         BitmapRead::HyperLogLogCount { keys } => Task::MergesSketches(keys.len()),
-        BitmapRead::Get { .. } | BitmapRead::Position { .. } | BitmapRead::Fields { .. } => Task::Bounded,
+        BitmapRead::Get { .. } | BitmapRead::Fields { .. } => Task::Bounded,
     }
 }
 
 pub(crate) fn write_task(write: &BitmapWrite) -> Task<'_> {
     match write {
-        BitmapWrite::Set { key, .. } | BitmapWrite::Fields { key, .. } => Task::Scans(key),
+        BitmapWrite::Set { key, .. } | BitmapWrite::Fields { key, .. } => Task::Rewrites(key),
         BitmapWrite::Combine { keys, .. } => Task::CombinesBits(keys),
-        BitmapWrite::HyperLogLogMerge { keys, .. } => Task::MergesSketches(keys.len()),
-        BitmapWrite::HyperLogLogAdd { .. } => Task::Bounded,
+        BitmapWrite::HyperLogLogMerge { keys, .. } => Task::MergesSketches(1 + keys.len()),
+        BitmapWrite::HyperLogLogAdd { key, .. } => Task::Copies(key),
     }
 }
 

@@ -21,6 +21,9 @@ pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
 
 pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
     match read {
+        HashRead::Scan { key, scan } | HashRead::ScanNames { key, scan } => {
+            Task::ScansElements(key, scan.count)
+        }
         HashRead::Get { .. }
         | HashRead::MGet { .. }
         | HashRead::GetAll { .. }
@@ -29,21 +32,19 @@ pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
         | HashRead::Len { .. }
         | HashRead::Exists { .. }
         | HashRead::StrLen { .. }
-        | HashRead::Scan { .. }
         | HashRead::RandomField { .. }
-        | HashRead::Ttl { .. }
-        | HashRead::ScanNames { .. } => Task::Bounded,
+        | HashRead::Ttl { .. } => Task::Bounded,
     }
 }
 
 pub(crate) fn write_task(write: &HashWrite) -> Task<'_> {
     match write {
         HashWrite::GetEx { key, fields, .. } => Task::ReturnsFields(key, fields),
+        HashWrite::IncrByFloat { .. } => Task::AddsFloat,
         HashWrite::Set { .. }
         | HashWrite::SetNx { .. }
         | HashWrite::Delete { .. }
         | HashWrite::IncrBy { .. }
-        | HashWrite::IncrByFloat { .. }
         | HashWrite::Expire { .. }
         | HashWrite::Persist { .. }
         | HashWrite::SetEx { .. }

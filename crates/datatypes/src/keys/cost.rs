@@ -36,13 +36,15 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
     match read {
         KeyRead::Keys { .. } => Task::ListsKeys(None),
         KeyRead::Database { database, read: KeySpaceRead::Keys { .. } } => Task::ListsKeys(Some(*database)),
+        KeyRead::Scan { count, .. } | KeyRead::Database { read: KeySpaceRead::Scan { count, .. }, .. } => {
+            Task::ScansKeys(*count)
+        }
         KeyRead::Exists { .. }
         | KeyRead::Type { .. }
         | KeyRead::Ttl { .. }
         | KeyRead::Object { .. }
         | KeyRead::MemoryUsage { .. }
         | KeyRead::Count
-        | KeyRead::Scan { .. }
         | KeyRead::RandomKey { .. }
         | KeyRead::CountInSlot { .. }
         | KeyRead::KeysInSlot { .. }
@@ -56,13 +58,13 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
 
 pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
     match write {
+        KeyWrite::Copy { from, .. } => Task::Copies(from),
         KeyWrite::Del { .. }
         | KeyWrite::Delete { .. }
         | KeyWrite::ExpireAfter { .. }
         | KeyWrite::ExpireAt { .. }
         | KeyWrite::Persist { .. }
         | KeyWrite::Rename { .. }
-        | KeyWrite::Copy { .. }
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::Restore { .. }

@@ -2,7 +2,7 @@
 
 use super::{between, len};
 use crate::growth::Addition;
-use crate::work::Task;
+use crate::work::{Task, Until};
 use proto::ops::{ListRead, ListWrite};
 use storage::state::ShardState;
 
@@ -16,14 +16,20 @@ pub(crate) fn effort(state: &ShardState, read: &ListRead) -> usize {
 
 pub(crate) fn read_task(read: &ListRead) -> Task<'_> {
     match read {
-        ListRead::Position { key, .. } => Task::Searches(key),
+        ListRead::Position { key, max_len, .. } => {
+            let most = if *max_len == 0 { u64::MAX } else { *max_len };
+            Task::Searches { key, most, until: Until::Position }
+        }
         ListRead::Range { .. } | ListRead::Len { .. } | ListRead::Index { .. } => Task::Bounded,
     }
 }
 
 pub(crate) fn write_task(write: &ListWrite) -> Task<'_> {
     match write {
-        ListWrite::Remove { key, .. } | ListWrite::Insert { key, .. } => Task::Searches(key),
+        ListWrite::Remove { key, count, .. } => {
+            Task::Searches { key, most: u64::MAX, until: Until::Count(count.unsigned_abs()) }
+        }
+        ListWrite::Insert { key, .. } => Task::Searches { key, most: u64::MAX, until: Until::Position },
         ListWrite::Push { .. }
         | ListWrite::Pop { .. }
         | ListWrite::MultiPop { .. }

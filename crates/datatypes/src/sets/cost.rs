@@ -3,7 +3,7 @@
 use crate::effort::drawn;
 use crate::growth::{Addition, Size};
 use crate::sorted_sets::unions::members;
-use crate::work::Task;
+use crate::work::{Combined, Task};
 use proto::ops::{SetOperation, SetRead, SetWrite};
 use storage::state::ShardState;
 
@@ -22,20 +22,22 @@ pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
 
 pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
     match read {
-        SetRead::Combine { keys, operation } => Task::Combines(keys, *operation),
-        SetRead::InterCard { keys, .. } => Task::Combines(keys, SetOperation::Intersection),
+        SetRead::Combine { keys, operation } => Task::Combines(keys, *operation, Combined::Read),
+        SetRead::InterCard { keys, limit } => {
+            Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
+        }
+        SetRead::Scan { key, scan } => Task::ScansElements(key, scan.count),
         SetRead::Members { .. }
         | SetRead::IsMember { .. }
         | SetRead::AreMembers { .. }
         | SetRead::Card { .. }
-        | SetRead::RandomMember { .. }
-        | SetRead::Scan { .. } => Task::Bounded,
+        | SetRead::RandomMember { .. } => Task::Bounded,
     }
 }
 
 pub(crate) fn write_task(write: &SetWrite) -> Task<'_> {
     match write {
-        SetWrite::Store { keys, operation, .. } => Task::Combines(keys, *operation),
+        SetWrite::Store { keys, operation, .. } => Task::Combines(keys, *operation, Combined::Stored),
         SetWrite::Add { .. } | SetWrite::Remove { .. } | SetWrite::Pop { .. } | SetWrite::Move { .. } => {
             Task::Bounded
         }

@@ -4,7 +4,7 @@ use super::selected_len;
 use super::unions::members;
 use crate::effort::drawn;
 use crate::growth::{Addition, Size};
-use crate::work::Task;
+use crate::work::{Combined, Task};
 use proto::ops::{SetOperation, SortedSetRead, SortedSetWrite};
 use std::slice::from_ref;
 use storage::state::ShardState;
@@ -29,24 +29,29 @@ pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
 pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
     match read {
         SortedSetRead::Combine { combination, .. } => {
-            Task::Combines(&combination.keys, combination.operation)
+            Task::Combines(&combination.keys, combination.operation, Combined::Read)
         }
-        SortedSetRead::InterCard { keys, .. } => Task::Combines(keys, SetOperation::Intersection),
+        SortedSetRead::InterCard { keys, limit } => {
+            Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
+        }
+        SortedSetRead::Scan { key, scan } | SortedSetRead::RevisedScan { key, scan } => {
+            Task::ScansElements(key, scan.count)
+        }
         SortedSetRead::Score { .. }
         | SortedSetRead::Scores { .. }
         | SortedSetRead::Card { .. }
         | SortedSetRead::Count { .. }
         | SortedSetRead::Range { .. }
         | SortedSetRead::Rank { .. }
-        | SortedSetRead::Scan { .. }
-        | SortedSetRead::RandomMember { .. }
-        | SortedSetRead::RevisedScan { .. } => Task::Bounded,
+        | SortedSetRead::RandomMember { .. } => Task::Bounded,
     }
 }
 
 pub(crate) fn write_task(write: &SortedSetWrite) -> Task<'_> {
     match write {
-        SortedSetWrite::Store { combination, .. } => Task::Combines(&combination.keys, combination.operation),
+        SortedSetWrite::Store { combination, .. } => {
+            Task::Combines(&combination.keys, combination.operation, Combined::Stored)
+        }
         SortedSetWrite::StoreRange { from, query, .. } => Task::StoresRange(from, query),
         SortedSetWrite::Add { .. }
         | SortedSetWrite::Remove { .. }

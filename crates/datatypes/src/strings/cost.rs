@@ -22,28 +22,25 @@ pub(crate) fn effort(state: &ShardState, read: &StringRead) -> usize {
 #[inline]
 pub(crate) fn read_task(read: &StringRead) -> Task<'_> {
     match read {
-        StringRead::Digest { key } => Task::Scans(key),
+        StringRead::Digest { key } => Task::Hashes(key),
+        StringRead::MGet { keys } => Task::ReturnsStrings(keys),
         StringRead::Lcs { first, second, .. } => Task::Compares(first, second),
-        StringRead::Get { .. }
-        | StringRead::StrLen { .. }
-        | StringRead::GetRange { .. }
-        | StringRead::MGet { .. } => Task::Bounded,
+        StringRead::Get { .. } | StringRead::StrLen { .. } | StringRead::GetRange { .. } => Task::Bounded,
     }
 }
 
 #[inline]
 pub(crate) fn write_task(write: &StringWrite) -> Task<'_> {
     match write {
-        StringWrite::Append { key, .. }
-        | StringWrite::SetRange { key, .. }
-        | StringWrite::Set { key, condition: Condition::Digest { .. }, .. }
-        | StringWrite::DelEx { key, condition: Condition::Digest { .. } } => Task::Scans(key),
+        StringWrite::Append { key, .. } | StringWrite::SetRange { key, .. } => Task::Rewrites(key),
+        StringWrite::Set { key, condition: Condition::Digest { .. }, .. }
+        | StringWrite::DelEx { key, condition: Condition::Digest { .. } } => Task::Hashes(key),
+        StringWrite::IncrByFloat { .. } => Task::AddsFloat,
         StringWrite::GetEx { key, .. } => Task::ReturnsString(key),
         StringWrite::Set { .. }
         | StringWrite::Put { .. }
         | StringWrite::GetDel { .. }
         | StringWrite::IncrBy { .. }
-        | StringWrite::IncrByFloat { .. }
         | StringWrite::MSet { .. }
         | StringWrite::MSetNx { .. }
         | StringWrite::DelIfEq { .. }

@@ -36,7 +36,6 @@ mod notify;
 mod persist;
 mod propose;
 pub(crate) mod reading;
-mod script_costs;
 mod script_server_commands;
 pub(crate) mod scripts;
 mod tentative_window;

@@ -11,7 +11,7 @@
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect.
 //!
-//! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
+//! See `proto::script::Interpreter` for the language, and `datatypes::script_cost` for the cost of commands.
 
 mod by_keys;
 mod calls;
@@ -22,7 +22,6 @@ mod unnamed_keys;
 
 pub(crate) use originals::Originals;
 
-use super::script_costs;
 use crate::small_map::SmallMap;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::{Cause, apply_split};
@@ -31,6 +30,7 @@ use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use calls::ScriptData;
 use datatypes::keys::too_large;
+use datatypes::script_cost;
 use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -377,7 +377,7 @@ impl Run<'_> {
         if !matches!(step, Step::Read(_)) {
             self.effect_bytes += step.weight_bytes();
         }
-        let cost = script_costs::estimate(&self.sandbox.state, &step);
+        let cost = script_cost::estimate(&self.sandbox.state, &step);
         self.budget.spend(cost.units);
         for (is_exceeded, limit) in [
             (self.effect_bytes > MAX_SCRIPT_EFFECT_BYTES, Exceeded::Effects),

@@ -1,11 +1,11 @@
 //! Runs a shipped call (`proto::shipped`) on a sandbox that has its key, or its whole shard.
 
 use super::Sandbox;
-use crate::group::script_costs;
 use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::query;
 use crate::state_machine::split::apply_split;
 use bytes::Bytes;
+use datatypes::script_cost;
 use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::ops::Step;
@@ -37,7 +37,7 @@ impl Sandbox {
             self.state.load(name, decode_item(item).ok()?);
         }
         let size = |state: &ShardState| key.and_then(|key| state.bytes_of(key)).unwrap_or(0) as i64;
-        let (before, cost) = (size(&self.state), script_costs::estimate(&self.state, &call.step));
+        let (before, cost) = (size(&self.state), script_cost::estimate(&self.state, &call.step));
         let (work, mut effects) = (work::of_step(&self.state, &call.step), Vec::new());
         let reply = match (work::rejection(work), &call.step) {
             (Some(error), _) => error,
