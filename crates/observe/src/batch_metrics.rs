@@ -43,7 +43,15 @@ const TIMES: [Reading<f64>; 3] = [
     ),
 ];
 
-const GAUGES: [Reading<u64>; 2] = [
+const GAUGES: [Reading<u64>; 4] = [
+    ("held_requests", "Returned requests of this node's clients that wait to be sent again", |stats| {
+        stats.held
+    }),
+    (
+        "sequencer_charged_keys",
+        "Large keys of other nodes for which this node counts the cost of shipped calls",
+        |stats| stats.charged_keys,
+    ),
     ("sequencer_queued_requests", "Cross-shard requests that wait for a batch on this node", |stats| {
         stats.queued
     }),

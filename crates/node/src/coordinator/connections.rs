@@ -24,20 +24,18 @@
 //! reply reflects an older state than its predecessor's. It accepts none before the replies to the
 //! earlier writes, which may be returned.
 //!
-//! `pipelining` has the rules between shards.
+//! `pipelining` and `script_order` have the rules between shards.
 //!
 //! Invariant: queued requests start in arrival order.
 
-use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::pipelining::{SequencedActivity, SequencedKind};
-use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::plan::Operation;
+use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::returns::{Retry, ReturnedRequests};
-use crate::coordinator::transactions::cross_shard;
-use crate::coordinator::transactions::homes::ScriptHash;
+use crate::coordinator::script_order::ScriptsInFlight;
 use crate::coordinator::wait_command::ConnectionWrites;
 use crate::coordinator::write_channel::PartId;
 use proto::command::Request;
-use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, RequestId};
 use proto::level::Level;
@@ -61,53 +59,6 @@ pub struct QueuedRequest {
     pub timeout: Duration,
     /// Present if it was returned.
     pub retry: Option<Box<Retry>>,
-}
-
-/// The plan of the first queued request.
-#[derive(Debug)]
-pub(crate) struct RequestPlan {
-    /// How the replies of its parts are combined.
-    pub(crate) gather: Gather,
-    /// Its operations, by group.
-    pub(crate) operations: Vec<(GroupId, Operation)>,
-    /// Its ordering class.
-    pub(crate) ordering: OrderingClass,
-    /// Its scripts, if they can access shards that they do not declare.
-    pub(crate) scripts: Option<ScriptHash>,
-    /// How those scripts are ordered with the later requests of the connection.
-    pub(crate) script_order: ScriptOrder,
-    /// Whether it goes to the sequencer by choice.
-    pub(crate) is_passenger: bool,
-    /// Its position on its ladder. Once a step has started, the request waits only for its session.
-    pub(crate) ladder_position: LadderPosition,
-    /// The end of the current step.
-    pub(crate) until: Option<Mono>,
-    /// The error to return if its session does not become ready in time.
-    pub(crate) blocker: Option<Failure>,
-    /// Its session before any watermark replaced a dot. Only a planted bug uses it.
-    pub(crate) unfolded: Option<Session>,
-}
-
-impl RequestPlan {
-    /// Replaces the operations by a request for the sequencer.
-    pub(crate) fn send_to_sequencer(&mut self, (gather, operations): cross_shard::Plan) {
-        let kind = cross_shard::request_in(&operations).map(SequencedKind::of);
-        let kind =
-            kind.filter(|_| self.ordering != OrderingClass::Either).unwrap_or(SequencedKind::Exclusive);
-        (self.gather, self.operations, self.ordering) = (gather, operations, OrderingClass::Sequenced(kind));
-        (self.scripts, self.script_order) = (None, ScriptOrder::Concurrent);
-    }
-}
-
-/// How a request whose scripts may turn out to need other shards is ordered with later ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ScriptOrder {
-    /// Requests to other shards may start beside it.
-    Concurrent,
-    /// They wait until it has completed.
-    HoldsOtherShards,
-    /// It runs alone, because the cluster's protocol has no returns.
-    Alone,
 }
 
 /// Determines which requests of the same connection and shard wait for each other.
@@ -150,18 +101,8 @@ pub struct Connection {
     pub(crate) wake: Option<Mono>,
     pub(crate) sequenced: SequencedActivity,
     pub(crate) returned: Option<Box<ReturnedRequests>>,
+    pub(crate) scripts: ScriptsInFlight,
     busy: Vec<GroupActivity>,
-    /// The groups among them at which scripts have started since their writes were last complete.
-    scripts: Vec<ScriptActivity>,
-}
-
-/// The scripts of a connection at one group.
-#[derive(Debug)]
-struct ScriptActivity {
-    group: GroupId,
-    holds_other_shards: bool,
-    /// The number of the newest request that has started at another group.
-    overtaken_by: u64,
 }
 
 /// The operations of a connection in flight at one group.
@@ -278,31 +219,6 @@ impl Connection {
             let direct = self.busy.iter().map(|busy| busy.reads + busy.writes + busy.weak);
             !returned.admits(direct.sum::<usize>() + self.sequenced.len())
         })
-    }
-
-    /// Records that a script has started at this group.
-    pub(crate) fn note_script(&mut self, group: GroupId, order: ScriptOrder) {
-        let holds_other_shards = order == ScriptOrder::HoldsOtherShards;
-        match self.scripts.iter_mut().find(|known| known.group == group) {
-            Some(known) => known.holds_other_shards |= holds_other_shards,
-            None => self.scripts.push(ScriptActivity { group, holds_other_shards, overtaken_by: 0 }),
-        }
-    }
-
-    /// Records that the request with this number has started at a group.
-    pub(crate) fn overtake_scripts(&mut self, group: GroupId, flight: u64) {
-        self.scripts.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = flight);
-    }
-
-    /// Whether a request to another shard has started after the script with this number.
-    pub(crate) fn is_script_overtaken(&self, group: GroupId, flight: u64) -> bool {
-        self.scripts.iter().any(|known| known.group == group && known.overtaken_by > flight)
-    }
-
-    /// Whether these operations must wait for a script in another shard.
-    pub(crate) fn is_held_by_script(&self, operations: &[(GroupId, Operation)]) -> bool {
-        let mut holding = self.scripts.iter().filter(|known| known.holds_other_shards);
-        holding.any(|known| operations.iter().any(|(group, _)| *group != known.group))
     }
 
     /// The series of the requests in flight in a write channel.
@@ -539,9 +455,7 @@ impl Connection {
             }
             if busy.writes == 0 && matches!(ordering, OrderingClass::Strong | OrderingClass::Either) {
                 (busy.series, next) = (Series::NONE, busy.take_due_reply());
-                if !self.scripts.is_empty() {
-                    self.scripts.retain(|known| known.group != group);
-                }
+                self.scripts.end(group);
             }
             if busy.reads + busy.writes + busy.weak == 0 {
                 self.busy.swap_remove(at);
@@ -583,9 +497,9 @@ impl Connection {
         assert!(!self.session.is_too_wide(), "a connection's session does not fit in a token");
         self.sequenced.check_invariants(&recount.sequenced);
         assert_eq!(self.busy.len(), recount.busy.len(), "a connection has miscounted its busy groups");
-        for ScriptActivity { group, .. } in &self.scripts {
+        for group in self.scripts.groups() {
             assert!(
-                self.busy.iter().any(|busy| busy.group == *group && busy.writes > 0),
+                self.busy.iter().any(|busy| busy.group == group && busy.writes > 0),
                 "a script that has ended holds back other requests"
             );
         }

@@ -9,12 +9,14 @@
 //! sends transactions, scripts and writes that span shards to the sequencer, and `atomic_reads`
 //! handles the reads that do. `watching` runs reads of change streams.
 //!
-//! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
-//! until they can start. `in_flight` tracks a running request's ladder and its session at the
-//! start, `step_down` acts when a step times out or is `out_of_reach`, and `stepped_down` keeps the
-//! resulting writes visible. `cut_sessions` keeps sessions within the node's cut. The most common
-//! requests take a `short_path` past these. `returns` queues a request again that a leader has
-//! returned, and `stalled` has the connections whose write channel is full.
+//! `connections`, `pipelining` and `script_order` order the requests of a connection, and `waiting`
+//! holds a request with its `request_plan` until it can start.
+//!
+//! `in_flight` tracks a running request's ladder and its session at the start, `step_down` acts
+//! when a step times out or is `out_of_reach`, and `stepped_down` keeps the resulting writes
+//! visible. `cut_sessions` keeps sessions within the node's cut. The most common requests take a
+//! `short_path` past these. `returns` queues a request again that a leader has returned, and
+//! `stalled` has the connections whose write channel is full.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
@@ -29,6 +31,7 @@ mod cut_sessions;
 pub(crate) mod in_flight;
 #[cfg(debug_assertions)]
 mod invariants;
+mod open_returns;
 mod out_of_reach;
 mod parts;
 pub(crate) mod pipelining;
@@ -36,8 +39,10 @@ pub(crate) mod placed_reads;
 pub mod plan;
 pub mod reads;
 pub(crate) mod replies;
+mod request_plan;
 pub(crate) mod returns;
 pub(crate) mod scanning;
+mod script_order;
 mod short_path;
 mod stalled;
 mod step_down;
@@ -56,13 +61,15 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
 use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes};
 use crate::coordinator::blocking::BlockedClients;
-use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan, ScriptOrder};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
 use crate::coordinator::cut_sessions::KnownCut;
 use crate::coordinator::in_flight::{Body, Observed, Part, PartOperation, RequestInFlight};
 use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
+use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::returns::Returns;
+use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::stalled::Stalled;
 use crate::coordinator::stepped_down::SteppedDown;
@@ -417,9 +424,9 @@ impl Coordinator {
                 }
             };
             connection.begin(group, ordering);
-            connection.overtake_scripts(group, flight);
+            connection.scripts.overtake(group, flight);
             if scripts.is_some() && ordering == OrderingClass::Strong {
-                connection.note_script(group, script_order);
+                connection.scripts.begin(group, script_order);
             }
             if is_record {
                 connection.note_record(group);

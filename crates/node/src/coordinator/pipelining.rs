@@ -15,8 +15,9 @@
 //! Waiting costs a consensus round at each switch. So a request within one shard *joins* the
 //! sequencer's batches if that spares its pipeline the wait, and the sequencer is available.
 
-use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
 use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::ScriptHash;
 use crate::marks::{Mark, reached};
@@ -126,7 +127,7 @@ pub(super) fn may_start(
     if !connection.sequenced.is_empty() {
         return planted.is(Planted::PipelineOvertakes) || may_join && join_behind_others(connection, planned);
     }
-    if connection.is_held_by_script(&planned.operations) {
+    if connection.scripts.hold_back(&planned.operations) {
         connection.sequenced.has_waited |= planned.ordering == OrderingClass::Strong;
         return false;
     }

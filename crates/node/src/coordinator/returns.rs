@@ -217,7 +217,7 @@ impl Coordinator {
         }
         let (id, group) = (flight.connection, flight.parts[part.part].group);
         let mut retry = flight.retry.take().unwrap_or_default();
-        retry.is_overtaken |= flight.scripts.is_some() && connection.is_script_overtaken(group, part.flight);
+        retry.is_overtaken |= flight.scripts.is_some() && connection.scripts.is_overtaken(group, part.flight);
         retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
         retry.ladder =
             flight.ladder_position.has_next().then(|| (flight.ladder_position.clone(), flight.until));
@@ -305,6 +305,12 @@ impl Coordinator {
             }
         }
         true
+    }
+
+    /// How many requests are held.
+    pub(crate) fn held_requests(&self) -> usize {
+        let connections = self.returns.holding.iter().filter_map(|id| self.connections.get(id));
+        connections.map(|connection| connection.held().count()).sum()
     }
 
     /// Lets all connections with held requests check them. Called at least once per tick.

@@ -14,10 +14,12 @@
 //!
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
-use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan, ScriptOrder};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
 use crate::coordinator::in_flight::{LadderPosition, behind, unsupported_level};
 use crate::coordinator::pipelining::{self, SequencedKind};
 use crate::coordinator::plan::{self, Gather, Operation};
+use crate::coordinator::request_plan::RequestPlan;
+use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::{Circumstances, ScriptHash};
 use crate::coordinator::write_channel::{WriteChannel, channel_full, no_quorum};

@@ -18,12 +18,10 @@
 //! take down the next. The channel withdraws scripts from a leader that got stuck, and scripts that
 //! were held by `MAX_LEADERS_LOST_PER_SCRIPT` failed leaders. It then sends only their numbers.
 //!
-//! A return is acknowledged only when all entries that were pending at its arrival have replies.
-//! Until then the leaders need it, to keep its series closed.
-//!
 //! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
 //! until it and all earlier entries have a reply.
 
+use crate::coordinator::open_returns::OpenReturns;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -109,15 +107,6 @@ fn is_command(action: &EntryAction) -> bool {
     matches!(action, EntryAction::Apply(_) | EntryAction::Sequence { .. })
 }
 
-/// Returns that the leaders must still remember.
-#[derive(Clone, Copy, Debug)]
-struct OpenReturns {
-    /// The lowest of their numbers.
-    first: u64,
-    /// The last number that can belong to their series.
-    last_follower: u64,
-}
-
 /// The write channel to one group.
 #[derive(Debug)]
 pub struct WriteChannel {
@@ -128,8 +117,7 @@ pub struct WriteChannel {
     /// The predecessor of the first entry of `pending`. It equals `acknowledged`, unless the group
     /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
-    /// The older and the newer ones. Only the newer are added to, so the older ones end.
-    open_returns: [Option<OpenReturns>; 2],
+    open_returns: OpenReturns,
     pending: VecDeque<Pending>,
     pending_bytes: usize,
     /// How many entries at the front of `pending` were sent to the current target.
@@ -159,7 +147,7 @@ impl WriteChannel {
             next_number: 1,
             acknowledged: 0,
             before_pending: 0,
-            open_returns: [None; 2],
+            open_returns: OpenReturns::default(),
             pending: VecDeque::new(),
             pending_bytes: 0,
             sent: 0,
@@ -298,14 +286,7 @@ impl WriteChannel {
 
     /// The number up to which the replicas may forget the replies.
     fn acknowledgement(&mut self) -> u64 {
-        while let Some(older) = self.open_returns[0] {
-            if self.pending.front().is_some_and(|first| first.number <= older.last_follower) {
-                let firsts = self.open_returns.iter().flatten().map(|returns| returns.first - 1);
-                return firsts.fold(self.acknowledged, u64::min);
-            }
-            self.open_returns = [self.open_returns[1], None];
-        }
-        self.acknowledged
+        self.open_returns.limit(self.acknowledged, self.pending.front().map(|first| first.number))
     }
 
     /// Asks the target about each entry that it was sent.
@@ -445,10 +426,7 @@ impl WriteChannel {
     /// Like `answered`, for a return. Also returns the action.
     pub(crate) fn returned(&mut self, number: u64, now: Mono) -> Option<(PartId, EntryAction)> {
         let action = self.pending[self.at(number)?].action.clone();
-        let open = &mut self.open_returns;
-        let open = &mut open[usize::from(open[0].is_some())];
-        let first = open.map_or(number, |known| known.first.min(number));
-        *open = Some(OpenReturns { first, last_follower: self.next_number - 1 });
+        self.open_returns.add(number, self.next_number - 1);
         Some((self.answered(number, now)?, action))
     }
 

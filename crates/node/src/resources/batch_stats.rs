@@ -30,6 +30,10 @@ pub struct BatchStats {
     pub queued: u64,
     /// The shards that the sequencer now leaves out.
     pub unavailable_shards: u64,
+    /// The large keys for which it now counts the cost of shipping.
+    pub charged_keys: u64,
+    /// The returned requests that now wait to be sent again.
+    pub held: u64,
 }
 
 impl BatchStats {
@@ -48,6 +52,8 @@ impl BatchStats {
             returns: std::array::from_fn(|at| self.returns[at] + other.returns[at]),
             queued: self.queued + other.queued,
             unavailable_shards: self.unavailable_shards + other.unavailable_shards,
+            charged_keys: self.charged_keys + other.charged_keys,
+            held: self.held + other.held,
         }
     }
 }

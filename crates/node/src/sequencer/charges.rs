@@ -32,6 +32,10 @@ impl Charges {
         self.by_key.is_empty()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
     /// The size of a key at its last answer, if it was large.
     pub(super) fn size_of(&self, key: &[u8]) -> Option<u64> {
         self.by_key.get(key).map(|charge| charge.size_bytes)

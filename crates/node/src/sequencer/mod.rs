@@ -168,9 +168,14 @@ impl Sequencer {
         self.batch.is_some() || !self.queue.is_empty()
     }
 
-    /// The number of queued requests, and of unavailable shards.
-    pub(crate) fn backlog(&self) -> (u64, u64) {
-        (self.queue.len() as u64, self.availability.count() as u64)
+    /// These counts with the present sizes of its tables.
+    pub(crate) fn with_sizes(&self, stats: BatchStats) -> BatchStats {
+        BatchStats {
+            queued: self.queue.len() as u64,
+            unavailable_shards: self.availability.count() as u64,
+            charged_keys: self.cache.charges.len() as u64,
+            ..stats
+        }
     }
 
     /// When the next batch starts at the latest.

@@ -10,8 +10,10 @@
 //! A script that has left before goes straight to the sequencer, which changes only its speed. That
 //! excludes numbered databases, because listing one at the sequencer locks all shards.
 
-use crate::coordinator::connections::{QueuedRequest, RequestPlan, ScriptOrder};
+use crate::coordinator::connections::QueuedRequest;
 use crate::coordinator::plan::Gather;
+use crate::coordinator::request_plan::RequestPlan;
+use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::transactions::{cross_shard, plan};
 use crate::group::scripts::ELSEWHERE;
 use metadata::routing::Routing;

@@ -146,12 +146,10 @@ impl Core {
 
     /// This worker's counts.
     pub(in crate::core) fn batch_stats(&self) -> BatchStats {
-        let (queued, unavailable_shards) = self.sequencer.backlog();
         BatchStats {
             returns: self.coordinator.returns.counts(),
-            queued,
-            unavailable_shards,
-            ..self.batch_stats
+            held: self.coordinator.held_requests() as u64,
+            ..self.sequencer.with_sizes(self.batch_stats)
         }
     }
 
