@@ -257,6 +257,7 @@ stories! {
         a_reply_that_lacks_acknowledgements_is_dropped_after_its_deadline
         a_retry_waits_for_its_acknowledgements_like_the_first_attempt
         a_deletion_holds_after_its_tombstone_was_dropped
+        a_graceful_stop_fails_no_forwarded_weak_write
         a_hint_is_handed_over_when_its_shard_can_be_reached
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log
         a_late_increment_recreates_a_deleted_key

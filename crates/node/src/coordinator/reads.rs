@@ -258,7 +258,8 @@ impl PendingReads {
 
 /// The next replica to try for a request that any replica can serve: the local one first, then the
 /// others in turn. The first attempt avoids a node that is back from an outage, because its replica
-/// may be far behind the session, and its link is busy.
+/// may be far behind the session, and its link is busy. Every attempt avoids one that is stopping,
+/// because a weak write without a reply cannot be sent again.
 pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &Outbox) -> Option<NodeId> {
     if last.is_none() && replicas.contains(&outbox.me()) {
         return Some(outbox.me());
@@ -267,7 +268,10 @@ pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &O
     (1..=replicas.len())
         .map(|step| replicas[(after + step) % replicas.len()])
         .filter(|replica| outbox.may_hand_to(*replica))
-        .min_by_key(|replica| last.is_none() && outbox.round_trips().may_be_catching_up(*replica))
+        .min_by_key(|replica| {
+            let is_back = last.is_none() && outbox.round_trips().may_be_catching_up(*replica);
+            (outbox.is_stopping(*replica), is_back)
+        })
 }
 
 #[cfg(debug_assertions)]

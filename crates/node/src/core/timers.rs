@@ -14,7 +14,7 @@ use std::time::Duration;
 /// finish.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node keeps running after its last leadership is gone, so that its messages
-/// still reach its peers.
+/// still reach its peers. A round trip is added, for the requests that they sent before they knew.
 const STOP_LINGER: Duration = Duration::from_millis(100);
 
 impl Core {
@@ -120,7 +120,8 @@ impl Core {
         } else {
             self.leaderless_since.get_or_insert(now);
         }
-        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= STOP_LINGER);
+        let linger = STOP_LINGER + self.outbox.round_trips().farthest();
+        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= linger);
         let is_last = !self.layout.is_first() || self.cores[1..].iter().all(|core| core.has_stopped);
         if lingered && is_last || now - since > STOP_TIMEOUT {
             self.stopped = true;

@@ -40,6 +40,8 @@ pub(crate) struct Routes {
     /// The first hop to each node that can be reached.
     hops: SmallMap<NodeId, NodeId>,
     silent: BTreeSet<NodeId>,
+    /// The peers whose last announcement said that they are stopping.
+    stopping: BTreeSet<NodeId>,
     /// The last worker of each node that has several. If this is stale, that node forwards the
     /// messages internally.
     last_cores: SmallMap<NodeId, CoreId>,
@@ -158,6 +160,20 @@ impl Outbox {
         } else {
             self.routes.silent.remove(&node);
         }
+    }
+
+    /// A peer has announced whether it is stopping.
+    pub(crate) fn set_stopping(&mut self, node: NodeId, is_stopping: bool) {
+        if is_stopping {
+            self.routes.stopping.insert(node);
+        } else {
+            self.routes.stopping.remove(&node);
+        }
+    }
+
+    /// Whether a peer may end before it replies to a new request.
+    pub(crate) fn is_stopping(&self, node: NodeId) -> bool {
+        self.routes.stopping.contains(&node)
     }
 
     /// These peers have fallen silent.

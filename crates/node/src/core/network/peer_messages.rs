@@ -415,6 +415,7 @@ impl Core {
         if let Some(watermark) = announce.watermark {
             self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, vec![watermark]));
         }
+        self.outbox.set_stopping(from, announce.stopping);
         self.peers.announced(from, announce);
     }
 

@@ -15,6 +15,6 @@ write 4
 4 leads [], avoids 2, avoids 3
 5 leads [], avoids 2, avoids 3
 1 stops leading in term 1
-1 has stopped
 2 leads in term 2
+1 has stopped
 writes at 4: all OK

@@ -12,5 +12,4 @@ run 1s
 1 stops leading in term 1
 writes at 2: all OK
 2 stops leading in term 2
-2 has stopped
 1 leads in term 3
