@@ -191,10 +191,15 @@ impl Outbox {
     /// Whether a shard can be expected to commit: that holds for its leader, and for a majority of
     /// its voters.
     pub(crate) fn is_available(&self, group: GroupId, routing: &Routing) -> bool {
+        routing.group_leader(group).is_some_and(|(_, leader)| self.may_hand_to(leader))
+            && self.reaches_quorum(group, routing)
+    }
+
+    /// Whether requests may be handed to a majority of a shard's voters.
+    pub(crate) fn reaches_quorum(&self, group: GroupId, routing: &Routing) -> bool {
         let placement = group.shard().and_then(|shard| routing.voting_map().shards.get(shard.0 as usize));
         let voters = placement.map_or(&[][..], |placement| &placement.replicas);
-        routing.group_leader(group).is_some_and(|(_, leader)| self.may_hand_to(leader))
-            && 2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
+        2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
     }
 
     /// Notes which of these members are unreachable. Called once per tick.

@@ -1,7 +1,8 @@
 //! The shards that a batch must not wait for.
 //!
-//! A shard is unavailable if this node cannot reach its leader or a majority of its voters. It is
-//! also unavailable after it has let a batch time out, until its log has advanced.
+//! A shard is unavailable if this node cannot reach its leader or a majority of its voters. After
+//! it has lost that majority or let a batch time out, it stays unavailable until its log has
+//! advanced: nodes that return still need an election.
 
 use super::SequencerContext;
 use crate::planted::Planted;
@@ -48,13 +49,18 @@ impl Availability {
     }
 
     /// Finds the unreachable shards, unless all were reachable during this tick.
-    pub(super) fn refresh(&mut self, ctx: &SequencerContext<'_>) {
+    pub(super) fn refresh(&mut self, ctx: &mut SequencerContext<'_>) {
         if ctx.planted.is(Planted::LostShardAwaited) {
             return;
         }
         if !std::mem::replace(&mut self.is_fresh, true) || !self.unreachable.is_empty() {
             let shards = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
             self.unreachable = shards.filter(|group| !ctx.outbox.is_available(*group, ctx.routing)).collect();
+            for &group in &self.unreachable {
+                if !ctx.outbox.reaches_quorum(group, ctx.routing) {
+                    self.excluded.insert(group, ctx.clock.next(ctx.now.wall_ms));
+                }
+            }
         }
     }
 
@@ -89,14 +95,16 @@ impl Availability {
         self.excluded.retain(|group, until| *group != shard || as_of < *until);
     }
 
-    /// Probes the excluded shards. Called once per tick.
+    /// Probes the excluded shards that are reachable. Called once per tick.
     pub(super) fn tick(&mut self, ctx: &mut SequencerContext<'_>) {
         self.is_fresh = false;
         if !self.unreachable.is_empty() {
             self.refresh(ctx);
         }
         for (&group, &since) in &self.excluded {
-            if let Some((_, leader)) = ctx.routing.group_leader(group) {
+            if self.unreachable.binary_search(&group).is_err()
+                && let Some((_, leader)) = ctx.routing.group_leader(group)
+            {
                 ctx.outbox.send(leader, Message::TimeWanted { group, at: since });
                 ctx.send_to_leader(group, BatchMessage::ItemsWanted { since, keys: Vec::new() });
             }

@@ -10,8 +10,8 @@
 //!   transactions.
 //!
 //! No bystander may get an error. They may pause once, for detection and elections. Afterwards none
-//! may wait much longer than a request takes. When the nodes have returned, the shared key must
-//! have every increment once.
+//! may wait much longer than a request takes, not even when the nodes return. In the end the shared
+//! key must have every increment once.
 
 use super::callers::{Caller, success};
 use super::layout::Layout;
@@ -30,7 +30,7 @@ const PAUSE_NS: u64 = 2_500 * MILLISECOND;
 const MAX_WAIT_NS: u64 = 300 * MILLISECOND;
 /// In consensus rounds: a request may wait for a batch or two, and then needs its own.
 const ROUNDS: u64 = 24;
-/// How long clients send before the failure, and after the pause.
+/// How long clients send before the failure; and after the pause, and after the return.
 const BEFORE_NS: u64 = 200 * MILLISECOND;
 const AFTER_NS: u64 = 1_500 * MILLISECOND;
 /// A client's requests begin up to this far apart, unless one takes longer.
@@ -95,6 +95,7 @@ pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Re
     inject(world, fault, &victims);
     outage.run_clients(world, outage.pause_ends.after(AFTER_NS + outage.max_wait_ns), random)?;
     world.heal();
+    outage.run_clients(world, world.now().after(AFTER_NS + outage.max_wait_ns), random)?;
     outage.await_replies(world)?;
     settle(world)?;
     outage.check_increments(world)
