@@ -58,6 +58,7 @@ use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::batch_messages::DelayedOutcomes;
 use crate::core::network::bulk::BulkTurns;
 use crate::core::network::busy::BusyReports;
+use crate::core::network::early_messages::EarlyMessages;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
@@ -173,6 +174,7 @@ pub struct Core {
     lender: Lender,
     answering: Answering,
     delayed_outcomes: DelayedOutcomes,
+    early_messages: EarlyMessages,
     tentative: Tentative,
     stable: StableReads,
     scripts: Option<Box<dyn Interpreter>>,
@@ -410,6 +412,9 @@ impl Core {
                     outcome: answer.outcome,
                     achieved: answer.achieved,
                 });
+            }
+            if !moved && !self.early_messages.is_empty() {
+                moved = self.handle_early_messages();
             }
             if !moved && self.coordinator.watching.is_active {
                 moved = self.coordinator.advance_watches(self.now.mono, &self.routing, &mut self.outbox)

@@ -234,6 +234,7 @@ impl Core {
             lender: Lender::default(),
             watch_sources: Default::default(),
             delayed_outcomes: DelayedOutcomes::default(),
+            early_messages: Default::default(),
             scripts: None,
             subscriptions: Subscriptions::default(),
             subscriber_counts: SubscriberCounts::default(),

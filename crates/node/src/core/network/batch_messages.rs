@@ -31,8 +31,8 @@ impl DelayedOutcomes {
 }
 
 impl Core {
-    /// Handles a message for the sequencer or for a shard's leader. A node that is not the serving
-    /// leader drops it, and the sender repeats it.
+    /// Handles a message for the sequencer or for a shard's leader. A node that is not the leader
+    /// drops it, and the sender repeats it.
     pub(in crate::core) fn batch_message(&mut self, from: NodeId, id: GroupId, message: BatchMessage) {
         match message {
             BatchMessage::Vote { .. }
@@ -44,7 +44,10 @@ impl Core {
             _ => {}
         }
         let (now, chunk_bytes) = (self.now.mono, self.config.value_chunk_bytes);
-        let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
+        let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().leads) else { return };
+        if !group.view().serves {
+            return self.early_messages.keep(id, from, message);
+        }
         let at_least =
             |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
         let reply = match message {
@@ -81,6 +84,15 @@ impl Core {
         if let Some(message) = reply {
             self.outbox.send(from, Message::Batch { group: HOME, message });
         }
+    }
+
+    /// Handles the messages for leaders that have begun to serve. Returns whether there were any.
+    #[cold]
+    pub(in crate::core) fn handle_early_messages(&mut self) -> bool {
+        let due = self.early_messages.take_due(&self.groups);
+        let has_any = !due.is_empty();
+        due.into_iter().for_each(|(from, id, message)| self.batch_message(from, id, message));
+        has_any
     }
 
     fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {

@@ -2,7 +2,8 @@
 //!
 //! * `peer_messages`, `key_ownership`: dispatch and validation of peer messages.
 //! * `forwarded_writes`: strong writes, for a leader or the sequencer.
-//! * `batch_messages`: messages between the sequencer and the shards.
+//! * `batch_messages`: messages between the sequencer and the shards. `early_messages` keeps
+//!   them for a new leader.
 //! * `worker_messages`: dispatch of messages from the node's other workers.
 //! * `announce`: periodic announcements to all peers.
 //! * `relay`: link states, and relaying of frames around broken links.
@@ -15,6 +16,7 @@ mod announce;
 pub(super) mod batch_messages;
 pub(super) mod bulk;
 pub(super) mod busy;
+pub(super) mod early_messages;
 mod forwarded_writes;
 mod key_ownership;
 mod peer_messages;
