@@ -75,6 +75,8 @@ mod lists;
 mod long_double;
 pub mod random;
 mod read;
+#[cfg(test)]
+mod released_results;
 mod report;
 pub mod script_cost;
 pub mod selections;

@@ -5,6 +5,7 @@
 //! `INLINE_BYTES` are stored inline (counters, flags, most keys). Longer content is one exact-size,
 //! reference-counted allocation, so cloning a slot or serving a read does not copy it.
 
+use super::weight;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
@@ -81,6 +82,11 @@ impl Blob {
             }
             _ => Bytes::copy_from_slice(self.as_slice()),
         }
+    }
+
+    /// What the content adds to the weight of its key or element.
+    pub(super) fn weight(&self) -> u64 {
+        weight::of_content(self.as_slice().len())
     }
 
     /// Bytes that the content occupies outside of the blob, with the overhead of an allocator.

@@ -19,23 +19,22 @@ use super::blob::Blob;
 use super::item::{ItemError, number, piece};
 use super::sequence::{Iter, Nodes, Sequence, Summed};
 use super::slot::position_of;
+use super::weight;
 use bytes::{BufMut, BytesMut};
 use proto::limits::MAX_VALUE_BYTES;
 use proto::score::Score;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The memory overhead per element: its share of the spare capacity in its leaf and of the inner
-/// nodes.
-pub(super) const ELEMENT_OVERHEAD_BYTES: usize = 16;
-
 /// An element with a name that is unique in its collection.
 pub trait Element: Summed + PartialEq {
+    /// The weight of an element without its content.
+    const WEIGHT: u64;
     /// The hash by which elements are ordered.
     fn position(&self) -> u64;
     /// Its name.
     fn name(&self) -> &Blob;
-    /// The heap memory that the element owns.
-    fn heap_bytes(&self) -> usize;
+    /// What its name and value add to its weight.
+    fn content_weight(&self) -> u64;
     /// Appends the element's bytes.
     fn encode(&self, out: &mut BytesMut);
     /// Decodes an element from the front of `input`.
@@ -72,6 +71,8 @@ impl Member {
 }
 
 impl Element for Member {
+    const WEIGHT: u64 = weight::MEMBER;
+
     fn position(&self) -> u64 {
         self.position
     }
@@ -80,8 +81,8 @@ impl Element for Member {
         &self.name
     }
 
-    fn heap_bytes(&self) -> usize {
-        self.name.heap_bytes()
+    fn content_weight(&self) -> u64 {
+        self.name.weight()
     }
 
     fn encode(&self, out: &mut BytesMut) {
@@ -110,6 +111,8 @@ impl Field {
 }
 
 impl Element for Field {
+    const WEIGHT: u64 = weight::FIELD;
+
     fn position(&self) -> u64 {
         self.position
     }
@@ -118,8 +121,8 @@ impl Element for Field {
         &self.name
     }
 
-    fn heap_bytes(&self) -> usize {
-        self.name.heap_bytes() + self.value.heap_bytes()
+    fn content_weight(&self) -> u64 {
+        self.name.weight() + self.value.weight()
     }
 
     fn encode(&self, out: &mut BytesMut) {
@@ -150,6 +153,8 @@ impl Scored {
 }
 
 impl Element for Scored {
+    const WEIGHT: u64 = weight::SCORED_MEMBER;
+
     fn position(&self) -> u64 {
         self.position
     }
@@ -158,8 +163,8 @@ impl Element for Scored {
         &self.name
     }
 
-    fn heap_bytes(&self) -> usize {
-        self.name.heap_bytes()
+    fn content_weight(&self) -> u64 {
+        self.name.weight()
     }
 
     fn encode(&self, out: &mut BytesMut) {
@@ -189,7 +194,7 @@ fn digest_of<E: Element>(element: &E) -> u128 {
 }
 
 fn bytes_of<E: Element>(element: &E) -> u64 {
-    (size_of::<E>() + ELEMENT_OVERHEAD_BYTES + element.heap_bytes()) as u64
+    E::WEIGHT + element.content_weight()
 }
 
 /// A collection of named elements.
@@ -230,7 +235,7 @@ impl<E: Element> Elements<E> {
         self.sum
     }
 
-    /// The approximate memory use of the elements.
+    /// The weight of the elements.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -348,7 +353,7 @@ impl<E: Element> Elements<E> {
                 return (found, Some(element.position()));
             }
             found.push(element);
-            bytes += element.heap_bytes();
+            bytes += element.content_weight() as usize;
         }
         (found, None)
     }
@@ -398,7 +403,7 @@ mod tests {
                 assert!(
                     next.is_none()
                         || max_bytes == 9_999
-                        || found.iter().any(|member| member.heap_bytes() > 4_000)
+                        || found.iter().any(|member| member.content_weight() > 4_000)
                 );
                 seen.extend(found.into_iter().cloned());
                 from = next;

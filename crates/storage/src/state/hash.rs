@@ -8,6 +8,7 @@
 use super::elements::{Element, Elements, Field};
 use super::lazy_free::IncrementalFree;
 use super::sorted_set::SortedSet;
+use super::weight;
 use proto::limits::MAX_FIELD_EXPIRY_MS;
 use proto::score::Score;
 use std::ops::Deref;
@@ -93,11 +94,9 @@ impl Hash {
         self.fields.sum().wrapping_add(self.expiries.as_ref().map_or(0, |all| all.members().sum()))
     }
 
-    /// The approximate memory use of the fields and expiries.
+    /// The weight of the fields and expiries.
     pub(super) fn bytes(&self) -> u64 {
-        /// The sorted set itself, and the place of the hash in its shard's index.
-        const EXPIRIES_BYTES: u64 = 256;
-        self.fields.bytes() + self.expiries.as_ref().map_or(0, |all| EXPIRIES_BYTES + all.bytes())
+        self.fields.bytes() + self.expiries.as_ref().map_or(0, |all| weight::FIELD_EXPIRIES + all.bytes())
     }
 
     /// Returns the tree nodes for lazy freeing.

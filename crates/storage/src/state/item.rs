@@ -142,9 +142,9 @@ impl Item {
         self.expires_at_ms().into_iter().chain(self.field_expiry_ms()).min()
     }
 
-    /// The heap memory that the value owns.
+    /// The weight of the value, which is the same on all replicas and in all releases.
     pub fn heap_bytes(&self) -> usize {
-        self.value.heap_bytes()
+        self.value.weight() as usize
     }
 
     #[inline]

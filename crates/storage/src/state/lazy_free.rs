@@ -94,7 +94,7 @@ impl LazyFree {
     /// be slow.
     pub fn take_value(&mut self, value: &Value) {
         if value.elements() >= SMALL_ELEMENTS {
-            self.push(Part::Value(value.clone()), value.heap_bytes() as u64, value.elements());
+            self.push(Part::Value(value.clone()), value.weight(), value.elements());
         }
     }
 

@@ -8,8 +8,8 @@
 //! An element is encoded like a value: u32 le n, then n bytes.
 
 use super::blob::Blob;
-use super::elements::ELEMENT_OVERHEAD_BYTES;
 use super::sequence::{Iter, Nodes, Sequence, Summed};
+use super::weight;
 use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -141,7 +141,7 @@ pub struct List {
 }
 
 fn bytes_of(element: &Blob) -> u64 {
-    (size_of::<Blob>() + ELEMENT_OVERHEAD_BYTES + element.heap_bytes()) as u64
+    weight::LIST_ELEMENT + element.weight()
 }
 
 impl List {
@@ -160,7 +160,7 @@ impl List {
         u128::from(self.fingerprint.0[0]) << 64 | u128::from(self.fingerprint.0[1])
     }
 
-    /// The approximate memory use of the elements.
+    /// The weight of the elements.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }

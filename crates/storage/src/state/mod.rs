@@ -43,6 +43,7 @@ mod sorted_set;
 mod stream;
 mod stream_group;
 mod value;
+mod weight;
 
 pub use blob::Blob;
 pub use cursor::Cursor;
@@ -207,7 +208,7 @@ impl ShardState {
         self.len() == 0
     }
 
-    /// The approximate memory use of the data, overhead included.
+    /// The weight of the data, which is the same on all replicas.
     pub fn bytes(&self) -> u64 {
         self.bytes + self.expiry.bytes()
     }
@@ -248,10 +249,10 @@ impl ShardState {
         item.expires_at_ms().is_some_and(|at| at <= self.last.wall_ms())
     }
 
-    /// The approximate memory use of a key and its item; `None` if the key is absent. Transactions
-    /// store this number, so it is the same in all releases and omits the item's `Past`.
+    /// The weight of a key and its item; `None` if the key is absent. Transactions store this
+    /// number, so it is the same in all releases.
     pub fn bytes_of(&self, key: &[u8]) -> Option<u64> {
-        self.get(key).map(|item| slot::weight(key, item) - size_of::<Past>() as u64)
+        self.get(key).map(|item| slot::weight(key, item) - weight::KEY_IN_SHARD)
     }
 
     /// The version of a key's value. For an absent key, its slot's newest deletion.

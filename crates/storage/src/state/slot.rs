@@ -4,15 +4,13 @@
 //! state.
 
 use super::item::Item;
-use super::item_trie::{Entry, ItemTrie, ROOT_ITEMS};
+use super::item_trie::{ItemTrie, ROOT_ITEMS};
 use super::past::Past;
 use super::value::Value;
+use super::weight;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
-
-/// The memory overhead per item: the entry itself and its share of spare capacity.
-const ITEM_OVERHEAD_BYTES: usize = size_of::<Entry>() + 8;
 
 /// The position of a key in its slot's order: 48 bits.
 pub(super) fn position_of(key: &[u8]) -> u64 {
@@ -53,7 +51,7 @@ impl SlotState {
         self.tagged_expiring
     }
 
-    /// The approximate memory use of the items, overhead included.
+    /// The weight of the items.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -199,11 +197,9 @@ fn is_tagged_expiring(key: &[u8], item: &Item) -> bool {
     item.expires_at_ms().is_some() && is_tagged(key)
 }
 
-/// The memory of a key and its item.
+/// What a key and its item add to the weight of their shard.
 pub(super) fn weight(key: &[u8], item: &Item) -> u64 {
-    let key_bytes =
-        if key.len() > super::blob::INLINE_BYTES { (key.len() + 16).next_multiple_of(16) } else { 0 };
-    (ITEM_OVERHEAD_BYTES + key_bytes + item.heap_bytes()) as u64
+    weight::KEY + weight::KEY_IN_SHARD + weight::of_content(key.len()) + item.value.weight()
 }
 
 #[cfg(debug_assertions)]
@@ -295,6 +291,6 @@ mod tests {
 
     #[test]
     fn an_entry_is_nine_words() {
-        assert_eq!(size_of::<Entry>(), 80);
+        assert_eq!(size_of::<crate::state::item_trie::Entry>(), 80);
     }
 }

@@ -8,7 +8,7 @@
 //! Invariant: both indexes have the same members with the same scores.
 
 use super::blob::Blob;
-use super::elements::{ELEMENT_OVERHEAD_BYTES, Element, Elements, Scored};
+use super::elements::{Element, Elements, Scored};
 use super::lazy_free::IncrementalFree;
 use super::sequence::{Iter, Sequence, Summed};
 use proto::score::Score;
@@ -57,9 +57,9 @@ impl SortedSet {
         &self.order
     }
 
-    /// The approximate memory use of the members. The two orders share long names.
+    /// The weight of the members.
     pub(super) fn bytes(&self) -> u64 {
-        self.members.bytes() + (self.len() * (size_of::<Ranked>() + ELEMENT_OVERHEAD_BYTES)) as u64
+        self.members.bytes()
     }
 
     /// A member's score.

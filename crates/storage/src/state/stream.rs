@@ -19,11 +19,12 @@
 //! `stream_group` implements consumer groups, and `datatypes` the commands.
 
 use super::blob::Blob;
-use super::elements::{ELEMENT_OVERHEAD_BYTES, put_piece};
+use super::elements::put_piece;
 use super::item::{ItemError, number, piece};
 use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
 use super::stream_group::{Consumer, Group, PendingEntry};
+use super::weight;
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -91,7 +92,7 @@ impl Summed for Entry {
 }
 
 fn bytes_of(entry: &Entry) -> u64 {
-    (size_of::<Entry>() + ELEMENT_OVERHEAD_BYTES + entry.content.heap_bytes()) as u64
+    weight::STREAM_ENTRY + entry.content.weight()
 }
 
 /// The metadata of a stream.
@@ -378,7 +379,7 @@ impl Stream {
         self.sum.wrapping_add(Part::Counters(self.counters, self.modified_at).digest())
     }
 
-    /// The approximate memory use of the entries and groups.
+    /// The weight of the entries and groups.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }

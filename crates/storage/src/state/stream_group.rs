@@ -3,15 +3,12 @@
 //! Invariant: an ID is in a consumer's list exactly if the group's PEL assigns it to that consumer.
 
 use super::blob::Blob;
-use super::elements::ELEMENT_OVERHEAD_BYTES;
 use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
 use super::stream::Part;
+use super::weight;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
-
-/// The memory overhead of a group or a consumer, excluding its name and entries.
-const HEAD_BYTES: usize = 256;
 
 /// An entry that was delivered to a consumer and is not yet acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +74,7 @@ pub struct Group {
 impl Group {
     /// A group without consumers.
     pub fn new(name: Blob, last: StreamId, read: Option<u64>) -> Group {
-        let bytes = (HEAD_BYTES + 2 * name.heap_bytes()) as u64;
+        let bytes = weight::GROUP_OR_CONSUMER + 2 * name.weight();
         Group { name, last, read, consumers: BTreeMap::new(), pending: Sequence::default(), sum: 0, bytes }
     }
 
@@ -132,7 +129,7 @@ impl Group {
                 known
             }
             None => {
-                self.bytes += (HEAD_BYTES + name.heap_bytes()) as u64;
+                self.bytes += weight::GROUP_OR_CONSUMER + name.weight();
                 Consumer::new(now_ms, None)
             }
         };
@@ -185,7 +182,7 @@ impl Group {
         let name = Blob::from(name);
         let consumer = self.consumers.remove(&name)?;
         self.sum = self.sum.wrapping_sub(self.digest_of_consumer(&name, &consumer));
-        self.bytes -= (HEAD_BYTES + name.heap_bytes()) as u64;
+        self.bytes -= weight::GROUP_OR_CONSUMER + name.weight();
         Some(pending_ids.len())
     }
 
@@ -224,7 +221,7 @@ impl Group {
         {
             return false;
         }
-        self.bytes += (HEAD_BYTES + name.heap_bytes()) as u64;
+        self.bytes += weight::GROUP_OR_CONSUMER + name.weight();
         self.sum = self.sum.wrapping_add(self.digest_of_consumer(&name, &consumer));
         self.consumers.insert(name, consumer);
         true
@@ -250,8 +247,5 @@ impl Group {
 }
 
 fn bytes_of(pending: &PendingEntry) -> u64 {
-    (size_of::<PendingEntry>()
-        + size_of::<StreamId>()
-        + 2 * ELEMENT_OVERHEAD_BYTES
-        + pending.consumer.heap_bytes()) as u64
+    weight::PENDING_ENTRY + pending.consumer.weight()
 }

@@ -12,10 +12,8 @@ use super::lazy_free::IncrementalFree;
 use super::list::List;
 use super::sorted_set::SortedSet;
 use super::stream::Stream;
+use super::weight;
 use std::sync::Arc;
-
-/// The memory overhead of a collection, excluding its elements.
-const COLLECTION_BYTES: usize = 128;
 
 /// A typed value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,17 +74,17 @@ impl Value {
         }
     }
 
-    /// The heap memory that the value owns.
-    pub(super) fn heap_bytes(&self) -> usize {
+    /// What the value adds to the weight of its key.
+    pub(super) fn weight(&self) -> u64 {
         let elements = match self {
-            Value::String(content) => return content.heap_bytes(),
+            Value::String(content) => return content.weight(),
             Value::Set(set) => set.bytes(),
             Value::Hash(hash) => hash.bytes(),
             Value::List(list) => list.bytes(),
             Value::SortedSet(sorted) => sorted.bytes(),
             Value::Stream(stream) => stream.bytes(),
         };
-        COLLECTION_BYTES + elements as usize
+        weight::COLLECTION + elements
     }
 }
 
