@@ -3,8 +3,8 @@
 //! Most writes add about as much as they carry. Some duplicate stored data (COPY, SUNIONSTORE) or
 //! allocate by an argument (SETRANGE far past the end). For these the leader inspects the state.
 //!
-//! The estimate is an upper bound for the current state, in the state's own byte accounting. The
-//! caller adds the writes that are in flight.
+//! The estimate is an upper bound for the current state, either of the weight or of the allocated
+//! size. The caller adds the writes that are in flight.
 
 use crate::collection::bytes_of;
 use crate::selections::sort;
@@ -84,8 +84,19 @@ pub fn grows(write: &Write) -> bool {
     }
 }
 
-/// Estimates a write's growth against the current state.
+/// Estimates how much weight a write adds to the current state.
 pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
+    estimate(state, write, |key| bytes_of(state, key))
+}
+
+/// Estimates how much memory a write allocates on this node.
+pub fn allocation<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
+    estimate(state, write, |key| state.allocated_bytes_of(key).unwrap_or(0))
+}
+
+/// `measure` returns the size of a key that is copied or replaced as a whole. A value that is built from the
+/// elements of others takes at most their weight.
+fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -> u64) -> Growth<'a> {
     let arguments =
         |elements: usize| write.weight_bytes() as u64 + KEY_BYTES + elements as u64 * ELEMENT_BYTES;
     match addition(write) {
@@ -93,7 +104,7 @@ pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
         Addition::Elements(elements) => Growth::Arguments(arguments(elements)),
         Addition::Float => Growth::Arguments(arguments(1) + NUMBER_BYTES),
         Addition::Made { size, from, to } => {
-            let bytes = size.bytes(state, from).saturating_sub(bytes_of(state, to)) + arguments(1);
+            let bytes = size.bytes(state, from, &measure).saturating_sub(measure(to)) + arguments(1);
             Growth::Made { bytes, from, to }
         }
         Addition::Moved { to } => Growth::Moved { to },
@@ -101,11 +112,11 @@ pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
 }
 
 impl Size<'_> {
-    fn bytes(&self, state: &ShardState, sources: &[Bytes]) -> u64 {
+    fn bytes(&self, state: &ShardState, sources: &[Bytes], measure: impl Fn(&Bytes) -> u64) -> u64 {
         let held = |key: &Bytes| bytes_of(state, key);
         match *self {
             Size::Bytes(bytes) => bytes,
-            Size::Largest => sources.iter().map(held).max().unwrap_or(0),
+            Size::Largest => sources.iter().map(measure).max().unwrap_or(0),
             Size::Combined(operation) => combined(sources.iter().map(held), operation),
             Size::Scored(operation) => {
                 let scored = |key: &Bytes| held(key) + unions::members(state, key) as u64 * ELEMENT_BYTES;

@@ -52,7 +52,7 @@ fn count(cluster: &mut Cluster, pattern: &str) -> usize {
 
 fn percent_used(cluster: &Cluster, at: usize) -> u64 {
     let core = cluster.cores[at].as_ref().expect("the node is running");
-    core.data_bytes() * 100 / core.memory_limit_bytes().expect("a limit")
+    core.allocated_bytes() * 100 / core.memory_limit_bytes().expect("a limit")
 }
 
 /// Writes until a write fails, and returns its error.

@@ -17,7 +17,7 @@ fn pipeline(cluster: &mut Cluster, lines: impl Iterator<Item = String>) -> (usiz
     let requests: Vec<u64> = lines.map(|line| cluster.send(0, &line)).collect();
     cluster.until("every command is answered", |cluster| {
         for core in cluster.cores.iter().flatten() {
-            assert!(core.data_bytes() <= MOST, "{} KiB are held", core.data_bytes() / KIB);
+            assert!(core.allocated_bytes() <= MOST, "{} KiB are held", core.allocated_bytes() / KIB);
         }
         requests.iter().all(|request| cluster.answers.contains_key(&(0, *request)))
     });

@@ -82,18 +82,18 @@ impl Sampler {
         candidates[..most].sort_unstable_by(by_rank);
 
         let history_bytes: u64 = all.clone().map(|(_, shard)| shard.arbitration.bytes()).sum();
-        let data_bytes: u64 = all.map(|(_, shard)| shard.state.bytes()).sum();
+        let data_bytes: u64 = all.map(|(_, shard)| shard.state.allocated_bytes()).sum();
         let has_many_histories = history_bytes > data_bytes / DATA_PER_HISTORY_BYTE;
         let mut found: SmallMap<GroupId, Chosen> = SmallMap::new();
         let (mut count, mut bytes, mut name_bytes) = (0, 0, 0);
         while count < most && bytes < wanted_bytes && name_bytes < MAX_VICTIM_NAME_BYTES {
             let Candidate { group, shard, key, item, .. } = candidates[count];
-            let item_bytes = shard.state.bytes_of(key).unwrap_or(0);
+            let item_bytes = shard.state.allocated_bytes_of(key).unwrap_or(0);
             let chosen =
                 found.entry(group).or_insert_with(|| Chosen { since: ctx.now.mono, ..Chosen::default() });
             chosen.victims.keys.push((Bytes::copy_from_slice(key), item.version));
             chosen.victims.max_history_bytes =
-                has_many_histories.then(|| shard.state.bytes() / DATA_PER_HISTORY_BYTE);
+                has_many_histories.then(|| shard.state.allocated_bytes() / DATA_PER_HISTORY_BYTE);
             chosen.bytes += item_bytes;
             (count, bytes, name_bytes) = (count + 1, bytes + item_bytes, name_bytes + key.len());
         }

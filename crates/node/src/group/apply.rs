@@ -65,7 +65,7 @@ impl Group {
             self.superseded_writes += superseded(self).saturating_sub(superseded_before);
         }
         self.growing.applied(Some(last.0), ctx.memory);
-        self.growing.count(self.machine.bytes(), ctx.memory);
+        self.growing.count(self.machine.allocated_bytes(), ctx.memory);
         ctx.clock.merge_committed(self.machine.last());
         self.replica.0.applied(last.0, last.1);
     }

@@ -407,7 +407,7 @@ impl Group {
 
     /// Recounts the group's memory. Called once per tick.
     pub fn recount(&mut self, memory: &mut Memory) {
-        self.growing.recount(self.machine.bytes(), memory);
+        self.growing.recount(self.machine.allocated_bytes(), memory);
     }
 
     /// A panic in the library affects only this replica, not the node

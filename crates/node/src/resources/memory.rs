@@ -26,7 +26,7 @@
 use super::displaced::{Displaced, Usage};
 use crate::small_map::SmallMap;
 use bytes::Bytes;
-use datatypes::growth::{Growth, weigh};
+use datatypes::growth::{Growth, allocation};
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::{MAX_HELD_BYTES, MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;
@@ -419,7 +419,7 @@ impl GroupGrowth {
         // A write derived from stored values may include everything that earlier writes have added.
         let (mut bytes, mut from_arguments, mut enlarged) = (staged_bytes, true, Vec::new());
         for write in writes {
-            match weigh(state, write) {
+            match allocation(state, write) {
                 Growth::Nothing => {}
                 Growth::Moved { to } => enlarged.push(to.clone()),
                 Growth::Arguments(more) => bytes = bytes.saturating_add(more),
@@ -555,7 +555,7 @@ mod tests {
     #[test]
     fn growth_in_flight_counts_before_it_is_applied() {
         let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
-        growing.count(state.bytes(), &mut memory);
+        growing.count(state.allocated_bytes(), &mut memory);
         let names = ["b", "c", "d", "e", "f"];
         let rooms = names.map(|name| growing.room_for(GROUP, &state, [&far(name)], &mut memory));
         // The margin is 4 MiB, and this much may be in flight at once.

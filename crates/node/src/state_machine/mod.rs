@@ -369,11 +369,20 @@ impl StateMachine {
         }
     }
 
-    /// About how many bytes the state occupies in memory.
+    /// The weight of the state, which stands in for the size of its snapshot.
     pub fn bytes(&self) -> u64 {
+        self.bytes_with(ShardState::bytes)
+    }
+
+    /// About how many bytes the state occupies in this node's memory.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.bytes_with(ShardState::allocated_bytes)
+    }
+
+    fn bytes_with(&self, of_data: impl Fn(&ShardState) -> u64) -> u64 {
         match self {
             StateMachine::Shard(shard) => {
-                shard.state.bytes()
+                of_data(&shard.state)
                     + shard.arbitration.bytes()
                     + shard.filters.bytes()
                     + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())

@@ -275,7 +275,7 @@ fn deletions_stay_within_the_budget_while_a_node_is_down() {
         cluster.kill(AWAY);
         cluster.part(&[AWAY]);
         cluster.pass(1_500);
-        let used = |cluster: &Cluster| cluster.cores[HOME].as_ref().expect("it runs").data_bytes();
+        let used = |cluster: &Cluster| cluster.cores[HOME].as_ref().expect("it runs").allocated_bytes();
         let was_bounded = delete_many(cluster) && used(cluster) <= LIMIT_BYTES / 8;
         cluster.start(AWAY);
         cluster.part(&[]);

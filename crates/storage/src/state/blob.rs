@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The longest content that needs no allocation of its own.
-pub(super) const INLINE_BYTES: usize = 22;
+const INLINE_BYTES: usize = 22;
 
 /// Replies share content of at least this length. Shorter content is copied, because sharing also
 /// costs an allocation.
@@ -89,12 +89,14 @@ impl Blob {
         weight::of_content(self.as_slice().len())
     }
 
-    /// Bytes that the content occupies outside of the blob, with the overhead of an allocator.
-    pub fn heap_bytes(&self) -> usize {
-        match &self.0 {
-            Form::Inline { .. } => 0,
-            Form::Shared { bytes, .. } => (bytes.len() + 16).next_multiple_of(16),
-        }
+    /// The memory that the content occupies outside of the blob.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        Blob::allocated_bytes_for(self.as_slice().len())
+    }
+
+    /// The same for content of this length.
+    pub(super) fn allocated_bytes_for(length: usize) -> u64 {
+        if length <= INLINE_BYTES { 0 } else { (length as u64 + 16).next_multiple_of(16) }
     }
 }
 

@@ -15,6 +15,7 @@
 //!
 //! `node::state_machine::arbitration` holds the arbitration metadata of elements.
 
+use super::allocation;
 use super::blob::Blob;
 use super::item::{ItemError, number, piece};
 use super::sequence::{Iter, Nodes, Sequence, Summed};
@@ -238,6 +239,11 @@ impl<E: Element> Elements<E> {
     /// The weight of the elements.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The memory that the elements occupy. Long names and values take about their weight.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        allocation::of_sequence::<E>(self.len()) + self.bytes - self.len() as u64 * E::WEIGHT
     }
 
     fn place(&self, position: u64, name: &[u8]) -> usize {

@@ -13,6 +13,9 @@ use proto::limits::MAX_FIELD_EXPIRY_MS;
 use proto::score::Score;
 use std::ops::Deref;
 
+/// The sorted set of the expiries itself, and the place of the hash in its shard's index.
+const EXPIRIES_BYTES: u64 = 256;
+
 /// The content of a hash. It dereferences to its fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hash {
@@ -97,6 +100,12 @@ impl Hash {
     /// The weight of the fields and expiries.
     pub(super) fn bytes(&self) -> u64 {
         self.fields.bytes() + self.expiries.as_ref().map_or(0, |all| weight::FIELD_EXPIRIES + all.bytes())
+    }
+
+    /// The memory that the fields and expiries occupy.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        let expiries = self.expiries.as_ref().map_or(0, |all| EXPIRIES_BYTES + all.allocated_bytes());
+        self.fields.allocated_bytes() + expiries
     }
 
     /// Returns the tree nodes for lazy freeing.

@@ -1,6 +1,7 @@
 //! Checks a shard's counts and indexes against its items, for the simulator and tests.
 
 use super::ShardState;
+use super::allocation::Sizes;
 use super::expiries::Expiries;
 use super::field_expiries::FieldExpiries;
 
@@ -11,12 +12,12 @@ impl ShardState {
     /// # Panics
     /// If a count or an index is wrong.
     pub fn check_invariants(&self) {
-        let (mut len, mut bytes) = (0, 0);
+        let (mut len, mut sizes) = (0, Sizes::default());
         let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
         expiry.pass(self.last.wall_ms());
         for (slot, content) in self.slots().zip(&self.slots) {
             len += content.len();
-            bytes += content.bytes();
+            sizes += content.sizes();
             if content.is_empty() {
                 continue;
             }
@@ -31,7 +32,7 @@ impl ShardState {
             }
         }
         assert_eq!(self.len, len, "a shard has miscounted its keys");
-        assert_eq!(self.bytes, bytes, "a shard has miscounted its bytes");
+        assert_eq!(self.sizes, sizes, "a shard has miscounted its bytes");
         self.expiry.check_invariants(&expiry);
         self.field_expiries.check_invariants(&field_expiries);
     }

@@ -76,7 +76,7 @@ impl LazyFree {
         self.queue.is_empty()
     }
 
-    /// The approximate size of the queued memory.
+    /// The allocated size of the queued memory.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -94,7 +94,7 @@ impl LazyFree {
     /// be slow.
     pub fn take_value(&mut self, value: &Value) {
         if value.elements() >= SMALL_ELEMENTS {
-            self.push(Part::Value(value.clone()), value.weight(), value.elements());
+            self.push(Part::Value(value.clone()), value.allocated_bytes(), value.elements());
         }
     }
 
@@ -102,7 +102,7 @@ impl LazyFree {
     pub fn take_slot(&mut self, slot: Arc<SlotState>) {
         // A slot that is empty, or that something else still holds, takes no time to drop.
         if let Some(slot) = Arc::into_inner(slot).filter(|slot| !slot.is_empty()) {
-            let (bytes, items) = (slot.bytes(), slot.len());
+            let (bytes, items) = (slot.sizes().allocated, slot.len());
             self.push(Part::Slot(Box::new(slot)), bytes, items);
         }
     }

@@ -165,6 +165,11 @@ impl List {
         self.bytes
     }
 
+    /// The memory that the elements occupy, which is about their weight.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// The element at this index.
     pub fn get(&self, index: usize) -> Option<&Blob> {
         self.sequence.get(index)

@@ -8,16 +8,19 @@
 //! (`lazy_free`). If many keys expire at once, some of their items remain for a while, invisible to
 //! readers (`expiries`).
 //!
+//! Data has two sizes: a replicated `weight`, and a local allocated size (`allocation`).
+//!
 //! Invariants:
 //!
 //! * `expiry` holds exactly the expiries of the items.
-//! * `len` and `bytes` are the sums over the slots.
+//! * `len` and `sizes` are the sums over the slots.
 //! * The state never keeps a caller's buffer alive (`blob`).
 //! * An *overdue* item has expired but is not yet removed. No reply about a key reveals it, but
-//!   `bytes`, the digests and the size of a `scan` batch do.
+//!   the sizes, the digests and the size of a `scan` batch do.
 //!
 //! `datatypes` implements the commands, and `snapshot` the files.
 
+mod allocation;
 mod blob;
 mod copies;
 mod cursor;
@@ -62,6 +65,7 @@ pub use stream::{Counters, Entry, EntrySum, Stream};
 pub use stream_group::{Consumer, Group, PendingEntry};
 pub use value::{Collection, Value};
 
+use allocation::Sizes;
 use expiries::Expiries;
 use field_expiries::FieldExpiries;
 use proto::hlc::Timestamp;
@@ -111,7 +115,7 @@ pub struct ShardState {
     last: Timestamp,
     /// The number of items, overdue ones included.
     len: usize,
-    bytes: u64,
+    sizes: Sizes,
     lazy_free: LazyFree,
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
@@ -130,7 +134,7 @@ impl ShardState {
             field_expiries: FieldExpiries::default(),
             last: Timestamp::ZERO,
             len: 0,
-            bytes: 0,
+            sizes: Sizes::default(),
             lazy_free: LazyFree::default(),
             is_sparse: false,
             records_births: false,
@@ -210,7 +214,12 @@ impl ShardState {
 
     /// The weight of the data, which is the same on all replicas.
     pub fn bytes(&self) -> u64 {
-        self.bytes + self.expiry.bytes()
+        self.sizes.weight + self.expiry.bytes()
+    }
+
+    /// The memory that the data occupies on this node. Applying an entry must not depend on it.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.sizes.allocated + self.expiry.bytes()
     }
 
     /// Memory that the state no longer needs and that is not yet freed.
@@ -252,7 +261,13 @@ impl ShardState {
     /// The weight of a key and its item; `None` if the key is absent. Transactions store this
     /// number, so it is the same in all releases.
     pub fn bytes_of(&self, key: &[u8]) -> Option<u64> {
-        self.get(key).map(|item| slot::weight(key, item) - weight::KEY_IN_SHARD)
+        self.get(key).map(|item| slot::sizes_of(key, item).weight - weight::KEY_IN_SHARD)
+    }
+
+    /// The memory that a key and its item occupy on this node; `None` if the key is absent. Applying
+    /// an entry must not depend on it.
+    pub fn allocated_bytes_of(&self, key: &[u8]) -> Option<u64> {
+        self.get(key).map(|item| slot::sizes_of(key, item).allocated)
     }
 
     /// The version of a key's value. For an absent key, its slot's newest deletion.
@@ -301,9 +316,9 @@ impl ShardState {
         let index = self.index(slot);
         let (expires_at_ms, field_expiry_ms) = (item.expires_at_ms(), item.field_expiry_ms());
         let content = Arc::make_mut(&mut self.slots[index]);
-        self.bytes -= content.bytes();
+        self.sizes -= content.sizes();
         let old = content.put(key, item);
-        self.bytes += content.bytes();
+        self.sizes += content.sizes();
         self.len += usize::from(old.is_none());
         self.field_expiries.moved(key, old.as_ref().and_then(Item::field_expiry_ms), field_expiry_ms);
         let old_expiry = old.as_ref().and_then(Item::expires_at_ms);
@@ -323,9 +338,10 @@ impl ShardState {
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
         let (index, past) = (self.index(slot_of(key)), self.birth(at));
         let content = Arc::make_mut(&mut self.slots[index]);
-        let before = content.bytes();
+        let before = content.sizes();
         if content.overwrite(key, value, at, past) {
-            self.bytes = self.bytes - before + content.bytes();
+            self.sizes -= before;
+            self.sizes += content.sizes();
         } else {
             self.put(key, Item::string(value, at));
         }
@@ -343,7 +359,7 @@ impl ShardState {
         let index = self.index(slot_of(key));
         self.get(key)?;
         let content = Arc::make_mut(&mut self.slots[index]);
-        self.bytes -= content.bytes();
+        self.sizes -= content.sizes();
         let (result, emptied) = content.edit(key, |item| {
             let (before_ms, modified_at) = (item.field_expiry_ms(), item.modified_at());
             let (result, edited) = change(&mut item.value);
@@ -357,7 +373,7 @@ impl ShardState {
             }
             (result, item.value.is_empty_collection())
         })?;
-        self.bytes += content.bytes();
+        self.sizes += content.sizes();
         if emptied {
             self.remove(key, at);
         }
@@ -383,13 +399,13 @@ impl ShardState {
         let slot = slot_of(key);
         let index = self.index(slot);
         let content = Arc::make_mut(&mut self.slots[index]);
-        self.bytes -= content.bytes();
+        self.sizes -= content.sizes();
         let old = content.remove(key);
         if old.is_some() {
             content.note_deletion(at);
             self.len -= 1;
         }
-        self.bytes += content.bytes();
+        self.sizes += content.sizes();
         let old = old?;
         self.field_expiries.moved(key, old.field_expiry_ms(), None);
         self.forget_expiry(slot, key, old.expires_at_ms());
@@ -501,7 +517,7 @@ impl ShardState {
         self.lazy_free.take_expiries(self.expiry.take());
         self.field_expiries = FieldExpiries::default();
         self.len = 0;
-        self.bytes = 0;
+        self.sizes = Sizes::default();
     }
 
     /// Returns the current slots for a snapshot. This only clones a few hundred pointers.
@@ -541,7 +557,8 @@ impl ShardState {
             }
         }
         self.len = self.len - old.len() + new.len();
-        self.bytes = self.bytes - old.bytes() + new.bytes();
+        self.sizes -= old.sizes();
+        self.sizes += new.sizes();
         self.lazy_free.take_slot(old);
     }
 

@@ -3,14 +3,19 @@
 //! With this order, a position is stable across changes and replicas, so `SCAN` needs no server
 //! state.
 
+use super::allocation::Sizes;
+use super::blob::Blob;
 use super::item::Item;
-use super::item_trie::{ItemTrie, ROOT_ITEMS};
+use super::item_trie::{Entry, ItemTrie, ROOT_ITEMS};
 use super::past::Past;
 use super::value::Value;
 use super::weight;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+/// The allocated size of an entry, with its share of spare capacity.
+const ENTRY_BYTES: u64 = size_of::<Entry>() as u64 + 8;
 
 /// The position of a key in its slot's order: 48 bits.
 pub(super) fn position_of(key: &[u8]) -> u64 {
@@ -23,7 +28,7 @@ pub struct SlotState {
     items: ItemTrie,
     sum: u128,
     newest_deletion: Timestamp,
-    bytes: u64,
+    sizes: Sizes,
     /// The number of items in databases other than 0.
     tagged: usize,
     /// How many of those have an expiry.
@@ -53,7 +58,11 @@ impl SlotState {
 
     /// The weight of the items.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.sizes.weight
+    }
+
+    pub(super) fn sizes(&self) -> Sizes {
+        self.sizes
     }
 
     /// The timestamp of the newest deletion or expiry of one of the slot's keys; zero if there was
@@ -97,7 +106,7 @@ impl SlotState {
     /// Stores an item, and returns the one that it replaces.
     pub fn put(&mut self, key: &[u8], item: Item) -> Option<Item> {
         self.sum = self.sum.wrapping_add(item.digest(key));
-        self.bytes += weight(key, &item);
+        self.sizes += sizes_of(key, &item);
         self.tagged_expiring += usize::from(is_tagged_expiring(key, &item));
         let old = self.items.insert(position_of(key), key, item);
         match &old {
@@ -134,11 +143,11 @@ impl SlotState {
     ) -> Option<R> {
         let item = self.items.get_mut(position_of(key), key).filter(|item| fits(item))?;
         self.sum = self.sum.wrapping_sub(item.digest(key));
-        self.bytes -= weight(key, item);
+        self.sizes -= sizes_of(key, item);
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, item));
         let result = change(item);
         self.sum = self.sum.wrapping_add(item.digest(key));
-        self.bytes += weight(key, item);
+        self.sizes += sizes_of(key, item);
         self.tagged_expiring += usize::from(is_tagged_expiring(key, item));
         Some(result)
     }
@@ -153,7 +162,7 @@ impl SlotState {
 
     fn forget(&mut self, key: &[u8], old: &Item) {
         self.sum = self.sum.wrapping_sub(old.digest(key));
-        self.bytes -= weight(key, old);
+        self.sizes -= sizes_of(key, old);
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, old));
     }
 
@@ -197,15 +206,19 @@ fn is_tagged_expiring(key: &[u8], item: &Item) -> bool {
     item.expires_at_ms().is_some() && is_tagged(key)
 }
 
-/// What a key and its item add to the weight of their shard.
-pub(super) fn weight(key: &[u8], item: &Item) -> u64 {
-    weight::KEY + weight::KEY_IN_SHARD + weight::of_content(key.len()) + item.value.weight()
+/// What a key and its item add to the sizes of their shard.
+#[inline]
+pub(super) fn sizes_of(key: &[u8], item: &Item) -> Sizes {
+    Sizes {
+        weight: weight::KEY + weight::KEY_IN_SHARD + weight::of_content(key.len()) + item.value.weight(),
+        allocated: ENTRY_BYTES + Blob::allocated_bytes_for(key.len()) + item.value.allocated_bytes(),
+    }
 }
 
 #[cfg(debug_assertions)]
 impl SlotState {
     pub(super) fn check_invariants(&self) {
-        let (mut len, mut sum, mut bytes, mut tagged, mut expiring) = (0, 0_u128, 0, 0, 0);
+        let (mut len, mut sum, mut sizes, mut tagged, mut expiring) = (0, 0_u128, Sizes::default(), 0, 0);
         let mut previous = None;
         for (position, key, item) in self.iter_from(0) {
             assert!(position == position_of(key), "a key is stored at the wrong position");
@@ -215,7 +228,7 @@ impl SlotState {
             );
             len += 1;
             sum = sum.wrapping_add(item.digest(key));
-            bytes += weight(key, item);
+            sizes += sizes_of(key, item);
             tagged += usize::from(is_tagged(key));
             expiring += usize::from(is_tagged_expiring(key, item));
         }
@@ -223,7 +236,7 @@ impl SlotState {
             (self.len(), self.tagged, self.tagged_expiring) == (len, tagged, expiring),
             "a slot has miscounted its keys"
         );
-        assert_eq!(self.bytes, bytes, "a slot has miscounted its bytes");
+        assert_eq!(self.sizes, sizes, "a slot has miscounted its bytes");
         assert!(self.sum == sum, "a slot's digest is not that of its items");
     }
 }
@@ -254,7 +267,10 @@ mod tests {
             assert_eq!(listed, model.clone().into_iter().collect::<Vec<_>>());
             let sum = model.iter().fold(0u128, |sum, ((_, key), item)| sum.wrapping_add(item.digest(key)));
             assert_eq!(slot.digest(), sum);
-            assert_eq!(slot.bytes(), model.iter().map(|((_, key), item)| weight(key, item)).sum::<u64>());
+            assert_eq!(
+                slot.bytes(),
+                model.iter().map(|((_, key), item)| sizes_of(key, item).weight).sum::<u64>()
+            );
         };
         check(&slot, &model);
         for key in keys.iter().skip(50) {
@@ -291,6 +307,6 @@ mod tests {
 
     #[test]
     fn an_entry_is_nine_words() {
-        assert_eq!(size_of::<crate::state::item_trie::Entry>(), 80);
+        assert_eq!(size_of::<Entry>(), 80);
     }
 }

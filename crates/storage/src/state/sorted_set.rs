@@ -7,6 +7,7 @@
 //!
 //! Invariant: both indexes have the same members with the same scores.
 
+use super::allocation;
 use super::blob::Blob;
 use super::elements::{Element, Elements, Scored};
 use super::lazy_free::IncrementalFree;
@@ -60,6 +61,11 @@ impl SortedSet {
     /// The weight of the members.
     pub(super) fn bytes(&self) -> u64 {
         self.members.bytes()
+    }
+
+    /// The memory that the members occupy. The two orders share long names.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.members.allocated_bytes() + allocation::of_sequence::<Ranked>(self.len())
     }
 
     /// A member's score.

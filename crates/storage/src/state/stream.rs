@@ -384,6 +384,11 @@ impl Stream {
         self.bytes
     }
 
+    /// The memory that the entries and groups occupy, which is about their weight.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// The number of parts. The counters are always one.
     pub(super) fn part_count(&self) -> usize {
         1 + self.len() + self.groups().map(Group::part_count).sum::<usize>()

@@ -344,7 +344,7 @@ fn deleted_values_are_freed_incrementally_and_counted_until_then() {
     };
     state.put(b"large", Item::new(set(0..100_000), at(1), None));
     state.put(b"small", Item::new(set(0..10), at(1), None));
-    let bytes = state.bytes();
+    let bytes = state.allocated_bytes();
     state.remove(b"small", at(2));
     assert!(state.lazy_free().is_empty(), "it is free already");
     state.remove(b"large", at(2));

@@ -5,6 +5,7 @@
 //! empty deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key holds an empty
 //! one. A stream is never empty, because its counters count as an element.
 
+use super::allocation;
 use super::blob::Blob;
 use super::elements::{Elements, Member};
 use super::hash::Hash;
@@ -85,6 +86,19 @@ impl Value {
             Value::Stream(stream) => stream.bytes(),
         };
         weight::COLLECTION + elements
+    }
+
+    /// The memory that the value occupies outside of its item.
+    #[inline]
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        match self {
+            Value::String(content) => content.allocated_bytes(),
+            Value::Set(set) => allocation::of_arc::<Elements<Member>>() + set.allocated_bytes(),
+            Value::Hash(hash) => allocation::of_arc::<Hash>() + hash.allocated_bytes(),
+            Value::List(list) => allocation::of_arc::<List>() + list.allocated_bytes(),
+            Value::SortedSet(sorted) => allocation::of_arc::<SortedSet>() + sorted.allocated_bytes(),
+            Value::Stream(stream) => allocation::of_arc::<Stream>() + stream.allocated_bytes(),
+        }
     }
 }
 

@@ -168,7 +168,12 @@ impl Core {
         self.transfers.received_bytes
     }
 
-    /// Bytes of data of all local replicas.
+    /// The memory that the data of all local replicas occupies.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.groups.values().map(|group| group.machine.allocated_bytes()).sum()
+    }
+
+    /// The weight of the data of all local replicas, which stands in for the size of their snapshots.
     pub fn data_bytes(&self) -> u64 {
         self.groups.values().map(|group| group.machine.bytes()).sum()
     }
@@ -273,7 +278,7 @@ impl Core {
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
             outdated_users_on: self.members_with_outdated_users(),
-            data_bytes: self.data_bytes() + self.unresolved_bytes(),
+            data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&self.config, self.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
@@ -438,7 +443,7 @@ impl Core {
             applied_at_ms: group.machine.last().wall_ms(),
             snapshot: self.snapshots.durable(group.id()),
             keys: group_keys(group),
-            data_bytes: group.machine.bytes(),
+            data_bytes: group.machine.allocated_bytes(),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),

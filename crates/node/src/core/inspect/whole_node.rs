@@ -93,7 +93,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
         for core in self.cores().skip(1) {
             all.ready &= core.are_replicas_ready();
             all.rebuilding += core.rebuilding.len();
-            all.data_bytes += core.data_bytes() + core.unresolved_bytes();
+            all.data_bytes += core.allocated_bytes() + core.unresolved_bytes();
             all.unresolved_bytes += core.unresolved_bytes();
             all.bookkeeping = all.bookkeeping.join(core.bookkeeping());
             all.keys += core.keys();
