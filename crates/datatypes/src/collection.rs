@@ -13,7 +13,7 @@ use proto::glob::Pattern;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
-use storage::state::{Blob, Collection, Element, Elements, Item, ShardState};
+use storage::state::{Collection, Item, Piece, ShardState};
 
 /// The collection of a key; `None` if the key is absent, and an error if it holds something else.
 pub(crate) fn look<'a, C: Collection + 'a>(
@@ -60,8 +60,8 @@ pub(crate) fn count(count: usize) -> Reply {
     Reply::Int(i64::try_from(count).expect("a count fits in i64"))
 }
 
-pub(crate) fn bulk(blob: &Blob) -> Reply {
-    Reply::Bulk(blob.to_bytes())
+pub(crate) fn bulk<'a>(content: impl Into<Piece<'a>>) -> Reply {
+    Reply::Bulk(content.into().to_bytes())
 }
 
 fn too_large(max_bytes: usize) -> Reply {
@@ -140,20 +140,20 @@ pub(crate) fn check_combination_size(sizes: &[usize], operation: SetOperation) -
 }
 
 /// One step of SSCAN, HSCAN or ZSCAN: `[next cursor, [what each element shows…]]`. Elements that
-/// would make the step too long are left for the next one.
-pub(crate) fn scan<E: Element>(
-    elements: Option<&Elements<E>>,
+/// would make the step too long are left for the next one. `step` gets the position, the count and the
+/// most bytes, and returns `None` if the key is absent.
+pub(crate) fn scan<'a, E>(
     scan: &ElementScan,
-    show: impl Fn(&E) -> Vec<Reply>,
+    step: impl FnOnce(u64, usize, usize) -> Option<(Vec<E>, Option<u64>)>,
+    name: impl Fn(&E) -> Piece<'a>,
+    show: impl Fn(E) -> Vec<Reply>,
 ) -> Result<Reply, Reply> {
     let pattern = scan.pattern.as_deref().map(Pattern::new);
     let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
-    let (found, next) = elements.map_or((Vec::new(), None), |elements| {
-        elements.scan(scan.cursor, scan.count.max(1) as usize, max_bytes)
-    });
+    let (found, next) = step(scan.cursor, scan.count.max(1) as usize, max_bytes).unwrap_or_default();
     let matching = found
         .into_iter()
-        .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(element.name().as_slice())));
+        .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(name(element).as_slice())));
     let shown = bounded(matching.flat_map(show))?;
     Ok(Reply::Array(vec![Reply::bulk(next.unwrap_or(0).to_string()), Reply::Array(shown)]))
 }

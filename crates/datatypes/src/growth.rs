@@ -10,7 +10,7 @@ use crate::collection::bytes_of;
 use crate::selections::sort;
 use crate::sorted_sets::{self, unions};
 use bytes::Bytes;
-use proto::ops::{RangeQuery, SetOperation, SortQuery, Write};
+use proto::ops::{RangeQuery, SetOperation, SortQuery, Write, single_key};
 use storage::state::ShardState;
 
 /// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
@@ -91,7 +91,20 @@ pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
 
 /// Estimates how much memory a write allocates on this node.
 pub fn allocation<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
-    estimate(state, write, |key| state.allocated_bytes_of(key).unwrap_or(0))
+    match estimate(state, write, |key| state.allocated_bytes_of(key).unwrap_or(0)) {
+        Growth::Arguments(bytes) => Growth::Arguments(bytes + unpacking_bytes(state, write)),
+        growth @ (Growth::Made { .. } | Growth::Moved { .. } | Growth::Nothing) => growth,
+    }
+}
+
+/// What a write may allocate because it adds elements to a packed collection.
+fn unpacking_bytes(state: &ShardState, write: &Write) -> u64 {
+    if !matches!(write, Write::Set(_) | Write::Hash(_) | Write::SortedSet(_)) {
+        return 0;
+    }
+    let elements = if let Addition::Elements(elements) = addition(write) { elements } else { 1 };
+    let item = single_key(write).and_then(|key| state.get(key));
+    item.map_or(0, |item| item.value.unpacking_bytes(elements, write.weight_bytes()))
 }
 
 /// `measure` returns the size of a key that is copied or replaced as a whole. A value that is built from the
@@ -140,5 +153,34 @@ fn combined(mut sizes: impl Iterator<Item = u64>, operation: SetOperation) -> u6
         SetOperation::Union => sizes.sum(),
         SetOperation::Intersection => sizes.min().unwrap_or(0),
         SetOperation::Difference => sizes.next().unwrap_or(0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::command::Command;
+    use proto::hlc::Timestamp;
+    use proto::slots::slot_of;
+
+    #[test]
+    fn the_estimate_covers_the_write_that_unpacks_a_collection() {
+        for template in ["SADD k #", "HSET k # v", "HSETEX k EX 9 FIELDS 1 # v", "ZADD k 1 #"] {
+            let (mut state, mut largest) = (ShardState::new(slot_of(b"k"), 1), 0);
+            for number in 0..200 {
+                let line = template.replace('#', &number.to_string());
+                let words: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();
+                let Ok(Command::Write { write, .. }) = proto::commands::parse(&words) else {
+                    panic!("{line}")
+                };
+                let Growth::Arguments(estimate) = allocation(&state, &write) else { panic!("{line}") };
+                let before = state.allocated_bytes();
+                crate::apply(&mut state, Timestamp(1), &write);
+                let grown = state.allocated_bytes() - before;
+                assert!(grown <= estimate, "{line} has allocated {grown} bytes, not {estimate}");
+                largest = largest.max(grown);
+            }
+            assert!(largest > 2_000, "{template} has never unpacked");
+        }
     }
 }

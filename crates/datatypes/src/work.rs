@@ -237,7 +237,7 @@ impl Task<'_> {
             Task::ReturnsFields(key, fields) => {
                 let hash = look::<Hash>(state, key).ok().flatten();
                 let found = fields.iter().filter_map(|field| hash?.get(field));
-                found.map(|field| field.value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
+                found.map(|value| value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
             }
         }
     }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
-use storage::state::{Field, Hash};
+use storage::state::Hash;
 
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
@@ -110,7 +110,7 @@ pub(super) fn set(
     };
     let is_stored = state.edit(key, events, |hash: &mut Hash| {
         for (field, value) in fields {
-            hash.update(Field::new(field, value));
+            hash.update(field, value);
             assign(hash, ts, field, expiry);
         }
         let is_stored = existed || !hash.is_empty();
@@ -131,8 +131,7 @@ pub(super) fn get(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let old = look::<Hash>(state, key)?;
-    let value =
-        |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, |field| bulk(&field.value));
+    let value = |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
     let mut values = bounded_pops(fields.iter().map(value))?;
     Ok(state.edit(key, &[event_of(ts, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;

@@ -11,9 +11,9 @@ use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
-use proto::ops::{HashRead, HashWrite, SetExpiry};
+use proto::ops::{ElementScan, HashRead, HashWrite, SetExpiry};
 use proto::reply::Reply;
-use storage::state::{Blob, Element, Field, Hash, ShardState};
+use storage::state::{Hash, Pair, Piece, ShardState};
 
 const SET: Event = Event::hash("hset");
 const DELETE: Event = Event::hash("hdel");
@@ -48,19 +48,19 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         let hash: Option<&Hash> = look(state, key)?;
         Ok(hash.into_iter().flat_map(|hash| hash.iter()))
     };
-    let one = |key: &Bytes, field: &Bytes| -> Result<Option<&Blob>, Reply> {
-        Ok(look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)))
+    let one = |key: &Bytes, field: &Bytes| -> Result<Option<Piece<'_>>, Reply> {
+        Ok(look::<Hash>(state, key)?.and_then(|hash| hash.get(field)))
     };
     match read {
         HashRead::Get { key, field } => Ok(one(key, field)?.map_or(Reply::Nil, bulk)),
         HashRead::MGet { key, fields } => {
             let hash: Option<&Hash> = look(state, key)?;
-            let value = |field: &Bytes| hash.and_then(|hash| value_of(hash, field)).map_or(Reply::Nil, bulk);
+            let value = |field: &Bytes| hash.and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
             bounded(fields.iter().map(value)).map(Reply::Array)
         }
         HashRead::GetAll { key } => bounded_pairs(all(key)?.map(shown)).map(Reply::Map),
-        HashRead::Keys { key } => bounded(all(key)?.map(|field| bulk(field.name()))).map(Reply::Array),
-        HashRead::Values { key } => bounded(all(key)?.map(|field| bulk(&field.value))).map(Reply::Array),
+        HashRead::Keys { key } => bounded(all(key)?.map(|field| bulk(field.name))).map(Reply::Array),
+        HashRead::Values { key } => bounded(all(key)?.map(|field| bulk(field.value))).map(Reply::Array),
         HashRead::Len { key } => Ok(count(look::<Hash>(state, key)?.map_or(0, |hash| hash.len()))),
         HashRead::Exists { key, field } => Ok(Reply::Int(i64::from(one(key, field)?.is_some()))),
         HashRead::StrLen { key, field } => {
@@ -69,19 +69,12 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         HashRead::Ttl { key, fields, unit } => {
             Ok(field_expiry::time_to_live(look(state, key)?, now_ms, fields, *unit))
         }
-        HashRead::ScanNames { key, scan: step } => {
-            scan(look::<Hash>(state, key)?.map(|hash| &**hash), step, |field| vec![bulk(field.name())])
-        }
-        HashRead::Scan { key, scan: step } => {
-            scan(look::<Hash>(state, key)?.map(|hash| &**hash), step, |field| {
-                let (name, value) = shown(field);
-                vec![name, value]
-            })
-        }
+        HashRead::ScanNames { key, scan: step } => scan_fields(look(state, key)?, step, false),
+        HashRead::Scan { key, scan: step } => scan_fields(look(state, key)?, step, true),
         HashRead::RandomField { key, count: None, seed, .. } => {
             let hash: Option<&Hash> = look(state, key)?;
             let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
-            Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name())))
+            Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name)))
         }
         HashRead::RandomField { key, count: Some(count), with_values, seed } => {
             let Some(hash) = look::<Hash>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
@@ -90,18 +83,22 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
             if *with_values {
                 bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
             } else {
-                bounded(drawn.map(|field| bulk(field.name()))).map(Reply::Array)
+                bounded(drawn.map(|field| bulk(field.name))).map(Reply::Array)
             }
         }
     }
 }
 
-fn shown(field: &Field) -> (Reply, Reply) {
-    (bulk(field.name()), bulk(&field.value))
+fn shown(field: Pair<'_>) -> (Reply, Reply) {
+    (bulk(field.name), bulk(field.value))
 }
 
-fn value_of<'a>(hash: &'a Hash, field: &[u8]) -> Option<&'a Blob> {
-    hash.get(field).map(|field| &field.value)
+fn scan_fields(hash: Option<&Hash>, step: &ElementScan, with_values: bool) -> Result<Reply, Reply> {
+    let fields = |position, count, max_bytes| Some(hash?.scan(position, count, max_bytes));
+    let show = |field: Pair<'_>| {
+        if with_values { vec![bulk(field.name), bulk(field.value)] } else { vec![bulk(field.name)] }
+    };
+    scan(step, fields, |field| field.name, show)
 }
 
 fn set(
@@ -112,7 +109,7 @@ fn set(
 ) -> Result<Reply, Reply> {
     look::<Hash>(state, key)?;
     let new = state.edit(key, &[SET], |hash: &mut Hash| {
-        let put = |(field, value): &&(Bytes, Bytes)| hash.insert(Field::new(field, value)).is_none();
+        let put = |(field, value): &&(Bytes, Bytes)| hash.insert(field, value);
         (fields.iter().filter(put).count(), true)
     });
     Ok(if ok_reply { Reply::OK } else { count(new) })
@@ -127,7 +124,7 @@ fn set_if_absent(state: &mut Writer<'_>, key: &[u8], field: &[u8], value: &[u8])
 }
 
 fn put(state: &mut Writer<'_>, key: &[u8], field: &[u8], value: &[u8], event: Event) {
-    state.edit(key, &[event], |hash: &mut Hash| (hash.update(Field::new(field, value)), true));
+    state.edit(key, &[event], |hash: &mut Hash| (hash.update(field, value), true));
 }
 
 fn delete(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {
@@ -136,13 +133,13 @@ fn delete(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply,
         return Ok(Reply::Int(0));
     }
     Ok(count(state.edit(key, &[DELETE], |hash: &mut Hash| {
-        let gone = fields.iter().filter(|field| hash.remove(field).is_some()).count();
+        let gone = fields.iter().filter(|field| hash.remove(field)).count();
         (gone, gone > 0)
     })))
 }
 
 fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Result<Reply, Reply> {
-    let old = match look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)) {
+    let old = match look::<Hash>(state, key)?.and_then(|hash| hash.get(field)) {
         None => 0,
         Some(value) => {
             parse_i64(value.as_slice()).ok_or_else(|| Reply::error("ERR hash value is not an integer"))?
@@ -155,7 +152,7 @@ fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Res
 }
 
 fn increase_float(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: &[u8]) -> Result<Reply, Reply> {
-    let old = match look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)) {
+    let old = match look::<Hash>(state, key)?.and_then(|hash| hash.get(field)) {
         None => LongDouble::ZERO,
         Some(value) => LongDouble::parse(value.as_slice())
             .ok_or_else(|| Reply::error("ERR hash value is not a float"))?,

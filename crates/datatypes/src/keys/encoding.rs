@@ -6,7 +6,7 @@
 
 use crate::strings::content;
 use proto::commands::number::parse_i64;
-use storage::state::{Blob, Element, Item, Value};
+use storage::state::{Blob, Item, Piece, Value};
 
 /// The longest string that Redis stores in one allocation with its header.
 const EMBEDDED_BYTES: usize = 44;
@@ -22,8 +22,8 @@ const SET_LISTPACK_ENTRIES: usize = 128;
 /// The most bytes of a list in a listpack, of which each element takes about two for its length.
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
-fn short(blob: &Blob) -> bool {
-    blob.as_slice().len() <= LISTPACK_BYTES
+fn short(piece: Piece<'_>) -> bool {
+    piece.as_slice().len() <= LISTPACK_BYTES
 }
 
 /// The name of the encoding in Redis 7.4.
@@ -31,9 +31,7 @@ pub(super) fn revised_name(item: &Item) -> &'static str {
     let subtract = |left: usize, element: &Blob| left.checked_sub(element.as_slice().len() + 2);
     match (&item.value, name(item)) {
         (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
-        (Value::Set(set), "hashtable")
-            if set.len() <= SET_LISTPACK_ENTRIES && set.iter().map(Element::name).all(short) =>
-        {
+        (Value::Set(set), "hashtable") if set.len() <= SET_LISTPACK_ENTRIES && set.iter().all(short) => {
             "listpack"
         }
         (Value::Hash(hash), "listpack") if hash.first_expiry_ms().is_some() => "listpackex",
@@ -49,17 +47,17 @@ pub(super) fn name(item: &Item) -> &'static str {
         Value::String(content) if content.as_slice().len() > EMBEDDED_BYTES => "raw",
         Value::String(_) => "embstr",
         Value::Set(set) => {
-            let integers = || set.iter().all(|member| parse_i64(member.name().as_slice()).is_some());
+            let integers = || set.iter().all(|member| parse_i64(member.as_slice()).is_some());
             if set.len() <= INTSET_ENTRIES && integers() { "intset" } else { "hashtable" }
         }
         Value::Hash(hash) => {
-            let all_short = || hash.iter().all(|field| short(field.name()) && short(&field.value));
+            let all_short = || hash.iter().all(|field| short(field.name) && short(field.value));
             if hash.len() <= HASH_LISTPACK_ENTRIES && all_short() { "listpack" } else { "hashtable" }
         }
         Value::List(_) => "quicklist",
         Value::Stream(_) => "stream",
         Value::SortedSet(sorted) => {
-            let all_short = || sorted.members().iter().all(|member| short(member.name()));
+            let all_short = || sorted.iter().all(|member| short(member.name));
             if sorted.len() <= SORTED_SET_LISTPACK_ENTRIES && all_short() { "listpack" } else { "skiplist" }
         }
     }

@@ -21,7 +21,7 @@ use proto::slots::slot_of;
 use proto::watch::ItemSummary;
 use std::borrow::Cow;
 use storage::state::{
-    Blob, Collection, Elements, Item, List, ListEnd, Member, ShardState, Value, decode_item, encode_item,
+    Blob, Collection, Item, List, ListEnd, Piece, Set, ShardState, Value, decode_item, encode_item,
 };
 
 // Redis deletes the destination of these commands, and then creates it.
@@ -222,12 +222,10 @@ pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Co
             both.into_value()
         }
         Value::Set(set) => {
-            let mut some = Elements::<Member>::default();
+            let mut some = Set::default();
             // With one member more than are named, the set cannot become empty too early.
-            let named = members.iter().filter_map(|member| set.get(member));
-            named
-                .chain(set.iter().take(members.len() + 1))
-                .for_each(|member| drop(some.insert(member.clone())));
+            let named = members.iter().filter(|member| set.contains(member)).map(Piece::from);
+            named.chain(set.iter().take(members.len() + 1)).for_each(|member| _ = some.insert(member));
             some.into_value()
         }
         Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) => {

@@ -14,7 +14,7 @@ use proto::ops::{Center, GeoQuery, Shape};
 use proto::reply::Reply;
 use proto::score::Score;
 use std::ops::Range;
-use storage::state::{Blob, Ranked, ShardState, SortedSet};
+use storage::state::{Ranked, ShardState, SortedSet};
 
 /// The radius of the earth in metres, as Redis has it.
 const EARTH_M: f64 = 6_372_797.560_856;
@@ -177,7 +177,7 @@ fn cells(areas: &[Area]) -> Vec<Range<u64>> {
 }
 
 struct GeoMatch<'a> {
-    ranked: &'a Ranked,
+    ranked: Ranked<'a>,
     position: (f64, f64),
     distance_m: f64,
 }
@@ -193,7 +193,7 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
 fn ranks(sorted: &SortedSet, center: (f64, f64), query: &GeoQuery) -> impl Iterator<Item = Range<usize>> {
     let rank = |number: u64| {
         let score = Score::new(number as f64).expect("a number");
-        sorted.order().partition_point(|ranked| ranked.score < score)
+        sorted.partition_point(|ranked| ranked.score < score)
     };
     let areas = Area::around(center, query.shape);
     // A position on the eastern or northern edge has a score beyond those of all cells.
@@ -218,7 +218,7 @@ pub(crate) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> us
 fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a>>, Reply> {
     let center =
         center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
-    let members = ranks(sorted, center, query).flat_map(|ranks| sorted.order().range(ranks));
+    let members = ranks(sorted, center, query).flat_map(|ranks| sorted.range(ranks));
     let found = members.filter_map(|ranked| {
         let position = geo::decode(geohash_of(ranked.score)?);
         let distance_m = distance(center, position);
@@ -248,7 +248,7 @@ fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a
 pub(crate) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result<Reply, Reply> {
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
     let shown = |found: GeoMatch<'_>| {
-        let mut parts = vec![bulk(&found.ranked.name)];
+        let mut parts = vec![bulk(found.ranked.name)];
         parts.extend(query.with_distance.then(|| distance_reply(found.distance_m, query.unit_m)));
         parts.extend(query.with_hash.then(|| Reply::Int(found.ranked.score.get() as i64)));
         parts.extend(query.with_coordinates.then(|| position_reply(found.position, query.any.is_revised())));
@@ -268,8 +268,10 @@ pub(crate) fn store_places(
     if let Some(sorted) = look::<SortedSet>(state, from)? {
         for found in search(sorted, query)? {
             let distance = Score::new(found.distance_m / query.unit_m).expect("a number");
-            let name: &Blob = &found.ranked.name;
-            result.insert(name.as_slice(), if by_distance { distance } else { found.ranked.score });
+            result.insert(
+                found.ranked.name.as_slice(),
+                if by_distance { distance } else { found.ranked.score },
+            );
         }
     }
     let len = result.len();
@@ -322,7 +324,7 @@ mod tests {
                 with_coordinates: false,
                 with_hash: false,
             };
-            let is_in = |ranked: &&Ranked| {
+            let is_in = |ranked: &Ranked<'_>| {
                 let at = geo::decode(geohash_of(ranked.score).expect("a valid position"));
                 match shape {
                     Shape::Radius(radius) => distance(center, at) <= radius,

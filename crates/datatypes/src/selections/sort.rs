@@ -14,12 +14,12 @@ use proto::ops::{SetOperation, SortQuery};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use std::cmp::Ordering;
-use storage::state::{Blob, Element, List, ListEnd, ShardState, Value};
+use storage::state::{Blob, List, ListEnd, Piece, ShardState, Value};
 
 /// The sort key of an element.
 enum Weight<'a> {
     Number(f64),
-    Text(Option<&'a [u8]>),
+    Text(Option<Piece<'a>>),
 }
 
 fn compare(one: &Weight<'_>, other: &Weight<'_>) -> Ordering {
@@ -53,7 +53,7 @@ pub fn named_keys<'a>(
     {
         all.clear();
     }
-    let of_element = move |element: &'a Blob| {
+    let of_element = move |element: Piece<'a>| {
         query.by.iter().chain(&query.get).filter_map(move |pattern| lookup(key, pattern, element.as_slice()))
     };
     let can_exist =
@@ -62,33 +62,34 @@ pub fn named_keys<'a>(
 }
 
 /// The value that a pattern names for an element: a string, or a field of a hash.
-fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]) -> Option<&'a [u8]> {
+fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: Piece<'a>) -> Option<Piece<'a>> {
     if pattern == b"#" {
         return Some(element);
     }
     let is_here = |key: &Bytes| Database::of(key) == Database::of(of) && state.covers(slot_of(key));
-    let (key, field) = lookup(of, pattern, element).filter(|(key, _)| is_here(key))?;
+    let (key, field) = lookup(of, pattern, element.as_slice()).filter(|(key, _)| is_here(key))?;
     let item = state.get(&key)?;
     match (&item.value, field) {
-        (Value::Hash(hash), Some(field)) => hash.get(field).map(|field| field.value.as_slice()),
-        (Value::String(_), None) => Some(content(item)),
+        (Value::Hash(hash), Some(field)) => hash.get(field),
+        (Value::String(_), None) => Some(content(item).into()),
         _ => None,
     }
 }
 
-fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<&'a Blob>, Reply> {
+fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<Piece<'a>>, Reply> {
     let Some(item) = state.get(key) else { return Ok(Vec::new()) };
     Ok(match &item.value {
-        Value::List(list) => list.iter().collect(),
-        Value::Set(set) => set.iter().map(Element::name).collect(),
-        Value::SortedSet(sorted) => sorted.iter().map(|ranked| &ranked.name).collect(),
+        Value::List(list) => list.iter().map(Piece::from).collect(),
+        Value::Set(set) => set.iter().collect(),
+        Value::SortedSet(sorted) => sorted.iter().map(|ranked| ranked.name).collect(),
         Value::String(_) | Value::Hash(_) | Value::Stream(_) => return Err(Reply::wrong_type()),
     })
 }
 
 /// The length of the value that a pattern names, for each element.
 fn named_lengths(state: &ShardState, key: &[u8], pattern: &[u8]) -> Vec<u64> {
-    let length = |element: &Blob| named(state, key, pattern, element.as_slice()).map_or(0, <[u8]>::len);
+    let length =
+        |element: Piece<'_>| named(state, key, pattern, element).map_or(0, |value| value.as_slice().len());
     elements(state, key).unwrap_or_default().into_iter().map(|element| length(element) as u64).collect()
 }
 
@@ -117,7 +118,7 @@ fn sorted<'a>(
     key: &[u8],
     query: &SortQuery,
     stores: bool,
-) -> Result<Vec<&'a Blob>, Reply> {
+) -> Result<Vec<Piece<'a>>, Reply> {
     let mut all = elements(state, key)?;
     check_combination_size(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union)?;
     let is_set = state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)));
@@ -130,15 +131,15 @@ fn sorted<'a>(
             all.reverse();
         }
     } else {
-        let weight = |element: &'a Blob| {
+        let weight = |element: Piece<'a>| {
             let value = match by {
-                Some(pattern) => named(state, key, pattern, element.as_slice()),
-                None => Some(element.as_slice()),
+                Some(pattern) => named(state, key, pattern, element),
+                None => Some(element),
             };
             if as_text {
                 return Ok((Weight::Text(value), element));
             }
-            let text = value.map_or(Some("0"), |value| std::str::from_utf8(value).ok());
+            let text = value.as_ref().map_or(Some("0"), |value| std::str::from_utf8(value.as_slice()).ok());
             let number = text.and_then(|text| text.trim_start().parse::<f64>().ok());
             let number = number
                 .filter(|number| !number.is_nan())
@@ -162,12 +163,11 @@ fn shown<'a>(
     state: &'a ShardState,
     key: &'a [u8],
     query: &'a SortQuery,
-    elements: Vec<&'a Blob>,
+    elements: Vec<Piece<'a>>,
 ) -> impl Iterator<Item = Option<Bytes>> + 'a {
     elements.into_iter().flat_map(move |element| {
         let itself = query.get.is_empty().then(|| Some(element.to_bytes()));
-        let get =
-            move |pattern: &Bytes| named(state, key, pattern, element.as_slice()).map(Bytes::copy_from_slice);
+        let get = move |pattern: &Bytes| named(state, key, pattern, element).map(Piece::to_bytes);
         itself.into_iter().chain(query.get.iter().map(get))
     })
 }

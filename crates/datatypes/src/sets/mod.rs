@@ -11,11 +11,9 @@ use crate::random::SeededRandom;
 use crate::report::{Event, Transfer};
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::ops::{SetOperation, SetRead, SetWrite};
+use proto::ops::{ElementScan, SetOperation, SetRead, SetWrite};
 use proto::reply::Reply;
-use storage::state::{Element, Elements, Member, ShardState};
-
-type Set = Elements<Member>;
+use storage::state::{Piece, Set, ShardState};
 
 const ADD: Event = Event::set("sadd");
 const REMOVE: Event = Event::set("srem");
@@ -63,7 +61,7 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
     match read {
         SetRead::Members { key } => {
             let set: Option<&Set> = look(state, key)?;
-            bounded(set.into_iter().flat_map(Set::iter).map(shown)).map(Reply::Set)
+            bounded(set.into_iter().flat_map(Set::iter).map(bulk)).map(Reply::Set)
         }
         SetRead::IsMember { key, member } => Ok(has(look(state, key)?, member)),
         SetRead::AreMembers { key, members } => {
@@ -73,21 +71,17 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
         SetRead::Card { key } => Ok(count(look(state, key)?.map_or(0, Set::len))),
         SetRead::RandomMember { key, count: None, seed } => {
             let set: Option<&Set> = look(state, key)?;
-            Ok(set
-                .and_then(|set| set.at(SeededRandom::new(*seed).below(set.len())))
-                .map_or(Reply::Nil, shown))
+            Ok(set.and_then(|set| set.at(SeededRandom::new(*seed).below(set.len()))).map_or(Reply::Nil, bulk))
         }
         SetRead::RandomMember { key, count: Some(count), seed } => {
             let Some(set) = look::<Set>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
             let indices = SeededRandom::new(*seed).indices(*count, set.len());
-            bounded(indices.filter_map(|index| set.at(index).map(shown))).map(Reply::Array)
+            bounded(indices.filter_map(|index| set.at(index).map(bulk))).map(Reply::Array)
         }
-        SetRead::Scan { key, scan: step } => {
-            scan(look::<Set>(state, key)?, step, |member| vec![shown(member)])
-        }
+        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?, step),
         SetRead::Combine { keys, operation } => {
             let result = combined(&look_all(state, keys)?, *operation)?;
-            bounded(result.iter().map(shown)).map(Reply::Set)
+            bounded(result.iter().map(bulk)).map(Reply::Set)
         }
         SetRead::InterCard { keys, limit } => {
             let sets: Vec<Option<&Set>> = look_all(state, keys)?;
@@ -98,8 +92,9 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
     }
 }
 
-fn shown(member: &Member) -> Reply {
-    bulk(member.name())
+fn scan_members(set: Option<&Set>, step: &ElementScan) -> Result<Reply, Reply> {
+    let members = |position, count, max_bytes| Some(set?.scan(position, count, max_bytes));
+    scan(step, members, |member| *member, |member| vec![bulk(member)])
 }
 
 fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
@@ -109,10 +104,7 @@ fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, R
         return Ok(Reply::Int(0));
     }
     Ok(count(state.edit(key, &[ADD], |set: &mut Set| {
-        let new = members
-            .iter()
-            .filter(|member| !set.contains(member) && set.insert(Member::new(member)).is_none());
-        let new = new.count();
+        let new = members.iter().filter(|member| set.insert(*member)).count();
         (new, new > 0)
     })))
 }
@@ -123,7 +115,7 @@ fn remove(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply
         return Ok(Reply::Int(0));
     }
     Ok(count(state.edit(key, &[REMOVE], |set: &mut Set| {
-        let gone = members.iter().filter(|member| set.remove(member).is_some()).count();
+        let gone = members.iter().filter(|member| set.remove(member)).count();
         (gone, gone > 0)
     })))
 }
@@ -134,7 +126,7 @@ fn pop(state: &mut Writer<'_>, key: &[u8], wanted: Option<u64>, seed: u64) -> Re
     let most = usize::try_from(wanted.unwrap_or(1)).unwrap_or(usize::MAX).min(set.len());
     check_pop_size(most)?;
     let indices = SeededRandom::new(seed).distinct(wanted.unwrap_or(1), set.len());
-    let mut popped = bounded_pops(indices.iter().filter_map(|&index| set.at(index).map(shown)))?;
+    let mut popped = bounded_pops(indices.iter().filter_map(|&index| set.at(index).map(bulk)))?;
     if popped.is_empty() {
         return Ok(nothing());
     }
@@ -155,22 +147,22 @@ fn move_member(state: &mut Writer<'_>, from: &[u8], to: &[u8], member: &[u8]) ->
     let is_there = source.contains(member);
     let is_in_both = target.is_some_and(|target| target.contains(member));
     if is_there && from != to {
-        state.edit(from, &[REMOVE], |set: &mut Set| (drop(set.remove(member)), true));
+        state.edit(from, &[REMOVE], |set: &mut Set| (set.remove(member), true));
         if !is_in_both {
-            state.edit(to, &[ADD], |set: &mut Set| (drop(set.insert(Member::new(member))), true));
+            state.edit(to, &[ADD], |set: &mut Set| (set.insert(member), true));
         }
     }
     Ok(Reply::Int(i64::from(is_there)))
 }
 
 /// The members that are in all sets, found by a pass over the smallest.
-fn intersection<'a>(sets: &[Option<&'a Set>]) -> impl Iterator<Item = &'a Member> + use<'a> {
+fn intersection<'a>(sets: &[Option<&'a Set>]) -> impl Iterator<Item = Piece<'a>> + use<'a> {
     let all: Option<Vec<&'a Set>> = sets.iter().copied().collect();
     let mut all = all.unwrap_or_default();
     all.sort_by_key(|set| set.len());
     let smallest = all.first().copied();
     let others = all.into_iter().skip(1).collect::<Vec<_>>();
-    let in_all = move |member: &&Member| others.iter().all(|set| set.contains(member.name().as_slice()));
+    let in_all = move |member: &Piece<'_>| others.iter().all(|set| set.contains(member.as_slice()));
     smallest.into_iter().flat_map(Set::iter).filter(in_all)
 }
 
@@ -182,14 +174,14 @@ fn sizes(sets: &[Option<&Set>]) -> Vec<usize> {
 fn combined(sets: &[Option<&Set>], operation: SetOperation) -> Result<Set, Reply> {
     check_combination_size(&sizes(sets), operation)?;
     let mut result = Set::default();
-    let mut put = |member: &Member| drop(result.insert(member.clone()));
+    let mut put = |member: Piece<'_>| _ = result.insert(member);
     match operation {
         SetOperation::Intersection => intersection(sets).for_each(put),
         SetOperation::Union => sets.iter().flatten().for_each(|set| set.iter().for_each(&mut put)),
         SetOperation::Difference => {
             let (first, others) = sets.split_first().unwrap_or((&None, &[]));
             let in_others =
-                |member: &Member| others.iter().flatten().any(|set| set.contains(member.name().as_slice()));
+                |member: &Piece<'_>| others.iter().flatten().any(|set| set.contains(member.as_slice()));
             first.iter().flat_map(|set| set.iter()).filter(|member| !in_others(member)).for_each(put);
         }
     }

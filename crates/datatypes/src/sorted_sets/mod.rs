@@ -15,12 +15,13 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
 use proto::ops::{
-    AddOptions, NameBound, Range, RangeQuery, ScoreEnd, SetOperation, SortedSetRead, SortedSetWrite,
+    AddOptions, ElementScan, NameBound, Range, RangeQuery, ScoreEnd, SetOperation, SortedSetRead,
+    SortedSetWrite,
 };
 use proto::reply::Reply;
 use proto::score::Score;
 use std::ops;
-use storage::state::{Element, Ranked, Scored, ShardState, SortedSet};
+use storage::state::{Ranked, ShardState, SortedSet};
 use unions::{combined, intersection_size};
 
 const STORE_RANGE: Event = Event::sorted_set("zrangestore");
@@ -90,7 +91,7 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             if *with_scores {
                 bounded_pairs(selected.map(shown)).map(Reply::Pairs)
             } else {
-                bounded(selected.map(|ranked| bulk(&ranked.name))).map(Reply::Array)
+                bounded(selected.map(|ranked| bulk(ranked.name))).map(Reply::Array)
             }
         }
         SortedSetRead::Rank { key, member, reverse, with_score } => {
@@ -102,28 +103,20 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             let with = || Reply::Array(vec![rank.clone(), score(Some(sorted), member)]);
             Ok(if *with_score { with() } else { rank })
         }
-        SortedSetRead::Scan { key, scan: step } => {
-            // A scan shows scores as text in both protocol versions.
-            let show = |member: &Scored| vec![bulk(member.name()), Reply::bulk(member.score.to_string())];
-            scan(of(key)?.map(SortedSet::members), step, show)
-        }
-        SortedSetRead::RevisedScan { key, scan: step } => {
-            let text = |member: &Scored| Reply::bulk(proto::score::shortest_text(member.score.get()));
-            scan(of(key)?.map(SortedSet::members), step, |member| vec![bulk(member.name()), text(member)])
-        }
+        SortedSetRead::Scan { key, scan: step } => scan_members(of(key)?, step, |score| score.to_string()),
+        SortedSetRead::RevisedScan { key, scan: step } => scan_members(of(key)?, step, shortest_text),
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
-            let drawn =
-                of(key)?.and_then(|sorted| sorted.order().get(SeededRandom::new(*seed).below(sorted.len())));
-            Ok(drawn.map_or(Reply::Nil, |ranked| bulk(&ranked.name)))
+            let drawn = of(key)?.and_then(|sorted| sorted.at(SeededRandom::new(*seed).below(sorted.len())));
+            Ok(drawn.map_or(Reply::Nil, |ranked| bulk(ranked.name)))
         }
         SortedSetRead::RandomMember { key, count: Some(count), with_scores, seed } => {
             let Some(sorted) = of(key)? else { return Ok(Reply::Array(Vec::new())) };
             let indices = SeededRandom::new(*seed).indices(*count, sorted.len());
-            let drawn = indices.filter_map(|index| sorted.order().get(index));
+            let drawn = indices.filter_map(|index| sorted.at(index));
             if *with_scores {
                 bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
             } else {
-                bounded(drawn.map(|ranked| bulk(&ranked.name))).map(Reply::Array)
+                bounded(drawn.map(|ranked| bulk(ranked.name))).map(Reply::Array)
             }
         }
         SortedSetRead::Combine { combination, with_scores } => {
@@ -131,26 +124,45 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             if *with_scores {
                 bounded_pairs(result.iter().map(shown)).map(Reply::Pairs)
             } else {
-                bounded(result.iter().map(|ranked| bulk(&ranked.name))).map(Reply::Array)
+                bounded(result.iter().map(|ranked| bulk(ranked.name))).map(Reply::Array)
             }
         }
         SortedSetRead::InterCard { keys, limit } => intersection_size(state, keys, *limit).map(count),
     }
 }
 
+/// A scan shows scores as text in both protocol versions.
+fn scan_members(
+    sorted: Option<&SortedSet>,
+    step: &ElementScan,
+    text: fn(Score) -> String,
+) -> Result<Reply, Reply> {
+    let members = |position, count, max_bytes| Some(sorted?.scan(position, count, max_bytes));
+    scan(
+        step,
+        members,
+        |member| member.name,
+        |member| vec![bulk(member.name), Reply::bulk(text(member.score))],
+    )
+}
+
+fn shortest_text(score: Score) -> String {
+    proto::score::shortest_text(score.get())
+}
+
 fn score_reply(score: Score) -> Reply {
     Reply::Double(score.get())
 }
 
-fn shown(ranked: &Ranked) -> (Reply, Reply) {
-    (bulk(&ranked.name), score_reply(ranked.score))
+fn shown(ranked: Ranked<'_>) -> (Reply, Reply) {
+    (bulk(ranked.name), score_reply(ranked.score))
 }
 
 /// The indexes, in the order of scores, of the members in a range. With `reverse`, ranks count from
 /// the highest score.
 fn places(sorted: &SortedSet, range: &Range, reverse: bool) -> ops::Range<usize> {
     let len = sorted.len();
-    let before = |is_before: &dyn Fn(&Ranked) -> bool| sorted.order().partition_point(is_before);
+    let before = |is_before: &dyn Fn(Ranked<'_>) -> bool| sorted.partition_point(is_before);
     let (start, end) = match range {
         Range::Rank { start, stop } => {
             let places = between(*start, *stop, len);
@@ -167,25 +179,24 @@ fn places(sorted: &SortedSet, range: &Range, reverse: bool) -> ops::Range<usize>
         // between replicas. So the range is the first run of names within the bounds, found by a
         // pass, as Redis does with small sets.
         Range::Name { min, max } => {
-            let is_below = |ranked: &Ranked| match min {
+            let is_below = |ranked: Ranked<'_>| match min {
                 NameBound::First => false,
                 NameBound::Last => true,
                 NameBound::Included(name) => ranked.name.as_slice() < &name[..],
                 NameBound::Excluded(name) => ranked.name.as_slice() <= &name[..],
             };
-            let is_within = |ranked: &Ranked| match max {
+            let is_within = |ranked: Ranked<'_>| match max {
                 NameBound::First => false,
                 NameBound::Last => true,
                 NameBound::Included(name) => ranked.name.as_slice() <= &name[..],
                 NameBound::Excluded(name) => ranked.name.as_slice() < &name[..],
             };
-            let order = sorted.order();
-            let score_at = |index: usize| order.get(index).map(|ranked| ranked.score);
+            let score_at = |index: usize| sorted.at(index).map(|ranked| ranked.score);
             if score_at(0) == score_at(len.saturating_sub(1)) {
                 (before(&is_below), before(&is_within))
             } else {
-                let start = order.range(0..len).take_while(|ranked| is_below(ranked)).count();
-                (start, start + order.range(start..len).take_while(|ranked| is_within(ranked)).count())
+                let start = sorted.range(0..len).take_while(|ranked| is_below(*ranked)).count();
+                (start, start + sorted.range(start..len).take_while(|ranked| is_within(*ranked)).count())
             }
         }
     };
@@ -193,7 +204,7 @@ fn places(sorted: &SortedSet, range: &Range, reverse: bool) -> ops::Range<usize>
 }
 
 /// The members that a query selects, in its direction.
-fn selected<'a>(sorted: &'a SortedSet, query: &RangeQuery) -> Box<dyn Iterator<Item = &'a Ranked> + 'a> {
+fn selected<'a>(sorted: &'a SortedSet, query: &RangeQuery) -> Box<dyn Iterator<Item = Ranked<'a>> + 'a> {
     let places = places(sorted, &query.range, query.reverse);
     // A negative offset selects nothing, as in Redis.
     let skipped = usize::try_from(query.offset).unwrap_or(usize::MAX).min(places.len());
@@ -201,10 +212,10 @@ fn selected<'a>(sorted: &'a SortedSet, query: &RangeQuery) -> Box<dyn Iterator<I
     let taken = usize::try_from(query.count).unwrap_or(usize::MAX).min(left);
     if query.reverse {
         let end = places.end - skipped;
-        Box::new(sorted.order().range(end - taken..end).rev())
+        Box::new(sorted.range(end - taken..end).rev())
     } else {
         let start = places.start + skipped;
-        Box::new(sorted.order().range(start..start + taken))
+        Box::new(sorted.range(start..start + taken))
     }
 }
 
@@ -331,11 +342,10 @@ fn popped(
     let len = sorted.len();
     let wanted = usize::try_from(wanted).unwrap_or(usize::MAX).min(len);
     let (places, members) = match end {
-        ScoreEnd::Min => (0..wanted, bounded_popped_pairs(sorted.order().range(0..wanted).map(shown))?),
-        ScoreEnd::Max => (
-            len - wanted..len,
-            bounded_popped_pairs(sorted.order().range(len - wanted..len).rev().map(shown))?,
-        ),
+        ScoreEnd::Min => (0..wanted, bounded_popped_pairs(sorted.range(0..wanted).map(shown))?),
+        ScoreEnd::Max => {
+            (len - wanted..len, bounded_popped_pairs(sorted.range(len - wanted..len).rev().map(shown))?)
+        }
     };
     let name = if end == ScoreEnd::Min { "zpopmin" } else { "zpopmax" };
     take(state, key, places, len, Event::sorted_set(name));

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use proto::ops::{Aggregate, Combination, SetOperation};
 use proto::reply::Reply;
 use proto::score::Score;
-use storage::state::{Collection, Element, Elements, Member, ShardState, SortedSet};
+use storage::state::{Collection, Piece, Set, ShardState, SortedSet};
 
 /// A set, sorted or not, or nothing.
 #[derive(Clone, Copy)]
 enum Input<'a> {
     Absent,
-    Set(&'a Elements<Member>),
+    Set(&'a Set),
     Sorted(&'a SortedSet),
 }
 
@@ -25,7 +25,7 @@ impl<'a> Input<'a> {
         if let Some(sorted) = SortedSet::of(&item.value) {
             return Ok(Input::Sorted(sorted));
         }
-        Elements::<Member>::of(&item.value).map(Input::Set).ok_or_else(Reply::wrong_type)
+        Set::of(&item.value).map(Input::Set).ok_or_else(Reply::wrong_type)
     }
 
     fn all(state: &'a ShardState, keys: &[Bytes]) -> Result<Vec<Input<'a>>, Reply> {
@@ -48,14 +48,12 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn iter(self) -> Box<dyn Iterator<Item = (&'a [u8], f64)> + 'a> {
+    fn iter(self) -> Box<dyn Iterator<Item = (Piece<'a>, f64)> + 'a> {
         match self {
             Input::Absent => Box::new(std::iter::empty()),
-            Input::Set(set) => Box::new(set.iter().map(|member| (member.name().as_slice(), 1.0))),
-            Input::Sorted(sorted) => {
-                let members = sorted.members().iter();
-                Box::new(members.map(|member| (member.name().as_slice(), member.score.get())))
-            }
+            Input::Set(set) => Box::new(set.iter().map(|member| (member, 1.0))),
+            // The order by position keeps the lookups in other inputs close together.
+            Input::Sorted(sorted) => Box::new(sorted.scanned_from(0).map(|it| (it.name, it.score.get()))),
         }
     }
 }
@@ -85,6 +83,7 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
         SetOperation::Union => {
             for (at, input) in inputs.iter().enumerate() {
                 for (name, score) in input.iter() {
+                    let name = name.as_slice();
                     let score = weighted(at, score);
                     let known = result.score(name);
                     result.insert(
@@ -96,6 +95,7 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
         }
         SetOperation::Intersection => {
             for (name, _) in smallest(&inputs).iter() {
+                let name = name.as_slice();
                 let scores: Option<Vec<f64>> = inputs.iter().map(|input| input.score(name)).collect();
                 let Some(scores) = scores else { continue };
                 let scores = scores.into_iter().enumerate().map(|(at, score)| weighted(at, score));
@@ -106,6 +106,7 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
         SetOperation::Difference => {
             let (first, others) = inputs.split_first().unwrap_or((&Input::Absent, &[]));
             for (name, score) in first.iter() {
+                let name = name.as_slice();
                 if others.iter().all(|other| other.score(name).is_none()) {
                     result.insert(name, number(score));
                 }
@@ -134,5 +135,5 @@ pub(crate) fn intersection_size(state: &ShardState, keys: &[Bytes], limit: u64) 
     check_combination_size(&sizes(&inputs), SetOperation::Intersection)?;
     let most = usize::try_from(limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
     let in_all = |name: &[u8]| inputs.iter().all(|input| input.score(name).is_some());
-    Ok(smallest(&inputs).iter().filter(|(name, _)| in_all(name)).take(most).count())
+    Ok(smallest(&inputs).iter().filter(|(name, _)| in_all(name.as_slice())).take(most).count())
 }

@@ -10,7 +10,7 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use rdb::output::{Listpack, Payload};
-use storage::state::{Element, Entry, Stream, Value, decode_item};
+use storage::state::{Entry, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
@@ -59,7 +59,7 @@ fn payload(value: &Value) -> Vec<u8> {
         }
         Value::Set(set) => {
             let mut payload = Payload::set(set.len());
-            set.iter().for_each(|member| payload.text(member.name().as_slice()));
+            set.iter().for_each(|member| payload.text(member.as_slice()));
             payload
         }
         Value::Hash(hash) => {
@@ -71,10 +71,10 @@ fn payload(value: &Value) -> Vec<u8> {
             for field in hash.iter() {
                 if let Some(first_ms) = first_ms {
                     payload.number(
-                        hash.expiry_ms(field.name().as_slice()).map_or(0, |at_ms| at_ms - first_ms + 1),
+                        hash.expiry_ms(field.name.as_slice()).map_or(0, |at_ms| at_ms - first_ms + 1),
                     );
                 }
-                payload.text(field.name().as_slice());
+                payload.text(field.name.as_slice());
                 payload.text(field.value.as_slice());
             }
             payload

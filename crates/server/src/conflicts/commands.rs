@@ -11,7 +11,7 @@ use proto::ops::{
     BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
-use storage::state::{Element, Value, decode_item};
+use storage::state::{Value, decode_item};
 
 /// A command of a restored collection ends after this many arguments or bytes.
 const COMMAND_ARGUMENTS: usize = 1_000;
@@ -100,12 +100,11 @@ fn restoring(encoded: &Bytes) -> Option<Vec<Command>> {
     Some(match &decode_item(encoded).ok()?.value {
         Value::String(content) => vec![("SET", vec![word(content.as_slice())])],
         Value::List(list) => divided("RPUSH", list.iter().map(|element| [word(element.as_slice())])),
-        Value::Set(set) => divided("SADD", set.iter().map(|member| [word(member.name().as_slice())])),
+        Value::Set(set) => divided("SADD", set.iter().map(|member| [word(member.as_slice())])),
         Value::Hash(hash) => {
-            let fields =
-                hash.iter().map(|field| [word(field.name().as_slice()), word(field.value.as_slice())]);
+            let fields = hash.iter().map(|field| [word(field.name.as_slice()), word(field.value.as_slice())]);
             let expiries = hash.iter().filter_map(|field| {
-                let name = field.name().as_slice();
+                let name = field.name.as_slice();
                 Some(("HPEXPIREAT", vec![text(hash.expiry_ms(name)?), text("FIELDS"), text(1), word(name)]))
             });
             divided("HSET", fields).into_iter().chain(expiries).collect()

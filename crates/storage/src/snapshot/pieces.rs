@@ -213,7 +213,7 @@ impl SlotAssembler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{Blob, Collection, Elements, Field, Hash, Item, List, ListEnd, Member, SortedSet};
+    use crate::state::{Blob, Collection, Hash, Item, List, ListEnd, Set, SortedSet};
     use proto::score::Score;
 
     fn slot_with(values: &[usize]) -> (Slot, Arc<SlotState>) {
@@ -278,11 +278,11 @@ mod tests {
             name[..4].copy_from_slice(&number.to_le_bytes());
             name
         };
-        let (mut set, mut hash) = (Elements::default(), Hash::default());
+        let (mut set, mut hash) = (Set::default(), Hash::default());
         let (mut list, mut sorted) = (List::default(), SortedSet::default());
         for number in 0..elements {
-            set.insert(Member::new(&name(number)));
-            hash.insert(Field::new(&name(number), &name(number)));
+            set.insert(&name(number)[..]);
+            hash.insert(&name(number), &name(number));
             list.push(ListEnd::Back, Blob::from(name(number % 10)));
             sorted.insert(&name(number), Score::new(f64::from(number % 100)).expect("a number"));
         }

@@ -1,6 +1,6 @@
 //! Cheap copies of a state, for speculative writes and for reads of an earlier time.
 
-use super::{FieldExpiries, LazyFree, ShardState, keys_at};
+use super::{FieldExpiries, LazyFree, ShardState, SharedNames, keys_at};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
@@ -14,6 +14,7 @@ impl ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
         let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
+        excerpt.shared_names = SharedNames::off();
         (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
@@ -34,6 +35,7 @@ impl ShardState {
             expiry,
             field_expiries: FieldExpiries::default(),
             lazy_free: LazyFree::default(),
+            shared_names: SharedNames::off(),
             ..*self
         }
     }

@@ -1,5 +1,5 @@
 //! Named elements: the members of a set, the fields of a hash, and the scored members of a sorted
-//! set.
+//! set. This is the form of large collections; `packed` holds small ones.
 //!
 //! Like the keys of a slot, they are ordered by (48-bit hash of the name, name), so a position is
 //! stable across changes and replicas. `SSCAN`, `HSCAN` and `ZSCAN` therefore need no server state.
@@ -17,19 +17,29 @@
 
 use super::allocation;
 use super::blob::Blob;
+use super::cell::Cell;
 use super::item::{ItemError, number, piece};
+use super::packed::Row;
+use super::pairs::{Pair, Paired};
+use super::piece::Piece;
 use super::sequence::{Iter, Nodes, Sequence, Summed};
 use super::slot::position_of;
+use super::sorted_set::score_in;
 use super::weight;
 use bytes::{BufMut, BytesMut};
 use proto::limits::MAX_VALUE_BYTES;
 use proto::score::Score;
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// An element with a name that is unique in its collection.
-pub trait Element: Summed + PartialEq {
+pub(super) trait Element: Summed + PartialEq {
     /// The weight of an element without its content.
     const WEIGHT: u64;
+    /// Whether it has a value or a score besides its name.
+    const HAS_VALUE: bool;
+    /// The hash of the bytes of a packed element.
+    fn digest_of_row(row: Row<'_>) -> u128;
     /// The hash by which elements are ordered.
     fn position(&self) -> u64;
     /// Its name.
@@ -59,20 +69,25 @@ without_sum! { Member Field Scored }
 
 /// A member of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub(super) struct Member {
     position: u64,
     name: Blob,
 }
 
 impl Member {
     /// A member with this name. Copies the name.
-    pub fn new(name: &[u8]) -> Member {
+    pub(super) fn new(name: &[u8]) -> Member {
         Member { position: position_of(name), name: Blob::from(name) }
     }
 }
 
 impl Element for Member {
     const WEIGHT: u64 = weight::MEMBER;
+    const HAS_VALUE: bool = false;
+
+    fn digest_of_row(row: Row<'_>) -> u128 {
+        hash_of(&[], &[row.name])
+    }
 
     fn position(&self) -> u64 {
         self.position
@@ -87,7 +102,7 @@ impl Element for Member {
     }
 
     fn encode(&self, out: &mut BytesMut) {
-        put_piece(out, &self.name);
+        put_piece(out, self.name.as_slice());
     }
 
     fn decode(input: &mut &[u8]) -> Result<Member, ItemError> {
@@ -95,24 +110,39 @@ impl Element for Member {
     }
 }
 
+impl Paired for Member {
+    fn of(pair: Pair<'_>) -> Member {
+        Member { position: position_of(pair.name.as_slice()), name: pair.name.to_blob() }
+    }
+
+    fn pair(&self) -> Pair<'_> {
+        Pair { name: Piece::from(&self.name), value: Piece::EMPTY }
+    }
+}
+
 /// A field of a hash with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Field {
+pub(super) struct Field {
     position: u64,
     name: Blob,
     /// The value of the field.
-    pub value: Blob,
+    value: Blob,
 }
 
 impl Field {
     /// A field with its value. Copies both.
-    pub fn new(name: &[u8], value: &[u8]) -> Field {
+    pub(super) fn new(name: &[u8], value: &[u8]) -> Field {
         Field { position: position_of(name), name: Blob::from(name), value: Blob::from(value) }
     }
 }
 
 impl Element for Field {
     const WEIGHT: u64 = weight::FIELD;
+    const HAS_VALUE: bool = true;
+
+    fn digest_of_row(row: Row<'_>) -> u128 {
+        hash_of(&[], &[row.name, row.value])
+    }
 
     fn position(&self) -> u64 {
         self.position
@@ -127,8 +157,8 @@ impl Element for Field {
     }
 
     fn encode(&self, out: &mut BytesMut) {
-        put_piece(out, &self.name);
-        put_piece(out, &self.value);
+        put_piece(out, self.name.as_slice());
+        put_piece(out, self.value.as_slice());
     }
 
     fn decode(input: &mut &[u8]) -> Result<Field, ItemError> {
@@ -137,24 +167,39 @@ impl Element for Field {
     }
 }
 
+impl Paired for Field {
+    fn of(Pair { name, value }: Pair<'_>) -> Field {
+        Field { position: position_of(name.as_slice()), name: name.to_blob(), value: value.to_blob() }
+    }
+
+    fn pair(&self) -> Pair<'_> {
+        Pair { name: Piece::from(&self.name), value: Piece::from(&self.value) }
+    }
+}
+
 /// A member of a sorted set with its score.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scored {
+pub(super) struct Scored {
     position: u64,
     name: Blob,
     /// The member's score.
-    pub score: Score,
+    pub(super) score: Score,
 }
 
 impl Scored {
     /// A member with its score. Copies the name.
-    pub fn new(name: &[u8], score: Score) -> Scored {
+    pub(super) fn new(name: &[u8], score: Score) -> Scored {
         Scored { position: position_of(name), name: Blob::from(name), score }
     }
 }
 
 impl Element for Scored {
     const WEIGHT: u64 = weight::SCORED_MEMBER;
+    const HAS_VALUE: bool = true;
+
+    fn digest_of_row(row: Row<'_>) -> u128 {
+        hash_of(&score_in(row.value).get().to_le_bytes(), &[row.name])
+    }
 
     fn position(&self) -> u64 {
         self.position
@@ -170,7 +215,7 @@ impl Element for Scored {
 
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.score.get().to_bits());
-        put_piece(out, &self.name);
+        put_piece(out, self.name.as_slice());
     }
 
     fn decode(input: &mut &[u8]) -> Result<Scored, ItemError> {
@@ -180,11 +225,20 @@ impl Element for Scored {
     }
 }
 
-pub(super) fn put_piece(out: &mut BytesMut, piece: &Blob) {
-    let piece = piece.as_slice();
+pub(super) fn put_piece(out: &mut BytesMut, piece: &[u8]) {
     out.reserve(4 + piece.len());
     out.put_u32_le(u32::try_from(piece.len()).expect("pieces are bounded"));
     out.put_slice(piece);
+}
+
+/// The hash of `start`, followed by the cells as [`put_piece`] encodes them.
+fn hash_of(start: &[u8], cells: &[Cell<'_>]) -> u128 {
+    let mut bytes = SmallVec::<[u8; 128]>::from_slice(start);
+    for piece in cells.iter().map(|cell| cell.piece()) {
+        bytes.extend_from_slice(&(piece.as_slice().len() as u32).to_le_bytes());
+        bytes.extend_from_slice(piece.as_slice());
+    }
+    xxh3_128(&bytes)
 }
 
 /// The hash of an element's bytes.
@@ -194,21 +248,21 @@ fn digest_of<E: Element>(element: &E) -> u128 {
     xxh3_128(&bytes)
 }
 
-fn bytes_of<E: Element>(element: &E) -> u64 {
+fn weight_of<E: Element>(element: &E) -> u64 {
     E::WEIGHT + element.content_weight()
 }
 
 /// A collection of named elements.
 #[derive(Clone, Debug)]
-pub struct Elements<E: Summed> {
+pub(super) struct Elements<E: Summed> {
     sequence: Sequence<E>,
     sum: u128,
-    bytes: u64,
+    weight: u64,
 }
 
 impl<E: Element> Default for Elements<E> {
     fn default() -> Self {
-        Elements { sequence: Sequence::default(), sum: 0, bytes: 0 }
+        Elements { sequence: Sequence::default(), sum: 0, weight: 0 }
     }
 }
 
@@ -222,13 +276,8 @@ impl<E: Element> Eq for Elements<E> {}
 
 impl<E: Element> Elements<E> {
     /// The number of elements.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.sequence.len()
-    }
-
-    /// Whether it is empty.
-    pub fn is_empty(&self) -> bool {
-        self.sequence.is_empty()
     }
 
     /// The sum of the hashes of its elements' bytes.
@@ -237,13 +286,13 @@ impl<E: Element> Elements<E> {
     }
 
     /// The weight of the elements.
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+    pub(super) fn weight(&self) -> u64 {
+        self.weight
     }
 
     /// The memory that the elements occupy. Long names and values take about their weight.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        allocation::of_sequence::<E>(self.len()) + self.bytes - self.len() as u64 * E::WEIGHT
+        allocation::of_sequence::<E>(self.len()) + self.weight - self.len() as u64 * E::WEIGHT
     }
 
     fn place(&self, position: u64, name: &[u8]) -> usize {
@@ -258,25 +307,20 @@ impl<E: Element> Elements<E> {
     }
 
     /// The element with this name.
-    pub fn get(&self, name: &[u8]) -> Option<&E> {
+    pub(super) fn get(&self, name: &[u8]) -> Option<&E> {
         self.index_of(name).and_then(|index| self.sequence.get(index))
     }
 
     /// Whether there is an element with this name.
-    pub fn contains(&self, name: &[u8]) -> bool {
+    pub(super) fn contains(&self, name: &[u8]) -> bool {
         self.index_of(name).is_some()
     }
 
-    /// The element with this index in the order of the collection.
-    pub fn at(&self, index: usize) -> Option<&E> {
-        self.sequence.get(index)
-    }
-
     /// Inserts an element, and returns the one with the same name that it replaces.
-    pub fn insert(&mut self, element: E) -> Option<E> {
+    pub(super) fn insert(&mut self, element: E) -> Option<E> {
         let index = self.place(element.position(), element.name().as_slice());
         self.sum = self.sum.wrapping_add(digest_of(&element));
-        self.bytes += bytes_of(&element);
+        self.weight += weight_of(&element);
         let is_there = self.sequence.get(index).is_some_and(|other| other.name() == element.name());
         if !is_there {
             self.sequence.insert(index, element);
@@ -288,7 +332,7 @@ impl<E: Element> Elements<E> {
     }
 
     /// Removes the element with this name.
-    pub fn remove(&mut self, name: &[u8]) -> Option<E> {
+    pub(super) fn remove(&mut self, name: &[u8]) -> Option<E> {
         self.index_of(name).map(|index| self.remove_at(index))
     }
 
@@ -296,22 +340,22 @@ impl<E: Element> Elements<E> {
     ///
     /// # Panics
     /// If there is none.
-    pub fn remove_at(&mut self, index: usize) -> E {
+    pub(super) fn remove_at(&mut self, index: usize) -> E {
         let old = self.sequence.remove(index);
         self.forget(&old);
         old
     }
 
     /// Removes the elements with these ascending indexes.
-    pub fn remove_all(&mut self, indices: &[usize]) {
-        let (mut sum, mut bytes) = (0_u128, 0);
+    pub(super) fn remove_all(&mut self, indices: &[usize]) {
+        let (mut sum, mut weight) = (0_u128, 0);
         for old in indices.iter().filter_map(|index| self.sequence.get(*index)) {
             sum = sum.wrapping_add(digest_of(old));
-            bytes += bytes_of(old);
+            weight += weight_of(old);
         }
         self.sequence.remove_all(indices);
         self.sum = self.sum.wrapping_sub(sum);
-        self.bytes -= bytes;
+        self.weight -= weight;
     }
 
     /// Returns the tree nodes for lazy freeing.
@@ -321,11 +365,11 @@ impl<E: Element> Elements<E> {
 
     fn forget(&mut self, old: &E) {
         self.sum = self.sum.wrapping_sub(digest_of(old));
-        self.bytes -= bytes_of(old);
+        self.weight -= weight_of(old);
     }
 
     /// All elements, in the order of the collection.
-    pub fn iter(&self) -> Iter<'_, E> {
+    pub(super) fn iter(&self) -> Iter<'_, E> {
         self.sequence.iter()
     }
 
@@ -342,27 +386,37 @@ impl<E: Element> Elements<E> {
             return false;
         }
         self.sum = self.sum.wrapping_add(digest_of(&element));
-        self.bytes += bytes_of(&element);
+        self.weight += weight_of(&element);
         self.sequence.push(element);
         true
     }
 
-    /// Runs one scan iteration. Returns about `count` elements starting at `position`, and the
-    /// position for the next iteration (`None` at the end). Stops early once the elements total
-    /// `max_bytes`. Elements with the same position are returned together.
-    pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<&E>, Option<u64>) {
+    /// Runs one iteration of a scan from `position` on. See [`scan_step`].
+    pub(super) fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<&E>, Option<u64>) {
         let start = self.sequence.partition_point(|element| element.position() < position);
-        let (mut found, mut bytes): (Vec<&E>, usize) = (Vec::new(), 0);
-        for element in self.iter_from(start) {
-            let parted = found.last().is_some_and(|last| last.position() == element.position());
-            if (found.len() >= count || bytes >= max_bytes) && !parted {
-                return (found, Some(element.position()));
-            }
-            found.push(element);
-            bytes += element.content_weight() as usize;
-        }
-        (found, None)
+        let elements =
+            self.iter_from(start).map(|element| (element.position(), element.content_weight(), element));
+        scan_step(elements, count, max_bytes)
     }
+}
+
+/// Takes about `count` elements, each given with its position and the weight of its content. Also
+/// returns the position for the next iteration (`None` at the end). Stops early once the content
+/// weighs `max_bytes`. Elements with the same position are returned together.
+pub(super) fn scan_step<T>(
+    elements: impl Iterator<Item = (u64, u64, T)>,
+    count: usize,
+    max_bytes: usize,
+) -> (Vec<T>, Option<u64>) {
+    let (mut found, mut bytes, mut last) = (Vec::new(), 0, None);
+    for (position, weight, element) in elements {
+        if (found.len() >= count || bytes >= max_bytes) && last != Some(position) {
+            return (found, Some(position));
+        }
+        found.push(element);
+        (bytes, last) = (bytes + weight as usize, Some(position));
+    }
+    (found, None)
 }
 
 #[cfg(test)]
@@ -389,8 +443,11 @@ mod tests {
         assert_eq!(elements.len(), 1200);
         let mut rebuilt = Elements::default();
         assert!(elements.iter().all(|element| rebuilt.push(element.clone())));
-        assert_eq!((rebuilt.sum(), rebuilt.bytes(), &rebuilt), (elements.sum(), elements.bytes(), &elements));
-        let first = elements.at(0).expect("there are elements").clone();
+        assert_eq!(
+            (rebuilt.sum(), rebuilt.weight(), &rebuilt),
+            (elements.sum(), elements.weight(), &elements)
+        );
+        let first = elements.iter().next().expect("there are elements").clone();
         assert!(!rebuilt.push(first), "out of order");
     }
 

@@ -67,7 +67,7 @@ impl ShardState {
             };
             self.edit(key, at, |value| {
                 let hash = Hash::of_mut(value).expect("the index has only hashes");
-                limit -= std::iter::from_fn(|| hash.remove_due(at.wall_ms())).take(limit).count();
+                limit -= (0..limit).take_while(|_| hash.remove_due(at.wall_ms())).count();
                 ((), true)
             });
             changed.push(Expired { key: key.to_vec(), version, at, past, item: None });

@@ -1,91 +1,165 @@
-//! A hash: fields with values and optional expiries.
+//! A hash: fields with values and optional expiries. `pairs` stores the fields.
 //!
-//! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries
-//! pays only one pointer, and its size and digest are those of its fields alone.
+//! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries pays
+//! nothing for them, and its size and digest are those of its fields alone.
 //!
 //! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
-use super::elements::{Element, Elements, Field};
+use super::elements::{Element, Field};
 use super::lazy_free::IncrementalFree;
+use super::pairs::{Pair, Pairs};
+use super::piece::Piece;
 use super::sorted_set::SortedSet;
-use super::weight;
+use super::{allocation, weight};
 use proto::limits::MAX_FIELD_EXPIRY_MS;
 use proto::score::Score;
-use std::ops::Deref;
+use std::sync::Arc;
 
-/// The sorted set of the expiries itself, and the place of the hash in its shard's index.
-const EXPIRIES_BYTES: u64 = 256;
+/// The memory of a hash's place in its shard's index of field expiries.
+const INDEX_BYTES: u64 = 80;
 
-/// The content of a hash. It dereferences to its fields.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hash {
-    fields: Elements<Field>,
-    /// `None` instead of an empty set.
-    expiries: Option<Box<SortedSet>>,
+/// The content of a hash. A clone shares the fields until one of the two changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hash(Form);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Form {
+    Lasting(Pairs<Field>),
+    Expiring(Arc<Expiring>),
 }
 
-impl Deref for Hash {
-    type Target = Elements<Field>;
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Expiring {
+    fields: Pairs<Field>,
+    /// Never empty.
+    expiries: SortedSet,
+}
 
-    fn deref(&self) -> &Elements<Field> {
-        &self.fields
+impl Default for Hash {
+    fn default() -> Hash {
+        Hash(Form::Lasting(Pairs::default()))
     }
 }
 
 impl Hash {
-    /// Sets a field without an expiry, and returns the one that it replaces.
-    pub fn insert(&mut self, field: Field) -> Option<Field> {
-        self.persist(field.name().as_slice());
-        self.fields.insert(field)
+    pub(super) fn fields(&self) -> &Pairs<Field> {
+        match &self.0 {
+            Form::Lasting(fields) => fields,
+            Form::Expiring(expiring) => &expiring.fields,
+        }
     }
 
-    /// Sets a field and keeps its expiry, if any.
-    pub fn update(&mut self, field: Field) {
-        self.fields.insert(field);
+    /// The caller must not remove a field that has an expiry.
+    pub(super) fn fields_mut(&mut self) -> &mut Pairs<Field> {
+        match &mut self.0 {
+            Form::Lasting(fields) => fields,
+            Form::Expiring(expiring) => &mut Arc::make_mut(expiring).fields,
+        }
     }
 
-    /// Removes the field with this name.
-    pub fn remove(&mut self, name: &[u8]) -> Option<Field> {
+    fn expiries(&self) -> Option<&SortedSet> {
+        if let Form::Expiring(expiring) = &self.0 { Some(&expiring.expiries) } else { None }
+    }
+
+    /// The number of fields.
+    pub fn len(&self) -> usize {
+        self.fields().len()
+    }
+
+    /// Whether it is empty.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether it has a field with this name.
+    pub fn contains(&self, name: &[u8]) -> bool {
+        self.fields().contains(name)
+    }
+
+    /// The value of a field.
+    pub fn get(&self, name: &[u8]) -> Option<Piece<'_>> {
+        self.fields().value(name)
+    }
+
+    /// The field with this index in the order of the hash.
+    pub fn at(&self, index: usize) -> Option<Pair<'_>> {
+        self.fields().iter_from(index).next()
+    }
+
+    /// All fields, in the order of the hash.
+    pub fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
+        self.fields().iter_from(0)
+    }
+
+    /// Returns about `count` fields from `position` on, and the position of the rest, if any. Stops
+    /// early once the fields weigh `max_bytes`.
+    pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<Pair<'_>>, Option<u64>) {
+        self.fields().scan(position, count, max_bytes)
+    }
+
+    /// Sets a field without an expiry. Returns whether it is new.
+    pub fn insert(&mut self, name: &[u8], value: &[u8]) -> bool {
         self.persist(name);
-        self.fields.remove(name)
+        self.update(name, value)
+    }
+
+    /// Sets a field and keeps its expiry, if any. Returns whether it is new.
+    pub fn update(&mut self, name: &[u8], value: &[u8]) -> bool {
+        self.fields_mut().insert(Pair { name: name.into(), value: value.into() })
+    }
+
+    /// Removes a field. Returns whether it was there.
+    pub fn remove(&mut self, name: &[u8]) -> bool {
+        self.persist(name);
+        self.fields_mut().remove(name)
     }
 
     /// When a field expires, in milliseconds since the Unix epoch.
     pub fn expiry_ms(&self, name: &[u8]) -> Option<u64> {
-        self.expiries.as_ref()?.score(name).map(|score| score.get() as u64)
+        self.expiries()?.score(name).map(|score| score.get() as u64)
     }
 
     /// The earliest expiry of a field.
     pub fn first_expiry_ms(&self) -> Option<u64> {
-        self.expiries.as_ref()?.order().get(0).map(|first| first.score.get() as u64)
+        self.expiries()?.at(0).map(|first| first.score.get() as u64)
     }
 
     /// Sets the expiry of a field, if the field exists.
     pub fn expire(&mut self, name: &[u8], at_ms: u64) {
-        if self.fields.contains(name) {
-            let score = Score::new(at_ms.clamp(1, MAX_FIELD_EXPIRY_MS) as f64).expect("it is a number");
-            self.expiries.get_or_insert_default().insert(name, score);
+        if !self.contains(name) {
+            return;
         }
+        if let Form::Lasting(fields) = &mut self.0 {
+            let fields = std::mem::take(fields);
+            self.0 = Form::Expiring(Arc::new(Expiring { fields, expiries: SortedSet::default() }));
+        }
+        let Form::Expiring(expiring) = &mut self.0 else { unreachable!("it was just given expiries") };
+        let score = Score::new(at_ms.clamp(1, MAX_FIELD_EXPIRY_MS) as f64).expect("it is a number");
+        Arc::make_mut(expiring).expiries.insert(name, score);
     }
 
     /// Removes the expiry of a field. Returns whether it had one.
     pub fn persist(&mut self, name: &[u8]) -> bool {
-        let had_one = self.expiries.as_mut().is_some_and(|expiries| expiries.remove(name).is_some());
-        self.expiries.take_if(|expiries| expiries.is_empty());
+        let Form::Expiring(expiring) = &mut self.0 else { return false };
+        let Expiring { fields, expiries } = Arc::make_mut(expiring);
+        let had_one = expiries.remove(name).is_some();
+        if expiries.is_empty() {
+            self.0 = Form::Lasting(std::mem::take(fields));
+        }
         had_one
     }
 
-    /// Removes the field that expires first, if it has expired by this millisecond.
-    pub(super) fn remove_due(&mut self, by_ms: u64) -> Option<Field> {
-        self.first_expiry_ms().filter(|at_ms| *at_ms <= by_ms)?;
-        let name = self.expiries.as_ref()?.order().get(0)?.name.clone();
-        self.remove(name.as_slice())
+    /// Removes the field that expires first, if it has expired by this millisecond. Returns whether it
+    /// has.
+    pub(super) fn remove_due(&mut self, by_ms: u64) -> bool {
+        let due = self.expiries().and_then(|all| all.at(0)).filter(|first| first.score.get() as u64 <= by_ms);
+        due.map(|first| first.name.to_blob()).is_some_and(|name| self.remove(name.as_slice()))
     }
 
-    /// Appends a field with its expiry. Returns `false` if it does not sort after all others.
+    /// Appends a decoded field with its expiry. Returns `false` if it does not sort after all others.
     pub(super) fn push(&mut self, (field, expiry_ms): (Field, Option<u64>)) -> bool {
         let expiry = expiry_ms.map(|at_ms| (field.name().clone(), at_ms));
-        let is_in_order = self.fields.push(field);
+        let is_in_order = self.fields_mut().push(field);
         if let Some((name, at_ms)) = expiry {
             self.expire(name.as_slice(), at_ms);
         }
@@ -94,23 +168,46 @@ impl Hash {
 
     /// The sum of the hashes of its fields and expiries.
     pub(super) fn sum(&self) -> u128 {
-        self.fields.sum().wrapping_add(self.expiries.as_ref().map_or(0, |all| all.members().sum()))
+        self.fields().sum().wrapping_add(self.expiries().map_or(0, SortedSet::sum))
     }
 
     /// The weight of the fields and expiries.
-    pub(super) fn bytes(&self) -> u64 {
-        self.fields.bytes() + self.expiries.as_ref().map_or(0, |all| weight::FIELD_EXPIRIES + all.bytes())
+    pub(super) fn weight(&self) -> u64 {
+        self.fields().weight() + self.expiries().map_or(0, |all| weight::FIELD_EXPIRIES + all.weight())
     }
 
     /// The memory that the fields and expiries occupy.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        let expiries = self.expiries.as_ref().map_or(0, |all| EXPIRIES_BYTES + all.allocated_bytes());
-        self.fields.allocated_bytes() + expiries
+        let of_expiries =
+            |all: &SortedSet| allocation::of_arc::<Expiring>() + INDEX_BYTES + all.allocated_bytes();
+        self.fields().allocated_bytes() + self.expiries().map_or(0, of_expiries)
     }
 
-    /// Returns the tree nodes for lazy freeing.
+    /// See `Packed::unpacking_bytes`.
+    pub(super) fn unpacking_bytes(&self, fields: usize, bytes: usize) -> u64 {
+        self.fields().packed().map_or(0, |packed| packed.unpacking_bytes(fields, bytes))
+            + self.expiries().map_or(0, |all| all.unpacking_bytes(fields, bytes))
+    }
+
+    /// Returns the tree nodes for lazy freeing, unless something else still holds them.
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
-        let expiries = self.expiries.into_iter().flat_map(|all| all.into_nodes());
-        expiries.chain([Box::new(self.fields.into_nodes()) as _]).collect()
+        match self.0 {
+            Form::Lasting(fields) => fields.into_nodes(),
+            Form::Expiring(expiring) => Arc::into_inner(expiring)
+                .into_iter()
+                .flat_map(|Expiring { fields, expiries }| {
+                    expiries.into_nodes().into_iter().chain(fields.into_nodes())
+                })
+                .collect(),
+        }
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        self.fields().check_invariants();
+        if let Some(expiries) = self.expiries() {
+            expiries.check_invariants();
+            assert!(!expiries.is_empty(), "a hash has an empty set of expiries");
+        }
     }
 }

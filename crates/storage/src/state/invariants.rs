@@ -4,6 +4,7 @@ use super::ShardState;
 use super::allocation::Sizes;
 use super::expiries::Expiries;
 use super::field_expiries::FieldExpiries;
+use super::shared_names::held_by;
 
 impl ShardState {
     /// Recomputes everything that is derived from the items. An overlay cannot be checked, because
@@ -14,6 +15,7 @@ impl ShardState {
     pub fn check_invariants(&self) {
         let (mut len, mut sizes) = (0, Sizes::default());
         let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
+        let mut held = Vec::new();
         expiry.pass(self.last.wall_ms());
         for (slot, content) in self.slots().zip(&self.slots) {
             len += content.len();
@@ -24,7 +26,8 @@ impl ShardState {
             content.check_invariants();
             for (position, key, item) in content.iter_from(0) {
                 assert!(super::slot_of(key) == slot, "a key is stored in the wrong slot");
-                assert!(!item.value.is_empty_collection(), "an empty collection is stored");
+                item.value.check_invariants();
+                held.extend(held_by(&item.value));
                 field_expiries.moved(key, None, item.field_expiry_ms());
                 if let Some(at) = item.expires_at_ms() {
                     expiry.insert((at, slot.0, position));
@@ -33,6 +36,7 @@ impl ShardState {
         }
         assert_eq!(self.len, len, "a shard has miscounted its keys");
         assert_eq!(self.sizes, sizes, "a shard has miscounted its bytes");
+        self.shared_names.check_invariants(held.into_iter());
         self.expiry.check_invariants(&expiry);
         self.field_expiries.check_invariants(&field_expiries);
     }

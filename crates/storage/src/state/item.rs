@@ -26,10 +26,12 @@
 //! its header, its element count, and the sum of element hashes that the collection maintains.
 
 use super::blob::Blob;
-use super::elements::{Element, Elements, Field, Member, put_piece};
+use super::elements::{Element, Field, Member, Scored, put_piece};
 use super::hash::Hash;
 use super::list::{List, ListEnd};
+use super::pairs::{Pair, Paired};
 use super::past::Past;
+use super::set::Set;
 use super::sorted_set::SortedSet;
 use super::stream::{Part, Stream};
 use super::value::{Collection, Value};
@@ -243,25 +245,35 @@ pub fn encode_record(out: &mut BytesMut, key: &[u8], item: &Item, from: usize) -
     out.put_slice(key);
     match &item.value {
         Value::String(content) => {
-            put_piece(out, content);
+            put_piece(out, content.as_slice());
             None
         }
-        Value::Set(set) => encode_run(out, from, set.iter_from(from), Element::encode),
+        Value::Set(set) => {
+            encode_run(out, from, set.0.iter_from(from), |member, out| put_piece(out, member.name.as_slice()))
+        }
         Value::Hash(hash) if hash.first_expiry_ms().is_some() => {
-            encode_run(out, from, hash.iter_from(from), |field, out| {
-                field.encode(out);
-                out.put_u64_le(hash.expiry_ms(field.name().as_slice()).unwrap_or(0));
+            encode_run(out, from, hash.fields().iter_from(from), |field, out| {
+                put_field(field, out);
+                out.put_u64_le(hash.expiry_ms(field.name.as_slice()).unwrap_or(0));
             })
         }
-        Value::Hash(hash) => encode_run(out, from, hash.iter_from(from), Element::encode),
-        Value::List(list) => {
-            encode_run(out, from, list.range(from..usize::MAX), |element, out| put_piece(out, element))
-        }
-        Value::SortedSet(sorted) => encode_run(out, from, sorted.members().iter_from(from), Element::encode),
+        Value::Hash(hash) => encode_run(out, from, hash.fields().iter_from(from), put_field),
+        Value::List(list) => encode_run(out, from, list.range(from..usize::MAX), |element, out| {
+            put_piece(out, element.as_slice())
+        }),
+        Value::SortedSet(sorted) => encode_run(out, from, sorted.scanned_from(from), |member, out| {
+            out.put_f64_le(member.score.get());
+            put_piece(out, member.name.as_slice());
+        }),
         Value::Stream(stream) => {
             encode_run(out, from, stream.parts_from(from), |part: Part, out| part.encode(out))
         }
     }
+}
+
+fn put_field(field: Pair<'_>, out: &mut BytesMut) {
+    put_piece(out, field.name.as_slice());
+    put_piece(out, field.value.as_slice());
 }
 
 fn encode_run<E>(
@@ -390,7 +402,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         .with_quiet(flags & FLAG_QUIET != 0);
     let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
     let value = match kind {
-        KIND_SET => decode_run::<Elements<Member>, _>(&mut rest, Element::decode, Elements::push)?,
+        KIND_SET => decode_run(&mut rest, Member::decode, |set: &mut Set, member| set.0.push(member))?,
         KIND_HASH => decode_run(&mut rest, |input| Ok((Field::decode(input)?, None)), Hash::push)?,
         KIND_EXPIRING_HASH => decode_run(&mut rest, decode_expiring, Hash::push)?,
         KIND_LIST => decode_run(&mut rest, decode_element, push_back)?,
@@ -439,7 +451,9 @@ fn decode_run<C: Collection, E>(
             return Err(ItemError::Order);
         }
     }
-    if count == 0 { Err(ItemError::Order) } else { Ok(collection.into_value()) }
+    let mut value = collection.into_value();
+    value.pack();
+    if count == 0 { Err(ItemError::Order) } else { Ok(value) }
 }
 
 /// The parts of a continuation record are buffered until they are joined to their stream.
@@ -456,25 +470,24 @@ impl Item {
     /// Appends the elements of a continuation record. Returns `false` if the record does not
     /// continue this item.
     pub(crate) fn extend(&mut self, record: Item) -> bool {
-        fn all<E: Element>(into: &mut Elements<E>, more: &Elements<E>) -> bool {
-            more.iter().all(|element| into.push(element.clone()))
-        }
         if (self.version, self.expires_at_ms, self.past)
             != (record.version, record.expires_at_ms, record.past)
         {
             return false;
         }
         match (&mut self.value, &record.value) {
-            (Value::Set(into), Value::Set(more)) => all(Arc::make_mut(into), more),
-            (Value::Hash(into), Value::Hash(more)) => more.iter().all(|field| {
-                Arc::make_mut(into).push((field.clone(), more.expiry_ms(field.name().as_slice())))
-            }),
+            (Value::Set(into), Value::Set(more)) => {
+                more.0.iter_from(0).all(|member| into.0.push(Member::of(member)))
+            }
+            (Value::Hash(into), Value::Hash(more)) => {
+                more.iter().all(|field| into.push((Field::of(field), more.expiry_ms(field.name.as_slice()))))
+            }
             (Value::List(into), Value::List(more)) => {
                 more.iter().all(|element| push_back(Arc::make_mut(into), element.clone()))
             }
-            (Value::SortedSet(into), Value::SortedSet(more)) => {
-                more.members().iter().all(|member| Arc::make_mut(into).push(member.clone()))
-            }
+            (Value::SortedSet(into), Value::SortedSet(more)) => more
+                .scanned_from(0)
+                .all(|member| into.push(Scored::new(member.name.as_slice(), member.score))),
             (Value::Stream(into), Value::Stream(more)) => Arc::make_mut(into).join(more),
             _ => false,
         }
@@ -562,7 +575,7 @@ mod tests {
     #[test]
     fn the_bytes_of_a_field_that_expires_are_fixed() {
         let mut hash = Hash::default();
-        hash.insert(Field::new(b"f", b"v"));
+        hash.insert(b"f", b"v");
         hash.expire(b"f", 0x0304);
         let item = Item::new(hash.into_value(), Timestamp(2), None);
         let expected =
@@ -575,7 +588,7 @@ mod tests {
     fn expiries_of_fields_survive_several_records_and_count_in_the_digest() {
         let mut hash = Hash::default();
         for number in 0..300_u64 {
-            hash.insert(Field::new(&number.to_le_bytes(), &[1; 1_000]));
+            hash.insert(&number.to_le_bytes(), &[1; 1_000]);
             hash.expire(&(number / 2).to_le_bytes(), 5 + number);
         }
         let item = |hash: &Hash| Item::new(hash.clone().into_value(), Timestamp(2), None);

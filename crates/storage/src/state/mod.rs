@@ -22,9 +22,11 @@
 
 mod allocation;
 mod blob;
+mod cell;
 mod copies;
 mod cursor;
 mod databases;
+mod either;
 mod elements;
 mod expiries;
 mod field_expiries;
@@ -37,12 +39,20 @@ mod item_trie;
 mod lazy_free;
 mod list;
 mod listing;
+mod packed;
+#[cfg(test)]
+mod packed_tests;
+mod pairs;
 mod past;
+mod piece;
 mod prefetch;
 mod sampling;
 mod sequence;
+mod set;
+mod shared_names;
 mod slot;
 mod sorted_set;
+mod sorted_tree;
 mod stream;
 mod stream_group;
 mod value;
@@ -50,15 +60,17 @@ mod weight;
 
 pub use blob::Blob;
 pub use cursor::Cursor;
-pub use elements::{Element, Elements, Field, Member, Scored};
 pub use hash::Hash;
 pub use item::{Item, ItemError, Record, decode_item, decode_record, encode_item, encode_record};
 pub use item_chunks::{decode_chunk, encode_chunk};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd, Run};
+pub use pairs::Pair;
 pub use past::Past;
+pub use piece::Piece;
 pub use prefetch::prefetch;
 pub use sequence::{Iter, Sequence, Summed};
+pub use set::Set;
 pub use slot::SlotState;
 pub use sorted_set::{Ranked, SortedSet};
 pub use stream::{Counters, Entry, EntrySum, Stream};
@@ -71,6 +83,7 @@ use field_expiries::FieldExpiries;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
+use shared_names::{SharedNames, can_share, held_by};
 use std::sync::Arc;
 
 /// A key that has expired.
@@ -116,6 +129,7 @@ pub struct ShardState {
     /// The number of items, overdue ones included.
     len: usize,
     sizes: Sizes,
+    shared_names: SharedNames,
     lazy_free: LazyFree,
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
@@ -135,6 +149,7 @@ impl ShardState {
             last: Timestamp::ZERO,
             len: 0,
             sizes: Sizes::default(),
+            shared_names: SharedNames::default(),
             lazy_free: LazyFree::default(),
             is_sparse: false,
             records_births: false,
@@ -159,7 +174,8 @@ impl ShardState {
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
     /// supports only operations that name their keys.
     pub fn sparse(at: Timestamp) -> ShardState {
-        let mut state = ShardState { is_sparse: true, ..ShardState::new(Slot(0), 1) };
+        let mut state =
+            ShardState { is_sparse: true, shared_names: SharedNames::off(), ..ShardState::new(Slot(0), 1) };
         state.advance(at);
         state
     }
@@ -219,7 +235,7 @@ impl ShardState {
 
     /// The memory that the data occupies on this node. Applying an entry must not depend on it.
     pub fn allocated_bytes(&self) -> u64 {
-        self.sizes.allocated + self.expiry.bytes()
+        self.sizes.allocated + self.shared_names.allocated_bytes() + self.expiry.bytes()
     }
 
     /// Memory that the state no longer needs and that is not yet freed.
@@ -310,8 +326,9 @@ impl ShardState {
     }
 
     /// Stores an item exactly as it is, and returns the one that it replaces.
-    pub fn put_with_past(&mut self, key: &[u8], item: Item) -> Option<Item> {
+    pub fn put_with_past(&mut self, key: &[u8], mut item: Item) -> Option<Item> {
         self.settle(key);
+        self.shared_names.hold(key, &mut item.value);
         let slot = slot_of(key);
         let index = self.index(slot);
         let (expires_at_ms, field_expiry_ms) = (item.expires_at_ms(), item.field_expiry_ms());
@@ -329,6 +346,7 @@ impl ShardState {
             }
         }
         if let Some(old) = &old {
+            self.shared_names.release(held_by(&old.value));
             self.lazy_free.take_value(&old.value);
         }
         old
@@ -362,7 +380,9 @@ impl ShardState {
         self.sizes -= content.sizes();
         let (result, emptied) = content.edit(key, |item| {
             let (before_ms, modified_at) = (item.field_expiry_ms(), item.modified_at());
+            let held = held_by(&item.value);
             let (result, edited) = change(&mut item.value);
+            self.shared_names.edited(key, held, &mut item.value);
             let edited = edited.into();
             self.field_expiries.moved(key, before_ms, item.field_expiry_ms());
             if edited != Edited::No {
@@ -407,6 +427,7 @@ impl ShardState {
         }
         self.sizes += content.sizes();
         let old = old?;
+        self.shared_names.release(held_by(&old.value));
         self.field_expiries.moved(key, old.field_expiry_ms(), None);
         self.forget_expiry(slot, key, old.expires_at_ms());
         self.lazy_free.take_value(&old.value);
@@ -516,6 +537,7 @@ impl ShardState {
         }
         self.lazy_free.take_expiries(self.expiry.take());
         self.field_expiries = FieldExpiries::default();
+        self.shared_names.clear();
         self.len = 0;
         self.sizes = Sizes::default();
     }
@@ -540,10 +562,16 @@ impl ShardState {
 
     /// Replaces a slot's content by one from a snapshot. The next [`ShardState::advance`] finds the
     /// keys in it that have expired.
-    pub fn replace_slot(&mut self, slot: Slot, content: Arc<SlotState>) {
+    pub fn replace_slot(&mut self, slot: Slot, mut content: Arc<SlotState>) {
         let index = self.index(slot);
+        let hashes = content.iter().filter(|(_, item)| can_share(&item.value));
+        for key in hashes.map(|(key, _)| Blob::from(key)).collect::<Vec<_>>() {
+            let key = key.as_slice();
+            Arc::make_mut(&mut content).repack(key, |value| self.shared_names.hold(key, value));
+        }
         let old = std::mem::replace(&mut self.slots[index], content);
         for (position, key, item) in old.iter_from(0) {
+            self.shared_names.release(held_by(&item.value));
             self.field_expiries.moved(key, item.field_expiry_ms(), None);
             if let Some(at) = item.expires_at_ms() {
                 self.expiry.remove((at, slot.0, position));

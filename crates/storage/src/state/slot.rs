@@ -122,6 +122,14 @@ impl SlotState {
         self.edit_if(key, |_| true, change)
     }
 
+    /// Changes how a value is stored, but not its content.
+    pub(super) fn repack(&mut self, key: &[u8], change: impl FnOnce(&mut Value)) {
+        let Some(item) = self.items.get_mut(position_of(key), key) else { return };
+        self.sizes.allocated -= item.value.allocated_bytes();
+        change(&mut item.value);
+        self.sizes.allocated += item.value.allocated_bytes();
+    }
+
     /// Overwrites a string without expiry in place. Returns `false` if the key holds no such
     /// string.
     pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp, past: Past) -> bool {

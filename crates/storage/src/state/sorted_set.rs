@@ -1,110 +1,220 @@
-//! A sorted set: scored members, indexed by name and by score.
+//! A sorted set: packed while it is small, and otherwise two trees (`sorted_tree`).
 //!
-//! [`Elements`] holds the members by name, with the digest and size; scans and snapshots use this
-//! order. A sequence holds them by (score, name), so that ranks, and ranges by rank, score or name,
-//! cost O(log n). Members with equal scores are ordered bytewise by name. The second index is
-//! derived from the first, so it is not part of digests or snapshots.
+//! The packed rows are ordered by (score, name). A score is an integer cell if it is a whole number,
+//! and otherwise its 8 bytes. Scans and snapshots need the order by the hashes of the names, for which
+//! the rows are sorted on demand.
 //!
-//! Invariant: both indexes have the same members with the same scores.
+//! The form depends on the history, but no result depends on the form.
 
 use super::allocation;
-use super::blob::Blob;
-use super::elements::{Element, Elements, Scored};
+use super::cell::Cell;
+use super::either::Either;
+use super::elements::{Element, Scored, scan_step};
 use super::lazy_free::IncrementalFree;
-use super::sequence::{Iter, Sequence, Summed};
+use super::packed::{Packed, Row, Totals, has_shrunk};
+use super::piece::Piece;
+use super::slot::position_of;
+use super::sorted_tree::{ByScore, SortedTree};
+use super::weight;
 use proto::score::Score;
 use std::ops::Range;
+use std::sync::Arc;
 
-/// A member in the order of scores.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ranked {
+/// A view of a member. Members are ordered by score, and then bytewise by name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ranked<'a> {
     /// The member's score.
     pub score: Score,
     /// Its name.
-    pub name: Blob,
+    pub name: Piece<'a>,
 }
 
-impl Summed for Ranked {
-    type Sum = ();
+impl Ranked<'_> {
+    fn of_row(row: Row<'_>) -> Ranked<'_> {
+        Ranked { score: score_in(row.value), name: row.name.piece() }
+    }
 
-    fn sum(_: &[Ranked]) {}
+    fn of_ordered(member: &ByScore) -> Ranked<'_> {
+        Ranked { score: member.score, name: Piece::from(&member.name) }
+    }
+
+    fn of_scored(member: &Scored) -> Ranked<'_> {
+        Ranked { score: member.score, name: Piece::from(member.name()) }
+    }
+
+    fn with_row<R>(self, action: impl FnOnce(Row<'_>) -> R) -> R {
+        let (number, bytes) = (self.score.get(), self.score.get().to_le_bytes());
+        let is_whole = number as i64 as f64 == number;
+        let value = if is_whole { Cell::Integer(number as i64) } else { Cell::Text(&bytes) };
+        action(Row { name: Cell::of(self.name.as_slice()), value })
+    }
 }
 
-/// The content of a sorted set.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SortedSet {
-    members: Elements<Scored>,
-    order: Sequence<Ranked>,
+/// The score in the value of a row.
+pub(super) fn score_in(value: Cell<'_>) -> Score {
+    let number = match value {
+        Cell::Integer(number) => number as f64,
+        Cell::Text(bytes) => f64::from_le_bytes(bytes.try_into().expect("a score has 8 bytes")),
+    };
+    Score::new(number).expect("only scores are stored")
 }
+
+/// The members with their positions, in the order of `elements`.
+fn by_position(packed: &Packed<Scored>) -> Vec<(u64, Ranked<'_>)> {
+    let members = packed.rows().map(Ranked::of_row);
+    let mut all: Vec<_> = members.map(|member| (position_of(member.name.as_slice()), member)).collect();
+    all.sort_unstable_by(|(one, first), (other, second)| (one, &first.name).cmp(&(other, &second.name)));
+    all
+}
+
+/// The content of a sorted set. A clone shares the members until one of the two changes.
+#[derive(Clone, Debug)]
+pub struct SortedSet(Form);
+
+#[derive(Clone, Debug)]
+enum Form {
+    Packed(Packed<Scored>),
+    Tree(Arc<SortedTree>),
+}
+
+impl Default for SortedSet {
+    fn default() -> SortedSet {
+        SortedSet(Form::Packed(Packed::default()))
+    }
+}
+
+impl PartialEq for SortedSet {
+    fn eq(&self, other: &SortedSet) -> bool {
+        self.sum() == other.sum() && self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for SortedSet {}
 
 impl SortedSet {
     /// The number of members.
     pub fn len(&self) -> usize {
-        self.members.len()
+        match &self.0 {
+            Form::Packed(packed) => packed.len(),
+            Form::Tree(tree) => tree.len(),
+        }
     }
 
     /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
-        self.members.is_empty()
-    }
-
-    /// The members by name.
-    pub fn members(&self) -> &Elements<Scored> {
-        &self.members
-    }
-
-    /// The members by score.
-    pub fn order(&self) -> &Sequence<Ranked> {
-        &self.order
-    }
-
-    /// The weight of the members.
-    pub(super) fn bytes(&self) -> u64 {
-        self.members.bytes()
-    }
-
-    /// The memory that the members occupy. The two orders share long names.
-    pub(super) fn allocated_bytes(&self) -> u64 {
-        self.members.allocated_bytes() + allocation::of_sequence::<Ranked>(self.len())
+        self.len() == 0
     }
 
     /// A member's score.
     pub fn score(&self, name: &[u8]) -> Option<Score> {
-        self.members.get(name).map(|member| member.score)
-    }
-
-    /// The number of members before this score and name, whether or not such a member exists.
-    fn place(&self, score: Score, name: &[u8]) -> usize {
-        self.order.partition_point(|other| (other.score, other.name.as_slice()) < (score, name))
+        match &self.0 {
+            Form::Packed(packed) => packed.value_at(packed.index_of(name)?).map(score_in),
+            Form::Tree(tree) => tree.score(name),
+        }
     }
 
     /// The number of members before this one.
     pub fn rank(&self, name: &[u8]) -> Option<usize> {
-        self.score(name).map(|score| self.place(score, name))
+        match &self.0 {
+            Form::Packed(packed) => packed.index_of(name),
+            Form::Tree(tree) => tree.rank(name),
+        }
+    }
+
+    /// The member with this rank.
+    pub fn at(&self, rank: usize) -> Option<Ranked<'_>> {
+        match &self.0 {
+            Form::Packed(packed) => packed.rows().after(rank).next().map(Ranked::of_row),
+            Form::Tree(tree) => tree.order().get(rank).map(Ranked::of_ordered),
+        }
+    }
+
+    /// The members with these ranks. Ranks beyond the end are left out.
+    pub fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = Ranked<'_>> + use<'_> {
+        match &self.0 {
+            Form::Packed(packed) => {
+                let mut members = Vec::with_capacity(ranks.len().min(packed.len()));
+                members.extend(packed.rows().after(ranks.start).take(ranks.len()).map(Ranked::of_row));
+                Either::Packed(members.into_iter())
+            }
+            Form::Tree(tree) => Either::Unpacked(tree.order().range(ranks).map(Ranked::of_ordered)),
+        }
+    }
+
+    /// All members in the order of scores.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Ranked<'_>> {
+        self.range(0..self.len())
+    }
+
+    /// The number of members for which `before` holds. They must have the lowest ranks.
+    pub fn partition_point(&self, before: impl Fn(Ranked<'_>) -> bool) -> usize {
+        match &self.0 {
+            Form::Packed(packed) => packed.partition_point(|row| before(Ranked::of_row(row))),
+            Form::Tree(tree) => tree.order().partition_point(|member| before(Ranked::of_ordered(member))),
+        }
+    }
+
+    /// The members in the order of scans and snapshots, from an index on.
+    pub fn scanned_from(&self, index: usize) -> impl Iterator<Item = Ranked<'_>> {
+        match &self.0 {
+            Form::Packed(packed) => {
+                Either::Packed(by_position(packed).into_iter().skip(index).map(|(_, it)| it))
+            }
+            Form::Tree(tree) => Either::Unpacked(tree.members().iter_from(index).map(Ranked::of_scored)),
+        }
+    }
+
+    /// Returns about `count` members from `position` on, and the position of the rest, if any. Stops
+    /// early once the members weigh `max_bytes`.
+    pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<Ranked<'_>>, Option<u64>) {
+        match &self.0 {
+            Form::Packed(packed) => {
+                let members = by_position(packed).into_iter().skip_while(|(at, _)| *at < position);
+                let weighed = members.map(|(at, it)| (at, weight::of_content(it.name.as_slice().len()), it));
+                scan_step(weighed, count, max_bytes)
+            }
+            Form::Tree(tree) => {
+                let (found, next) = tree.members().scan(position, count, max_bytes);
+                (found.into_iter().map(Ranked::of_scored).collect(), next)
+            }
+        }
     }
 
     /// Sets a member's score, and returns the one that it had.
     pub fn insert(&mut self, name: &[u8], score: Score) -> Option<Score> {
-        let member = Scored::new(name, score);
-        let ranked = Ranked { score, name: member.name().clone() };
-        let old = self.members.insert(member).map(|old| old.score);
-        if let Some(old) = old {
-            if old == score {
-                // The first order now has the new copy of the name. This makes both share it.
-                *self.order.get_mut(self.place(score, name)) = ranked;
-                return Some(old);
+        let Form::Packed(packed) = &mut self.0 else { return self.unpack().insert(name, score) };
+        let member = Ranked { score, name: Piece::from(name) };
+        let known = packed.index_of(name);
+        let old = known.and_then(|rank| packed.value_at(rank)).map(score_in);
+        let mut place = packed.partition_point(|row| Ranked::of_row(row) < member);
+        let replaced = match known {
+            Some(rank) if (rank..=rank + 1).contains(&place) => rank..rank + 1,
+            Some(rank) => {
+                packed.remove(rank..rank + 1);
+                place -= usize::from(rank < place);
+                place..place
             }
-            self.order.remove(self.place(old, name));
+            None => place..place,
+        };
+        if !member.with_row(|row| packed.splice(replaced, row)) {
+            self.unpack().insert(name, score);
         }
-        self.order.insert(self.place(score, name), ranked);
         old
     }
 
     /// Removes a member, and returns the score that it had.
     pub fn remove(&mut self, name: &[u8]) -> Option<Score> {
-        let score = self.members.remove(name)?.score;
-        self.order.remove(self.place(score, name));
-        Some(score)
+        let score = match &mut self.0 {
+            Form::Packed(packed) => {
+                let rank = packed.index_of(name)?;
+                let score = packed.value_at(rank).map(score_in);
+                packed.remove(rank..rank + 1);
+                score
+            }
+            Form::Tree(tree) => Arc::make_mut(tree).remove(name),
+        };
+        self.pack_if_shrunk();
+        score
     }
 
     /// Removes the members of these ranks.
@@ -112,81 +222,87 @@ impl SortedSet {
     /// # Panics
     /// If one is beyond the end.
     pub fn remove_ranks(&mut self, ranks: Range<usize>) {
-        let index = |ranked: &Ranked| {
-            self.members.index_of(ranked.name.as_slice()).expect("both orders hold the same members")
-        };
-        let mut indices: Vec<usize> = self.order.range(ranks.clone()).map(index).collect();
-        indices.sort_unstable();
-        self.members.remove_all(&indices);
-        self.order.remove_all(&ranks.collect::<Vec<_>>());
+        match &mut self.0 {
+            Form::Packed(packed) => packed.remove(ranks),
+            Form::Tree(tree) => Arc::make_mut(tree).remove_ranks(ranks),
+        }
+        self.pack_if_shrunk();
     }
 
-    /// Returns the tree nodes for lazy freeing.
-    pub(super) fn into_nodes(self) -> [Box<dyn IncrementalFree>; 2] {
-        [Box::new(self.members.into_nodes()), Box::new(self.order.into_nodes())]
-    }
-
-    /// All members in the order of scores.
-    pub fn iter(&self) -> Iter<'_, Ranked> {
-        self.order.iter()
-    }
-
-    /// Appends a member in name order. Returns `false` if it does not sort after all others.
+    /// Appends a decoded member; call [`SortedSet::pack`] after the last. Returns `false` if it does not
+    /// follow all others in the order of snapshots.
     pub(super) fn push(&mut self, member: Scored) -> bool {
-        let ranked = Ranked { score: member.score, name: member.name().clone() };
-        if !self.members.push(member) {
-            return false;
-        }
-        self.order.insert(self.place(ranked.score, ranked.name.as_slice()), ranked);
-        true
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeMap;
-
-    fn score(number: f64) -> Score {
-        Score::new(number).expect("a number")
+        self.unpack().push(member)
     }
 
-    #[test]
-    fn both_orders_hold_the_same() {
-        let (mut set, mut model) = (SortedSet::default(), BTreeMap::new());
-        for step in 0..4000u32 {
-            let name = format!("member {}", step.wrapping_mul(2_654_435_761) % 500);
-            let at = score(f64::from(step % 97) - 48.0);
-            if step % 3 == 2 {
-                assert_eq!(set.remove(name.as_bytes()), model.remove(&name));
-            } else {
-                assert_eq!(set.insert(name.as_bytes(), at), model.insert(name, at));
+    fn unpack(&mut self) -> &mut SortedTree {
+        if let Form::Packed(packed) = &self.0 {
+            let mut tree = SortedTree::default();
+            for member in packed.rows().map(Ranked::of_row) {
+                tree.insert(member.name.as_slice(), member.score);
             }
+            self.0 = Form::Tree(Arc::new(tree));
         }
-        let mut expected: Vec<(Score, &String)> = model.iter().map(|(name, score)| (*score, name)).collect();
-        expected.sort();
-        let found: Vec<_> = set.iter().map(|ranked| (ranked.score, ranked.name.as_slice())).collect();
-        assert!(
-            found.iter().eq(expected
-                .iter()
-                .map(|(score, name)| (*score, name.as_bytes()))
-                .collect::<Vec<_>>()
-                .iter())
-        );
-        for (rank, (_, name)) in expected.iter().enumerate() {
-            assert_eq!(set.rank(name.as_bytes()), Some(rank));
+        let Form::Tree(tree) = &mut self.0 else { unreachable!("it was just unpacked") };
+        Arc::make_mut(tree)
+    }
+
+    fn pack_if_shrunk(&mut self) {
+        if matches!(&self.0, Form::Tree(tree) if has_shrunk(tree.len(), tree.members().weight())) {
+            self.pack();
         }
-        let mut rebuilt = SortedSet::default();
-        assert!(set.members().iter().all(|member| rebuilt.push(member.clone())));
-        assert_eq!((rebuilt.bytes(), &rebuilt), (set.bytes(), &set));
-        while !set.is_empty() {
-            let ranks = set.len() / 2..set.len().min(set.len() / 2 + 7);
-            for ranked in set.order().range(ranks.clone()) {
-                assert!(model.remove(std::str::from_utf8(ranked.name.as_slice()).expect("text")).is_some());
-            }
-            set.remove_ranks(ranks);
-            assert_eq!((set.len(), set.order().len()), (model.len(), model.len()));
+    }
+
+    /// Packs the members if they fit.
+    pub(super) fn pack(&mut self) {
+        let Form::Tree(tree) = &self.0 else { return };
+        let totals = Totals { sum: self.sum(), weight: self.weight() };
+        let members = tree.order().iter().map(Ranked::of_ordered);
+        if let Some(packed) = Packed::of(members, totals, |member, put| member.with_row(put)) {
+            self.0 = Form::Packed(packed);
         }
-        assert_eq!((set.bytes(), model.len()), (0, 0));
+    }
+
+    /// The sum of the hashes of the members.
+    pub(super) fn sum(&self) -> u128 {
+        match &self.0 {
+            Form::Packed(packed) => packed.totals().sum,
+            Form::Tree(tree) => tree.members().sum(),
+        }
+    }
+
+    /// The weight of the members.
+    pub(super) fn weight(&self) -> u64 {
+        match &self.0 {
+            Form::Packed(packed) => packed.weight(),
+            Form::Tree(tree) => tree.members().weight(),
+        }
+    }
+
+    /// The memory that the members occupy.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        match &self.0 {
+            Form::Packed(packed) => packed.allocated_bytes(),
+            Form::Tree(tree) => allocation::of_arc::<SortedTree>() + tree.allocated_bytes(),
+        }
+    }
+
+    /// See `Packed::unpacking_bytes`.
+    pub(super) fn unpacking_bytes(&self, members: usize, bytes: usize) -> u64 {
+        if let Form::Packed(packed) = &self.0 { packed.unpacking_bytes(members, bytes) } else { 0 }
+    }
+
+    /// Returns the tree nodes for lazy freeing, unless something else still holds them.
+    pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
+        let Form::Tree(tree) = self.0 else { return Vec::new() };
+        Arc::into_inner(tree).into_iter().flat_map(SortedTree::into_nodes).collect()
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        if let Form::Packed(packed) = &self.0 {
+            packed.check_invariants();
+            assert!(self.iter().is_sorted_by(|one, next| one < next), "packed members are out of order");
+        }
     }
 }

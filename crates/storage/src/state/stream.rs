@@ -145,25 +145,25 @@ impl Part {
             Part::Entry(entry) => {
                 out.put_u8(2);
                 put_id(out, entry.id);
-                put_piece(out, &entry.content);
+                put_piece(out, entry.content.as_slice());
             }
             Part::Group { name, last, read } => {
                 out.put_u8(3);
-                put_piece(out, name);
+                put_piece(out, name.as_slice());
                 put_id(out, *last);
                 out.put_u64_le(read.unwrap_or(u64::MAX));
             }
             Part::Consumer { group, name, seen_ms, active_ms } => {
                 out.put_u8(4);
-                put_piece(out, group);
-                put_piece(out, name);
+                put_piece(out, group.as_slice());
+                put_piece(out, name.as_slice());
                 out.put_u64_le(*seen_ms);
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
             Part::PendingEntry { group, pending } => {
                 out.put_u8(5);
-                put_piece(out, group);
-                put_piece(out, &pending.consumer);
+                put_piece(out, group.as_slice());
+                put_piece(out, pending.consumer.as_slice());
                 put_id(out, pending.id);
                 out.put_u64_le(pending.at_ms);
                 out.put_u64_le(pending.times);

@@ -228,8 +228,8 @@ fn random_key_skips_many_overdue_items() {
 }
 
 fn set(members: std::ops::Range<u32>) -> Value {
-    let mut set = Elements::default();
-    members.for_each(|number| assert!(set.insert(Member::new(&number.to_le_bytes())).is_none()));
+    let mut set = Set::default();
+    members.for_each(|number| assert!(set.insert(&number.to_le_bytes()[..])));
     set.into_value()
 }
 
@@ -242,12 +242,12 @@ fn edit_in_place_equals_put() {
     let frozen = edited.freeze();
     let before = edited.slot_digests();
     let answer = edited.edit(b"k", at(2), |value| {
-        let set = Elements::<Member>::of_mut(value).expect("a set");
-        (set.remove(&7u32.to_le_bytes()).is_some(), true)
+        let set = Set::of_mut(value).expect("a set");
+        (set.remove(&7u32.to_le_bytes()), true)
     });
     assert_eq!(answer, Some(true));
     let mut smaller = set(0..1000);
-    Elements::<Member>::of_mut(&mut smaller).expect("a set").remove(&7u32.to_le_bytes());
+    Set::of_mut(&mut smaller).expect("a set").remove(&7u32.to_le_bytes());
     put.put(b"k", Item::new(smaller, at(2), Some(900)));
     assert_eq!((edited.slot_digests(), edited.bytes()), (put.slot_digests(), put.bytes()));
     assert_eq!(edited.get(b"k"), put.get(b"k"));
@@ -262,7 +262,7 @@ fn edit_in_place_equals_put() {
 fn a_collection_that_becomes_empty_deletes_its_key() {
     let mut state = shard();
     state.put(b"k", Item::new(set(0..1), at(1), Some(900)));
-    state.edit(b"k", at(5), |value| (Elements::<Member>::of_mut(value).expect("a set").remove_at(0), true));
+    state.edit(b"k", at(5), |value| (Set::of_mut(value).expect("a set").remove_all(&[0]), true));
     assert_eq!((state.len(), state.bytes(), state.next_expiry_ms()), (0, 0, None));
     assert_eq!(state.version_of(b"k"), at(5));
 }

@@ -1,19 +1,21 @@
 //! The value of a key: a string, or one of five collection types.
 //!
-//! Collections are held in an `Arc`. Copying a slot that a snapshot holds copies only pointers, and
-//! a change then copies one collection's root and one path (`sequence`). A collection that becomes
-//! empty deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key holds an empty
+//! A collection is one shared pointer. Copying a slot that a snapshot holds copies only pointers, and
+//! a change then copies one packed string (`packed`), or the root and one path of a tree. A collection
+//! that becomes empty
+//! deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key holds an empty
 //! one. A stream is never empty, because its counters count as an element.
 
 use super::allocation;
 use super::blob::Blob;
-use super::elements::{Elements, Member};
 use super::hash::Hash;
 use super::lazy_free::IncrementalFree;
 use super::list::List;
+use super::set::Set;
 use super::sorted_set::SortedSet;
 use super::stream::Stream;
 use super::weight;
+use std::convert::identity;
 use std::sync::Arc;
 
 /// A typed value.
@@ -22,13 +24,13 @@ pub enum Value {
     /// Bytes.
     String(Blob),
     /// Members without order.
-    Set(Arc<Elements<Member>>),
+    Set(Set),
     /// Fields with values.
-    Hash(Arc<Hash>),
+    Hash(Hash),
     /// Elements in insertion order.
     List(Arc<List>),
     /// Members with scores.
-    SortedSet(Arc<SortedSet>),
+    SortedSet(SortedSet),
     /// Entries with IDs, and consumer groups.
     Stream(Arc<Stream>),
 }
@@ -67,10 +69,10 @@ impl Value {
     pub(super) fn elements_sum(&self) -> u128 {
         match self {
             Value::String(_) => 0,
-            Value::Set(set) => set.sum(),
+            Value::Set(set) => set.0.sum(),
             Value::Hash(hash) => hash.sum(),
             Value::List(list) => list.sum(),
-            Value::SortedSet(sorted) => sorted.members().sum(),
+            Value::SortedSet(sorted) => sorted.sum(),
             Value::Stream(stream) => stream.sum(),
         }
     }
@@ -79,10 +81,10 @@ impl Value {
     pub(super) fn weight(&self) -> u64 {
         let elements = match self {
             Value::String(content) => return content.weight(),
-            Value::Set(set) => set.bytes(),
-            Value::Hash(hash) => hash.bytes(),
+            Value::Set(set) => set.0.weight(),
+            Value::Hash(hash) => hash.weight(),
             Value::List(list) => list.bytes(),
-            Value::SortedSet(sorted) => sorted.bytes(),
+            Value::SortedSet(sorted) => sorted.weight(),
             Value::Stream(stream) => stream.bytes(),
         };
         weight::COLLECTION + elements
@@ -93,30 +95,56 @@ impl Value {
     pub(super) fn allocated_bytes(&self) -> u64 {
         match self {
             Value::String(content) => content.allocated_bytes(),
-            Value::Set(set) => allocation::of_arc::<Elements<Member>>() + set.allocated_bytes(),
-            Value::Hash(hash) => allocation::of_arc::<Hash>() + hash.allocated_bytes(),
+            Value::Set(set) => set.0.allocated_bytes(),
+            Value::Hash(hash) => hash.allocated_bytes(),
             Value::List(list) => allocation::of_arc::<List>() + list.allocated_bytes(),
-            Value::SortedSet(sorted) => allocation::of_arc::<SortedSet>() + sorted.allocated_bytes(),
+            Value::SortedSet(sorted) => sorted.allocated_bytes(),
             Value::Stream(stream) => allocation::of_arc::<Stream>() + stream.allocated_bytes(),
         }
     }
-}
 
-impl Value {
+    /// The most memory that adding this many elements and bytes allocates beyond their own weight,
+    /// because a packed collection changes its form.
+    pub fn unpacking_bytes(&self, elements: usize, bytes: usize) -> u64 {
+        match self {
+            Value::Set(set) => set.0.packed().map_or(0, |packed| packed.unpacking_bytes(elements, bytes)),
+            Value::Hash(hash) => hash.unpacking_bytes(elements, bytes),
+            Value::SortedSet(sorted) => sorted.unpacking_bytes(elements, bytes),
+            Value::String(_) | Value::List(_) | Value::Stream(_) => 0,
+        }
+    }
+
+    /// Packs a decoded collection if it is small.
+    pub(super) fn pack(&mut self) {
+        match self {
+            Value::Set(set) => set.0.pack(),
+            Value::Hash(hash) => hash.fields_mut().pack(),
+            Value::SortedSet(sorted) => sorted.pack(),
+            Value::String(_) | Value::List(_) | Value::Stream(_) => {}
+        }
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        assert!(!self.is_empty_collection(), "an empty collection is stored");
+        match self {
+            Value::Set(set) => set.0.check_invariants(),
+            Value::Hash(hash) => hash.check_invariants(),
+            Value::SortedSet(sorted) => sorted.check_invariants(),
+            Value::String(_) | Value::List(_) | Value::Stream(_) => {}
+        }
+    }
+
     /// The parts of a collection, to be freed. None if something else still holds the collection.
     pub(super) fn dismantle(self) -> Vec<Box<dyn IncrementalFree>> {
         match self {
             Value::String(_) => Vec::new(),
-            Value::Set(set) => {
-                Arc::into_inner(set).map(|set| Box::new(set.into_nodes()) as _).into_iter().collect()
-            }
-            Value::Hash(hash) => Arc::into_inner(hash).map(Hash::into_nodes).unwrap_or_default(),
+            Value::Set(set) => set.0.into_nodes(),
+            Value::Hash(hash) => hash.into_nodes(),
             Value::List(list) => {
                 Arc::into_inner(list).map(|list| Box::new(list.into_nodes()) as _).into_iter().collect()
             }
-            Value::SortedSet(sorted) => {
-                Arc::into_inner(sorted).map(SortedSet::into_nodes).into_iter().flatten().collect()
-            }
+            Value::SortedSet(sorted) => sorted.into_nodes(),
             Value::Stream(stream) => Arc::into_inner(stream).map(Stream::into_nodes).unwrap_or_default(),
         }
     }
@@ -126,34 +154,35 @@ impl Value {
 pub trait Collection: Clone + Default {
     /// Returns the collection if the value has this type.
     fn of(value: &Value) -> Option<&Self>;
-    /// Like `of`, but mutable. Copies the collection first if a snapshot shares it.
+    /// Like `of`, but mutable. A change does not affect a snapshot that shares the collection.
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
     /// Wraps the collection in a value.
     fn into_value(self) -> Value;
 }
 
+/// Each type is followed by the functions that open and create the content of its variant.
 macro_rules! collections {
-    ($($shape:ty => $variant:ident,)*) => {
+    ($($shape:ident: $open:expr, $wrap:expr;)*) => {
         $(impl Collection for $shape {
             fn of(value: &Value) -> Option<&Self> {
-                if let Value::$variant(collection) = value { Some(collection) } else { None }
+                if let Value::$shape(collection) = value { Some(collection) } else { None }
             }
 
             fn of_mut(value: &mut Value) -> Option<&mut Self> {
-                if let Value::$variant(collection) = value { Some(Arc::make_mut(collection)) } else { None }
+                if let Value::$shape(collection) = value { Some($open(collection)) } else { None }
             }
 
             fn into_value(self) -> Value {
-                Value::$variant(Arc::new(self))
+                Value::$shape($wrap(self))
             }
         })*
     };
 }
 
 collections! {
-    Elements<Member> => Set,
-    Hash => Hash,
-    List => List,
-    SortedSet => SortedSet,
-    Stream => Stream,
+    Set: identity, identity;
+    Hash: identity, identity;
+    SortedSet: identity, identity;
+    List: Arc::make_mut, Arc::new;
+    Stream: Arc::make_mut, Arc::new;
 }

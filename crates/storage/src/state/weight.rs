@@ -66,9 +66,9 @@ mod tests {
 
     #[test]
     fn the_weights_of_collections_are_fixed() {
-        let set = |set: &mut Elements<Member>, name: &[u8]| drop(set.insert(Member::new(name)));
+        let set = |set: &mut Set, name: &[u8]| assert!(set.insert(name));
         assert_eq!(weights(set), [256, 304, 384]);
-        let hash = |hash: &mut Hash, name: &[u8]| hash.update(Field::new(name, name));
+        let hash = |hash: &mut Hash, name: &[u8]| assert!(hash.update(name, name));
         assert_eq!(weights(hash), [280, 376, 536]);
         let expiring = |fields: &mut Hash, name: &[u8]| {
             hash(fields, name);

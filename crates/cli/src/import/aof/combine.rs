@@ -6,7 +6,7 @@ use crate::transfer::words;
 use proto::score::Score;
 use quartet_client::Bytes;
 use std::collections::BTreeMap;
-use storage::state::{Element, ShardState, Value};
+use storage::state::{Piece, ShardState, Value};
 
 /// `BITOP DIFF|DIFF1|ANDOR|ONE target key…` as a command that stores the result. `None` for the
 /// other operations.
@@ -55,11 +55,11 @@ pub(super) fn counts(arguments: &[Bytes], needs_all: bool, state: &ShardState) -
     if !is_count {
         return None;
     }
-    let mut members: BTreeMap<&[u8], (usize, f64)> = BTreeMap::new();
+    let mut members: BTreeMap<Piece<'_>, (usize, f64)> = BTreeMap::new();
     for (key, weight) in keys.iter().zip(weights) {
-        let names: Vec<&[u8]> = match state.get(key).map(|item| &item.value) {
-            Some(Value::Set(set)) => set.iter().map(|member| member.name().as_slice()).collect(),
-            Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name.as_slice()).collect(),
+        let names: Vec<Piece<'_>> = match state.get(key).map(|item| &item.value) {
+            Some(Value::Set(set)) => set.iter().collect(),
+            Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name).collect(),
             Some(_) => return None,
             None => Vec::new(),
         };
@@ -70,6 +70,7 @@ pub(super) fn counts(arguments: &[Bytes], needs_all: bool, state: &ShardState) -
         }
     }
     let kept = members.into_iter().filter(|(_, (times, _))| !needs_all || *times == keys.len());
-    let adds = kept.map(|(name, (_, sum))| words(&[b"ZADD", target, format!("{sum:e}").as_bytes(), name]));
+    let adds = kept
+        .map(|(name, (_, sum))| words(&[b"ZADD", target, format!("{sum:e}").as_bytes(), name.as_slice()]));
     Some([words(&[b"DEL", target])].into_iter().chain(adds).collect())
 }

@@ -6,10 +6,10 @@ use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
 use quartet_client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};
-use storage::state::{Blob, Element, Group, Item, Value};
+use storage::state::{Group, Item, Piece, Value};
 
-fn text(blob: &Blob) -> Text {
-    Text::Whole(blob.to_bytes())
+fn text(piece: Piece<'_>) -> Text {
+    Text::Whole(piece.to_bytes())
 }
 
 pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) -> Result<(), Failure> {
@@ -20,25 +20,25 @@ pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) 
         Value::String(content) => return sink(owner.part(1, Content::String(content.to_bytes()))),
         Value::List(list) => {
             collector = Collector::new(Some(owner), Kind::List, sink);
-            list.iter().try_for_each(|element| collector.add(text(element), None))?;
+            list.iter().try_for_each(|element| collector.add(text(element.into()), None))?;
         }
         Value::Set(set) => {
             collector = Collector::new(Some(owner), Kind::Set, sink);
-            set.iter().try_for_each(|member| collector.add(text(member.name()), None))?;
+            set.iter().try_for_each(|member| collector.add(text(member), None))?;
         }
         Value::Hash(hash) => {
             collector = Collector::new(Some(owner), Kind::Hash, sink);
             for field in hash.iter() {
-                if let Some(at_ms) = hash.expiry_ms(field.name().as_slice()) {
-                    collector.expiry(field.name().to_bytes(), at_ms);
+                if let Some(at_ms) = hash.expiry_ms(field.name.as_slice()) {
+                    collector.expiry(field.name.to_bytes(), at_ms);
                 }
-                collector.add(text(field.name()), Some(text(&field.value)))?;
+                collector.add(text(field.name), Some(text(field.value)))?;
             }
         }
         Value::SortedSet(sorted) => {
             collector = Collector::new(Some(owner), Kind::SortedSet, sink);
             for ranked in sorted.iter() {
-                collector.add(text(&ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
+                collector.add(text(ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
             }
         }
         Value::Stream(stream) => {

@@ -21,7 +21,7 @@ use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
 use proto::tentative::{Dot, Dots, Operation};
 use std::collections::BTreeSet;
-use storage::state::{Element, Expired, Item, ShardState, Value, decode_item, encode_item};
+use storage::state::{Expired, Item, ShardState, Value, decode_item, encode_item};
 
 /// The time of the state to which writes are added. No expiry is that early.
 const STANDSTILL: Timestamp = Timestamp(1);
@@ -199,12 +199,10 @@ impl KeptValue {
     /// and begin with this one.
     pub(crate) fn is_contained_in(item: &Item, other: &Item) -> bool {
         match (&item.value, &other.value) {
-            (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.name().as_slice())),
-            (Value::Hash(own), Value::Hash(other)) => {
-                own.iter().all(|it| other.contains(it.name().as_slice()))
-            }
+            (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.as_slice())),
+            (Value::Hash(own), Value::Hash(other)) => own.iter().all(|it| other.contains(it.name.as_slice())),
             (Value::SortedSet(own), Value::SortedSet(other)) => {
-                own.members().iter().all(|it| other.score(it.name().as_slice()).is_some())
+                own.iter().all(|it| other.score(it.name.as_slice()).is_some())
             }
             (Value::List(own), Value::List(other)) => {
                 let mut rest = other.iter();

@@ -1,0 +1,327 @@
+//! A small set, hash or sorted set as one immutable byte string.
+//!
+//! An element is a *row*: a name, and a value unless the collection is a set. Both are cells (`cell`).
+//! The owner determines the order of the rows.
+//!
+//! ```text
+//! | rows u8 | digest sum u128 le | weight u16 le | size of the names u16 le | names | values
+//!           \__ above `UNSUMMED_ROWS` rows ___/ \___ unless they are shared ______/
+//! ```
+//!
+//! The names come first and together, so that a search skips no values and hashes can share them
+//! (`shared_names`). A search visits every name, and a change copies the string. The limits keep both
+//! below a microsecond.
+//!
+//! Invariant: the digest sum and the weight are those that `Elements` has for the same elements.
+
+use super::allocation::block_bytes;
+use super::cell::{Cell, Cells};
+use super::elements::Element;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Range;
+use triomphe::ThinArc;
+
+/// The most rows of a packed collection.
+const MAX_ROWS: usize = 128;
+/// The most bytes of its names and values.
+const MAX_BYTES: usize = 8 * 1024;
+/// Up to this many rows, the totals are computed on demand instead of stored.
+const UNSUMMED_ROWS: usize = 8;
+/// The most bytes before the names.
+const MAX_HEAD_BYTES: usize = 1 + 16 + 2 + 2;
+/// The reference count, header and length of a `ThinArc`.
+const THIN_ARC_BYTES: usize = 24;
+
+/// Whether a collection has become so small that it is packed again. This is well below the limits,
+/// so that a collection at a limit does not change its form with each write.
+pub(super) fn has_shrunk(len: usize, weight: u64) -> bool {
+    len <= MAX_ROWS / 2 && weight <= MAX_BYTES as u64
+}
+
+/// The names of a packed hash, apart from its values. The header is a hash of them.
+pub(super) type Names = ThinArc<u64, u8>;
+
+/// The memory that shared names occupy.
+pub(super) fn allocated_bytes_of(names: &Names) -> u64 {
+    block_bytes(THIN_ARC_BYTES + names.slice.len()) as u64
+}
+
+/// One element. The value of a set's member is empty text.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Row<'a> {
+    pub(super) name: Cell<'a>,
+    pub(super) value: Cell<'a>,
+}
+
+/// Iterates over rows.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rows<'a> {
+    names: Cells<'a>,
+    values: Cells<'a>,
+}
+
+impl Rows<'_> {
+    /// The rows that follow the first `count`.
+    pub(super) fn after(self, count: usize) -> Self {
+        Rows { names: self.names.after(count), values: self.values.after(count) }
+    }
+}
+
+impl<'a> Iterator for Rows<'a> {
+    type Item = Row<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Row<'a>> {
+        Some(Row { name: self.names.next()?, value: self.values.next().unwrap_or(Cell::Text(&[])) })
+    }
+}
+
+/// The sum of the hashes of some rows, and their weight.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Totals {
+    pub(super) sum: u128,
+    pub(super) weight: u64,
+}
+
+/// Packed elements of the type `E`.
+pub(super) struct Packed<E> {
+    /// `None` if there is no row.
+    string: Option<ThinArc<Option<Names>, u8>>,
+    element: PhantomData<E>,
+}
+
+impl<E> Default for Packed<E> {
+    fn default() -> Self {
+        Packed { string: None, element: PhantomData }
+    }
+}
+
+impl<E> Clone for Packed<E> {
+    fn clone(&self) -> Self {
+        Packed { string: self.string.clone(), element: PhantomData }
+    }
+}
+
+impl<E: Element> fmt::Debug for Packed<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.rows()).finish()
+    }
+}
+
+fn total_bytes(parts: &[&[u8]]) -> usize {
+    parts.iter().map(|part| part.len()).sum()
+}
+
+impl<E: Element> Packed<E> {
+    /// Joins the parts of the names and of the values; `None` if they exceed a limit. `shared` has the
+    /// same bytes as `names`, and is stored in their place.
+    fn assemble(
+        len: usize,
+        totals: impl FnOnce() -> Totals,
+        (names, shared): (&[&[u8]], Option<Names>),
+        values: &[&[u8]],
+    ) -> Option<Self> {
+        let (name_bytes, value_bytes) = (total_bytes(names), total_bytes(values));
+        if len > MAX_ROWS || name_bytes + value_bytes > MAX_BYTES {
+            return None;
+        }
+        if len == 0 {
+            return Some(Packed::default());
+        }
+        let mut bytes = Vec::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
+        bytes.push(len as u8);
+        if len > UNSUMMED_ROWS {
+            let Totals { sum, weight } = totals();
+            bytes.extend_from_slice(&sum.to_le_bytes());
+            bytes.extend_from_slice(
+                &u16::try_from(weight).expect("the limits bound the weight").to_le_bytes(),
+            );
+        }
+        if shared.is_none() {
+            bytes.extend_from_slice(&(name_bytes as u16).to_le_bytes());
+            names.iter().for_each(|part| bytes.extend_from_slice(part));
+        }
+        values.iter().for_each(|part| bytes.extend_from_slice(part));
+        Some(Packed { string: Some(ThinArc::from_header_and_slice(shared, &bytes)), element: PhantomData })
+    }
+
+    /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the row
+    /// of an element to its second argument.
+    pub(super) fn of<T>(
+        elements: impl ExactSizeIterator<Item = T>,
+        totals: Totals,
+        with_row: impl Fn(T, &mut dyn FnMut(Row<'_>)),
+    ) -> Option<Self> {
+        let len = Some(elements.len()).filter(|len| *len <= MAX_ROWS)?;
+        let (mut names, mut values, mut fits) = (Vec::new(), Vec::new(), true);
+        for element in elements {
+            with_row(element, &mut |row| fits = fits && Self::put(row, &mut names, &mut values));
+        }
+        if fits { Self::assemble(len, || totals, (&[&names], None), &[&values]) } else { None }
+    }
+
+    /// Appends a row to the two columns, unless they would exceed the limit.
+    fn put(row: Row<'_>, names: &mut Vec<u8>, values: &mut Vec<u8>) -> bool {
+        let value_bytes = if E::HAS_VALUE { row.value.encoded_bytes() } else { 0 };
+        let fits = names.len() + row.name.encoded_bytes() + values.len() + value_bytes <= MAX_BYTES;
+        if fits {
+            row.name.put(names);
+            if E::HAS_VALUE {
+                row.value.put(values);
+            }
+        }
+        fits
+    }
+
+    fn bytes(&self) -> &[u8] {
+        self.string.as_ref().map_or(&[0; 3], |string| &string.slice)
+    }
+
+    /// The number of rows.
+    pub(super) fn len(&self) -> usize {
+        usize::from(self.bytes()[0])
+    }
+
+    /// All rows, in order.
+    pub(super) fn rows(&self) -> Rows<'_> {
+        let columns = &self.bytes()[if self.len() > UNSUMMED_ROWS { MAX_HEAD_BYTES - 2 } else { 1 }..];
+        let (names, values) = match self.shared_names() {
+            Some(shared) => (&shared.slice, columns),
+            None => columns[2..].split_at(usize::from(u16::from_le_bytes([columns[0], columns[1]]))),
+        };
+        Rows { names: Cells(names), values: Cells(values) }
+    }
+
+    fn stored_totals(&self) -> Option<Totals> {
+        let (sum, rest) = self.bytes()[1..].split_first_chunk().filter(|_| self.len() > UNSUMMED_ROWS)?;
+        Some(Totals {
+            sum: u128::from_le_bytes(*sum),
+            weight: u16::from_le_bytes(*rest.first_chunk()?).into(),
+        })
+    }
+
+    fn weight_of(row: Row<'_>) -> u64 {
+        E::WEIGHT + row.name.weight() + row.value.weight()
+    }
+
+    fn totals_of<'a>(rows: impl Iterator<Item = Row<'a>>) -> Totals {
+        rows.fold(Totals::default(), |totals, row| Totals {
+            sum: totals.sum.wrapping_add(E::digest_of_row(row)),
+            weight: totals.weight + Self::weight_of(row),
+        })
+    }
+
+    /// The sum of the hashes of the elements, and their weight.
+    pub(super) fn totals(&self) -> Totals {
+        self.stored_totals().unwrap_or_else(|| Self::totals_of(self.rows()))
+    }
+
+    /// The weight of the elements.
+    pub(super) fn weight(&self) -> u64 {
+        self.stored_totals().map_or_else(|| self.rows().map(Self::weight_of).sum(), |totals| totals.weight)
+    }
+
+    /// The memory that it occupies, without shared names.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.string.as_ref().map_or(0, |string| block_bytes(THIN_ARC_BYTES + string.slice.len()) as u64)
+    }
+
+    /// The most memory that adding these rows and bytes allocates beyond their own size. The names may
+    /// be copied, or the collection unpacked. Other writes may be applied first, so it counts as
+    /// unpacked from half of a limit on.
+    pub(super) fn unpacking_bytes(&self, rows: usize, bytes: usize) -> u64 {
+        let Rows { names, values } = self.rows();
+        if self.len() + rows > MAX_ROWS / 2 || names.0.len() + values.0.len() + bytes > MAX_BYTES / 2 {
+            return self.weight();
+        }
+        // It may also move to the next size class.
+        self.shared_names().map_or(0, allocated_bytes_of) + self.allocated_bytes() / 4
+    }
+
+    /// The index of the row with this name.
+    pub(super) fn index_of(&self, name: &[u8]) -> Option<usize> {
+        self.rows().names.index_of(Cell::of(name))
+    }
+
+    /// The value of the row with this index.
+    pub(super) fn value_at(&self, index: usize) -> Option<Cell<'_>> {
+        self.rows().values.after(index).next()
+    }
+
+    /// The number of rows for which `before` holds. They must come first.
+    pub(super) fn partition_point(&self, before: impl Fn(Row<'_>) -> bool) -> usize {
+        let (mut rows, mut passed, mut left) = (self.rows(), 0, self.len());
+        while left > 0 {
+            let half = left / 2;
+            let mut rest = rows.after(half);
+            if rest.next().is_some_and(&before) {
+                (rows, passed, left) = (rest, passed + half + 1, left - half - 1);
+            } else {
+                left = half;
+            }
+        }
+        passed
+    }
+
+    /// A copy in which `new` replaces these rows; `None` if that would exceed a limit.
+    fn spliced(&self, old: Range<usize>, new: Option<Row<'_>>) -> Option<Self> {
+        let (mut name, mut value) = (Vec::new(), Vec::new());
+        if !new.is_none_or(|row| Self::put(row, &mut name, &mut value)) {
+            return None;
+        }
+        let all = self.rows();
+        let from = all.after(old.start);
+        let rest = from.after(old.len());
+        let totals = || {
+            let (gone, added) = (Self::totals_of(from.take(old.len())), Self::totals_of(new.into_iter()));
+            let Totals { sum, weight } = self.totals();
+            let sum = sum.wrapping_sub(gone.sum).wrapping_add(added.sum);
+            Totals { sum, weight: weight - gone.weight + added.weight }
+        };
+        let names = [&all.names.0[..all.names.0.len() - from.names.0.len()], &name, rest.names.0];
+        let values = [&all.values.0[..all.values.0.len() - from.values.0.len()], &value, rest.values.0];
+        let old_names = &from.names.0[..from.names.0.len() - rest.names.0.len()];
+        let shared = self.shared_names().filter(|_| old_names == name).cloned();
+        Self::assemble(self.len() - old.len() + usize::from(new.is_some()), totals, (&names, shared), &values)
+    }
+
+    /// Replaces no row or one by `new`. Returns `false`, and changes nothing, if that would exceed a limit.
+    #[must_use]
+    pub(super) fn splice(&mut self, old: Range<usize>, new: Row<'_>) -> bool {
+        self.spliced(old, Some(new)).map(|spliced| *self = spliced).is_some()
+    }
+
+    /// Removes these rows.
+    ///
+    /// # Panics
+    /// If one is beyond the end.
+    pub(super) fn remove(&mut self, rows: Range<usize>) {
+        assert!(rows.end <= self.len(), "{rows:?} goes beyond the end of {} rows", self.len());
+        *self = self.spliced(rows, None).expect("fewer rows fit");
+    }
+
+    /// The encoded names.
+    pub(super) fn names(&self) -> &[u8] {
+        self.rows().names.0
+    }
+
+    /// The names, if they are stored apart.
+    pub(super) fn shared_names(&self) -> Option<&Names> {
+        self.string.as_ref()?.header.header.as_ref()
+    }
+
+    /// Refers to this copy of its names, or with `None` stores its own.
+    pub(super) fn share_names(&mut self, shared: Option<Names>) {
+        let Rows { names, values } = self.rows();
+        debug_assert!(shared.as_ref().is_none_or(|shared| shared.slice == *names.0), "the names differ");
+        let copy = Self::assemble(self.len(), || self.totals(), (&[names.0], shared), &[values.0]);
+        *self = copy.expect("the same rows fit");
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.rows().count(), self.len(), "a packed collection has miscounted its rows");
+        assert_eq!(self.totals(), Self::totals_of(self.rows()), "a packed collection has wrong totals");
+    }
+}

@@ -1,0 +1,230 @@
+//! The members of a set or the fields of a hash: packed while they are few, and otherwise a tree.
+//!
+//! Both forms have the order, the digest and the weight of `elements`. The form depends on the
+//! history, but no result depends on the form.
+
+use super::allocation;
+use super::cell::Cell;
+use super::either::Either;
+use super::elements::{Element, Elements, scan_step};
+use super::lazy_free::IncrementalFree;
+use super::packed::{Packed, Row, Totals, has_shrunk};
+use super::piece::Piece;
+use super::sequence::Summed;
+use super::slot::position_of;
+use super::weight;
+use std::sync::Arc;
+
+/// A view of a field of a hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pair<'a> {
+    /// The name of the field.
+    pub name: Piece<'a>,
+    /// Its value.
+    pub value: Piece<'a>,
+}
+
+impl Pair<'_> {
+    fn of(row: Row<'_>) -> Pair<'_> {
+        Pair { name: row.name.piece(), value: row.value.piece() }
+    }
+
+    fn row(&self) -> Row<'_> {
+        Row { name: Cell::of(self.name.as_slice()), value: Cell::of(self.value.as_slice()) }
+    }
+}
+
+/// An element that is a name with a value. The value of a set's member is empty.
+pub(super) trait Paired: Element + Summed<Sum = ()> + Send + Sync + 'static {
+    fn of(pair: Pair<'_>) -> Self;
+    fn pair(&self) -> Pair<'_>;
+}
+
+/// Elements in one of the two forms.
+#[derive(Clone, Debug)]
+pub(super) enum Pairs<E: Paired> {
+    Packed(Packed<E>),
+    Tree(Arc<Elements<E>>),
+}
+
+impl<E: Paired> Default for Pairs<E> {
+    fn default() -> Self {
+        Pairs::Packed(Packed::default())
+    }
+}
+
+impl<E: Paired> PartialEq for Pairs<E> {
+    fn eq(&self, other: &Self) -> bool {
+        self.sum() == other.sum() && self.iter_from(0).eq(other.iter_from(0))
+    }
+}
+
+impl<E: Paired> Eq for Pairs<E> {}
+
+fn position_of_row(row: Row<'_>) -> u64 {
+    position_of(row.name.piece().as_slice())
+}
+
+impl<E: Paired> Pairs<E> {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Pairs::Packed(packed) => packed.len(),
+            Pairs::Tree(tree) => tree.len(),
+        }
+    }
+
+    /// The sum of the hashes of the elements.
+    pub(super) fn sum(&self) -> u128 {
+        match self {
+            Pairs::Packed(packed) => packed.totals().sum,
+            Pairs::Tree(tree) => tree.sum(),
+        }
+    }
+
+    pub(super) fn weight(&self) -> u64 {
+        match self {
+            Pairs::Packed(packed) => packed.weight(),
+            Pairs::Tree(tree) => tree.weight(),
+        }
+    }
+
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        match self {
+            Pairs::Packed(packed) => packed.allocated_bytes(),
+            Pairs::Tree(tree) => allocation::of_arc::<Elements<E>>() + tree.allocated_bytes(),
+        }
+    }
+
+    pub(super) fn packed(&self) -> Option<&Packed<E>> {
+        if let Pairs::Packed(packed) = self { Some(packed) } else { None }
+    }
+
+    pub(super) fn contains(&self, name: &[u8]) -> bool {
+        match self {
+            Pairs::Packed(packed) => packed.index_of(name).is_some(),
+            Pairs::Tree(tree) => tree.contains(name),
+        }
+    }
+
+    /// The value of a field.
+    pub(super) fn value(&self, name: &[u8]) -> Option<Piece<'_>> {
+        match self {
+            Pairs::Packed(packed) => packed.value_at(packed.index_of(name)?).map(Cell::piece),
+            Pairs::Tree(tree) => tree.get(name).map(|element| element.pair().value),
+        }
+    }
+
+    /// The elements from an index on.
+    pub(super) fn iter_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
+        match self {
+            Pairs::Packed(packed) => Either::Packed(packed.rows().after(index).map(Pair::of)),
+            Pairs::Tree(tree) => Either::Unpacked(tree.iter_from(index).map(E::pair)),
+        }
+    }
+
+    /// See [`scan_step`].
+    pub(super) fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<Pair<'_>>, Option<u64>) {
+        match self {
+            Pairs::Packed(packed) => {
+                let start = packed.partition_point(|row| position_of_row(row) < position);
+                let weight_of = |piece: Piece<'_>| weight::of_content(piece.as_slice().len());
+                let elements = self.iter_from(start).map(|pair| {
+                    (position_of(pair.name.as_slice()), weight_of(pair.name) + weight_of(pair.value), pair)
+                });
+                scan_step(elements, count, max_bytes)
+            }
+            Pairs::Tree(tree) => {
+                let (found, next) = tree.scan(position, count, max_bytes);
+                (found.into_iter().map(E::pair).collect(), next)
+            }
+        }
+    }
+
+    /// Inserts or replaces an element. Returns whether its name is new.
+    pub(super) fn insert(&mut self, pair: Pair<'_>) -> bool {
+        if let Pairs::Packed(packed) = self {
+            let old = packed.index_of(pair.name.as_slice()).map_or_else(
+                || {
+                    let place = (position_of(pair.name.as_slice()), pair.name);
+                    let index =
+                        packed.partition_point(|row| (position_of_row(row), row.name.piece()) < place);
+                    index..index
+                },
+                |index| index..index + 1,
+            );
+            if packed.splice(old.clone(), pair.row()) {
+                return old.is_empty();
+            }
+        }
+        let is_new = self.unpack().insert(E::of(pair)).is_none();
+        self.pack_if_shrunk();
+        is_new
+    }
+
+    /// Removes the element with this name. Returns whether there was one.
+    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+        let was_there = match self {
+            Pairs::Packed(packed) => {
+                packed.index_of(name).map(|index| packed.remove(index..index + 1)).is_some()
+            }
+            Pairs::Tree(tree) => Arc::make_mut(tree).remove(name).is_some(),
+        };
+        self.pack_if_shrunk();
+        was_there
+    }
+
+    /// Removes the elements with these ascending indexes.
+    pub(super) fn remove_all(&mut self, indices: &[usize]) {
+        match self {
+            Pairs::Packed(packed) => indices.iter().rev().for_each(|&index| packed.remove(index..index + 1)),
+            Pairs::Tree(tree) => Arc::make_mut(tree).remove_all(indices),
+        }
+        self.pack_if_shrunk();
+    }
+
+    /// Appends a decoded element; call [`Pairs::pack`] after the last. Returns `false` if it does not
+    /// sort after all others.
+    pub(super) fn push(&mut self, element: E) -> bool {
+        self.unpack().push(element)
+    }
+
+    fn unpack(&mut self) -> &mut Elements<E> {
+        if let Pairs::Packed(packed) = self {
+            let mut tree = Elements::default();
+            assert!(packed.rows().all(|row| tree.push(E::of(Pair::of(row)))), "both forms have one order");
+            *self = Pairs::Tree(Arc::new(tree));
+        }
+        let Pairs::Tree(tree) = self else { unreachable!("it was just unpacked") };
+        Arc::make_mut(tree)
+    }
+
+    fn pack_if_shrunk(&mut self) {
+        if matches!(self, Pairs::Tree(tree) if has_shrunk(tree.len(), tree.weight())) {
+            self.pack();
+        }
+    }
+
+    /// Packs the elements if they fit.
+    pub(super) fn pack(&mut self) {
+        let Pairs::Tree(tree) = self else { return };
+        let totals = Totals { sum: tree.sum(), weight: tree.weight() };
+        if let Some(packed) = Packed::of(tree.iter(), totals, |element, put| put(element.pair().row())) {
+            *self = Pairs::Packed(packed);
+        }
+    }
+
+    /// Returns the tree nodes for lazy freeing, unless something else still holds them.
+    pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
+        let Pairs::Tree(tree) = self else { return Vec::new() };
+        Arc::into_inner(tree).map(|tree| Box::new(tree.into_nodes()) as _).into_iter().collect()
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        if let Pairs::Packed(packed) = self {
+            packed.check_invariants();
+            let places = packed.rows().map(|row| (position_of_row(row), row.name.piece()));
+            assert!(places.is_sorted_by(|one, next| one < next), "packed elements are out of order");
+        }
+    }
+}
