@@ -6,7 +6,7 @@
 
 use crate::strings::content;
 use proto::commands::number::parse_i64;
-use storage::state::{Blob, Item, Piece, Value};
+use storage::state::{Item, Piece, Value};
 
 /// The longest string that Redis stores in one allocation with its header.
 const EMBEDDED_BYTES: usize = 44;
@@ -28,7 +28,7 @@ fn short(piece: Piece<'_>) -> bool {
 
 /// The name of the encoding in Redis 7.4.
 pub(super) fn revised_name(item: &Item) -> &'static str {
-    let subtract = |left: usize, element: &Blob| left.checked_sub(element.as_slice().len() + 2);
+    let subtract = |left: usize, element: Piece<'_>| left.checked_sub(element.as_slice().len() + 2);
     match (&item.value, name(item)) {
         (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
         (Value::Set(set), "hashtable") if set.len() <= SET_LISTPACK_ENTRIES && set.iter().all(short) => {

@@ -218,7 +218,7 @@ pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Co
         Value::List(list) => {
             let mut both = List::default();
             let elements = list.range(0..ends).chain(list.range(list.len() - ends..list.len()));
-            elements.for_each(|element| both.push(ListEnd::Back, element.clone()));
+            both.push_all(ListEnd::Back, elements);
             both.into_value()
         }
         Value::Set(set) => {

@@ -11,7 +11,7 @@ use proto::database::plain;
 use proto::ops::{End, ListRead, ListWrite};
 use proto::reply::Reply;
 use std::ops::Range;
-use storage::state::{Blob, List, ListEnd, ShardState};
+use storage::state::{List, ListEnd, Piece, ShardState};
 
 const TRIM: Event = Event::list("ltrim");
 
@@ -114,7 +114,7 @@ fn push(
         return Ok(Reply::Int(0));
     }
     Ok(count(state.edit(key, &[push_event(end)], |list: &mut List| {
-        values.iter().for_each(|value| list.push(end_of(end), Blob::from(&value[..])));
+        list.push_all(end_of(end), values.iter().map(Piece::from));
         (list.len(), true)
     })))
 }
@@ -135,7 +135,7 @@ fn take(state: &mut Writer<'_>, key: &[u8], end: End, taken: usize, len: usize) 
     }
     if taken > 0 {
         state.edit(key, &[pop_event(end)], |list: &mut List| {
-            (0..taken).for_each(|_| drop(list.pop(end_of(end))));
+            list.pop(end_of(end), taken);
             ((), true)
         });
     }
@@ -165,7 +165,7 @@ fn multi_pop(state: &mut Writer<'_>, keys: &[Bytes], end: End, wanted: u64) -> R
 fn set(state: &mut Writer<'_>, key: &[u8], index: i64, value: &[u8]) -> Result<Reply, Reply> {
     let list = look::<List>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
     let index = at(index, list.len()).ok_or_else(|| Reply::error("ERR index out of range"))?;
-    state.edit(key, &[Event::list("lset")], |list: &mut List| (list.set(index, Blob::from(value)), true));
+    state.edit(key, &[Event::list("lset")], |list: &mut List| (list.set(index, value), true));
     Ok(Reply::OK)
 }
 
@@ -175,7 +175,7 @@ fn remove(state: &mut Writer<'_>, key: &[u8], wanted: i64, value: &[u8]) -> Resu
         0 => usize::MAX,
         wanted => usize::try_from(wanted.unsigned_abs()).unwrap_or(usize::MAX),
     };
-    let is_it = |(_, element): &(usize, &Blob)| element.as_slice() == value;
+    let is_it = |(_, element): &(usize, Piece<'_>)| element.as_slice() == value;
     let found: Vec<usize> = if wanted < 0 {
         let mut found: Vec<usize> =
             list.iter().enumerate().rev().filter(is_it).take(most).map(|(index, _)| index).collect();
@@ -219,7 +219,7 @@ fn insert(
     };
     let index = if before { index } else { index + 1 };
     Ok(count(state.edit(key, &[Event::list("linsert")], |list: &mut List| {
-        list.insert(index, Blob::from(value));
+        list.insert(index, value);
         (list.len(), true)
     })))
 }
@@ -234,9 +234,9 @@ fn move_element(
     let Some(source) = look::<List>(state, from)? else { return Ok(Reply::Nil) };
     look::<List>(state, to)?;
     let index = if from_end == End::Left { 0 } else { source.len() - 1 };
-    let element = source.get(index).expect("no list is empty").clone();
+    let element = source.get(index).expect("no list is empty").to_blob();
     let push = |list: &mut List| (list.push(end_of(to_end), element.clone()), true);
-    let pop = |list: &mut List| (drop(list.pop(end_of(from_end))), true);
+    let pop = |list: &mut List| (list.pop(end_of(from_end), 1), true);
     if from == to {
         // This is one step, so that a list of one element does not vanish in between and lose its
         // expiry.
@@ -269,7 +269,7 @@ fn positions(
         Some(wanted) => usize::try_from(wanted).unwrap_or(usize::MAX),
     };
     let passed = usize::try_from(rank.unsigned_abs().saturating_sub(1)).unwrap_or(usize::MAX);
-    let is_it = |(_, element): &(usize, &Blob)| element.as_slice() == value;
+    let is_it = |(_, element): &(usize, Piece<'_>)| element.as_slice() == value;
     let found = if rank > 0 {
         let all = list.iter().enumerate().take(looked_at).filter(is_it);
         bounded(all.skip(passed).take(most).map(|(index, _)| count(index)))

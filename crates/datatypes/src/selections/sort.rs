@@ -79,7 +79,7 @@ fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: Piece<'a
 fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<Piece<'a>>, Reply> {
     let Some(item) = state.get(key) else { return Ok(Vec::new()) };
     Ok(match &item.value {
-        Value::List(list) => list.iter().map(Piece::from).collect(),
+        Value::List(list) => list.iter().collect(),
         Value::Set(set) => set.iter().collect(),
         Value::SortedSet(sorted) => sorted.iter().map(|ranked| ranked.name).collect(),
         Value::String(_) | Value::Hash(_) | Value::Stream(_) => return Err(Reply::wrong_type()),

@@ -405,7 +405,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         KIND_SET => decode_run(&mut rest, Member::decode, |set: &mut Set, member| set.0.push(member))?,
         KIND_HASH => decode_run(&mut rest, |input| Ok((Field::decode(input)?, None)), Hash::push)?,
         KIND_EXPIRING_HASH => decode_run(&mut rest, decode_expiring, Hash::push)?,
-        KIND_LIST => decode_run(&mut rest, decode_element, push_back)?,
+        KIND_LIST => decode_list(&mut rest)?,
         KIND_SORTED_SET => decode_run(&mut rest, Element::decode, SortedSet::push)?,
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         _ => Value::String(Blob::from(piece(&mut rest, MAX_VALUE_BYTES)?)),
@@ -428,13 +428,12 @@ fn decode_expiring(input: &mut &[u8]) -> Result<(Field, Option<u64>), ItemError>
     }
 }
 
-fn decode_element(input: &mut &[u8]) -> Result<Blob, ItemError> {
-    piece(input, MAX_VALUE_BYTES).map(Blob::from)
-}
-
-fn push_back(list: &mut List, element: Blob) -> bool {
-    list.push(ListEnd::Back, element);
-    true
+fn decode_list(input: &mut &[u8]) -> Result<Value, ItemError> {
+    let count = number::<4>(input)?;
+    let elements = (0..count).map(|_| piece(input, MAX_VALUE_BYTES)).collect::<Result<Vec<_>, _>>()?;
+    let mut list = List::default();
+    list.push_all(ListEnd::Back, elements.into_iter().map(Into::into));
+    if count == 0 { Err(ItemError::Order) } else { Ok(list.into_value()) }
 }
 
 /// Decodes the elements of a record. There must be at least one, and named ones must be in order.
@@ -483,7 +482,8 @@ impl Item {
                 more.iter().all(|field| into.push((Field::of(field), more.expiry_ms(field.name.as_slice()))))
             }
             (Value::List(into), Value::List(more)) => {
-                more.iter().all(|element| push_back(Arc::make_mut(into), element.clone()))
+                Arc::make_mut(into).push_all(ListEnd::Back, more.iter());
+                true
             }
             (Value::SortedSet(into), Value::SortedSet(more)) => more
                 .scanned_from(0)

@@ -1,127 +1,15 @@
-//! A list: elements in insertion order.
+//! A list: elements in insertion order, in a tree (`rope`) of packed leaves (`list_leaf`).
 //!
-//! The digest must depend on the order, so a plain sum is not enough. It is a polynomial in a prime
-//! field, the sum of `h(element i) · P^i`, computed for two bases `P` (see [`Fingerprint`]).
-//! Pushing, popping and replacing an element cost O(log n). Inserting or removing in the middle,
-//! and large trims, recompute the digest from the cached digests of the leaves.
+//! The tree maintains the digest (`fingerprint`), so a change at any index costs O(log n).
 //!
 //! An element is encoded like a value: u32 le n, then n bytes.
 
 use super::blob::Blob;
-use super::sequence::{Iter, Nodes, Sequence, Summed};
-use super::weight;
+use super::lazy_free::IncrementalFree;
+use super::list_leaf::ListLeaf;
+use super::piece::Piece;
+use super::rope::{Leaf, Rope};
 use std::ops::Range;
-use xxhash_rust::xxh3::xxh3_128;
-
-/// The Mersenne prime of the field in which fingerprints are computed.
-const PRIME: u64 = (1 << 61) - 1;
-/// Two bases of no special form. A test checks each with its inverse.
-const BASES: [u64; 2] = [0x0F5A_3C96_87B2_D1E5, 0x12C4_9D3B_70E8_A6F7];
-
-fn multiply(a: u64, b: u64) -> u64 {
-    let product = u128::from(a) * u128::from(b);
-    let folded = (product & u128::from(PRIME)) as u64 + (product >> 61) as u64;
-    if folded >= PRIME { folded - PRIME } else { folded }
-}
-
-fn add(a: u64, b: u64) -> u64 {
-    let sum = a + b;
-    if sum >= PRIME { sum - PRIME } else { sum }
-}
-
-fn power(mut base: u64, mut exponent: u64) -> u64 {
-    let mut result = 1;
-    while exponent > 0 {
-        if exponent & 1 == 1 {
-            result = multiply(result, base);
-        }
-        base = multiply(base, base);
-        exponent >>= 1;
-    }
-    result
-}
-
-/// The polynomial over a list's elements, with two bases in a field of 61 bits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Fingerprint([u64; 2]);
-
-impl Fingerprint {
-    /// The fingerprint of one element at index 0.
-    fn of(element: &Blob) -> Fingerprint {
-        let hash = xxh3_128(element.as_slice());
-        Fingerprint([(hash as u64) % PRIME, ((hash >> 64) as u64) % PRIME])
-    }
-
-    fn map(self, each: impl Fn(usize, u64) -> u64) -> Fingerprint {
-        Fingerprint([each(0, self.0[0]), each(1, self.0[1])])
-    }
-
-    fn plus(self, other: Fingerprint) -> Fingerprint {
-        self.map(|at, part| add(part, other.0[at]))
-    }
-
-    fn minus(self, other: Fingerprint) -> Fingerprint {
-        self.map(|at, part| add(part, PRIME - other.0[at]))
-    }
-
-    /// The fingerprint of the same elements, moved `places` toward the end.
-    fn shifted(self, places: usize) -> Fingerprint {
-        self.map(|at, part| multiply(part, power(BASES[at], places as u64)))
-    }
-
-    /// The fingerprint of the same elements, one place closer to the front.
-    fn shifted_back(self) -> Fingerprint {
-        self.map(|at, part| multiply(part, power(BASES[at], PRIME - 2)))
-    }
-}
-
-/// The offset of a run, as the powers that shift its fingerprint. Most runs have the same length,
-/// so the powers for the last length are cached.
-struct RunOffset {
-    powers: [u64; 2],
-    step: (usize, [u64; 2]),
-}
-
-impl Default for RunOffset {
-    fn default() -> RunOffset {
-        RunOffset { powers: [1, 1], step: (0, [1, 1]) }
-    }
-}
-
-impl RunOffset {
-    fn shift(&self, fingerprint: Fingerprint) -> Fingerprint {
-        fingerprint.map(|at, part| multiply(part, self.powers[at]))
-    }
-
-    fn pass(&mut self, elements: usize) {
-        if self.step.0 != elements {
-            self.step = (elements, BASES.map(|base| power(base, elements as u64)));
-        }
-        self.powers = [0, 1].map(|at| multiply(self.powers[at], self.step.1[at]));
-    }
-}
-
-/// The sum of a run of elements.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Run {
-    fingerprint: Fingerprint,
-    bytes: u64,
-}
-
-impl Summed for Blob {
-    type Sum = Run;
-
-    fn sum(run: &[Blob]) -> Run {
-        // From the end, each step one place further: Horner's rule.
-        run.iter().rev().fold(Run::default(), |sum, element| Run {
-            fingerprint: sum.fingerprint.shifted(1).plus(Fingerprint::of(element)),
-            bytes: sum.bytes + bytes_of(element),
-        })
-    }
-}
-
-/// Popping one element costs about as much as summing the leaves of this many elements.
-const POP_COST_RATIO: usize = 200;
 
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,196 +20,250 @@ pub enum ListEnd {
     Back,
 }
 
-/// The content of a list.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct List {
-    sequence: Sequence<Blob>,
-    fingerprint: Fingerprint,
-    bytes: u64,
+impl ListEnd {
+    /// The index at which an element is inserted at this end.
+    fn index(self, len: usize) -> usize {
+        if self == ListEnd::Front { 0 } else { len }
+    }
 }
 
-fn bytes_of(element: &Blob) -> u64 {
-    weight::LIST_ELEMENT + element.weight()
+/// The content of a list.
+#[derive(Clone, Debug, Default)]
+pub struct List(Rope<ListLeaf>);
+
+impl PartialEq for List {
+    fn eq(&self, other: &List) -> bool {
+        self.sum() == other.sum() && self.iter().eq(other.iter())
+    }
 }
+
+impl Eq for List {}
 
 impl List {
     /// The number of elements.
     pub fn len(&self) -> usize {
-        self.sequence.len()
+        self.0.len()
     }
 
     /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
-        self.sequence.is_empty()
+        self.len() == 0
     }
 
     /// A hash of the elements in their order.
     pub(super) fn sum(&self) -> u128 {
-        u128::from(self.fingerprint.0[0]) << 64 | u128::from(self.fingerprint.0[1])
+        self.0.totals().digest.sum()
     }
 
     /// The weight of the elements.
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+    pub(super) fn weight(&self) -> u64 {
+        self.0.totals().weight
     }
 
-    /// The memory that the elements occupy, which is about their weight.
+    /// The memory that the elements occupy.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        self.bytes
+        self.0.totals().allocated_bytes
     }
 
     /// The element at this index.
-    pub fn get(&self, index: usize) -> Option<&Blob> {
-        self.sequence.get(index)
+    pub fn get(&self, index: usize) -> Option<Piece<'_>> {
+        self.range(index..usize::MAX).next()
     }
 
-    /// The elements at these indexes.
-    pub fn range(&self, range: Range<usize>) -> Iter<'_, Blob> {
-        self.sequence.range(range)
+    /// The elements at these indexes. Indexes beyond the end are left out.
+    pub fn range(
+        &self,
+        range: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = Piece<'_>> + ExactSizeIterator {
+        self.0.range(range)
     }
 
     /// All elements.
-    pub fn iter(&self) -> Iter<'_, Blob> {
-        self.sequence.iter()
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Piece<'_>> + ExactSizeIterator {
+        self.range(0..usize::MAX)
     }
 
     /// Puts an element at an end.
     pub fn push(&mut self, end: ListEnd, element: Blob) {
-        self.bytes += bytes_of(&element);
-        let own = Fingerprint::of(&element);
-        match end {
-            ListEnd::Front => {
-                self.fingerprint = self.fingerprint.shifted(1).plus(own);
-                self.sequence.insert(0, element);
-            }
-            ListEnd::Back => {
-                self.fingerprint = self.fingerprint.plus(own.shifted(self.len()));
-                self.sequence.push(element);
-            }
+        self.insert(end.index(self.len()), &element);
+    }
+
+    /// Puts elements at an end, one after the other. It updates the tree once for each leaf.
+    pub fn push_all<'a>(&mut self, end: ListEnd, elements: impl Iterator<Item = Piece<'a>>) {
+        let mut elements = elements.peekable();
+        while elements.peek().is_some() {
+            self.0.edit(end.index(self.len()), |leaf, _| {
+                let mut results =
+                    elements.by_ref().map(|element| leaf.insert(end.index(leaf.len()), element));
+                results.find(|new_leaves| !new_leaves.is_empty()).unwrap_or_default()
+            });
         }
     }
 
-    /// Removes the element at an end.
-    pub fn pop(&mut self, end: ListEnd) -> Option<Blob> {
-        let last = self.len().checked_sub(1)?;
-        let element = self.sequence.remove(if end == ListEnd::Front { 0 } else { last });
-        self.bytes -= bytes_of(&element);
-        let own = Fingerprint::of(&element);
-        self.fingerprint = match end {
-            ListEnd::Front => self.fingerprint.minus(own).shifted_back(),
-            ListEnd::Back => self.fingerprint.minus(own.shifted(last)),
-        };
-        Some(element)
+    /// Removes up to `count` elements at an end.
+    pub fn pop(&mut self, end: ListEnd, count: usize) {
+        let (len, count) = (self.len(), count.min(self.len()));
+        self.0.remove(if end == ListEnd::Front { 0..count } else { len - count..len });
     }
 
     /// Replaces the element at this index.
     ///
     /// # Panics
     /// If there is none.
-    pub fn set(&mut self, index: usize, element: Blob) {
-        let own = Fingerprint::of(&element);
-        self.bytes += bytes_of(&element);
-        let old = std::mem::replace(self.sequence.get_mut(index), element);
-        self.bytes -= bytes_of(&old);
-        let change = own.minus(Fingerprint::of(&old)).shifted(index);
-        self.fingerprint = self.fingerprint.plus(change);
-        self.sequence.sum_leaf(index);
+    pub fn set(&mut self, index: usize, element: &[u8]) {
+        assert!(index < self.len(), "there is no element {index} of {}", self.len());
+        self.0.edit(index, |leaf, index| {
+            leaf.remove(index..index + 1);
+            leaf.insert(index, element.into())
+        });
     }
 
-    /// Inserts an element before this index. Costs a pass over the leaves.
-    pub fn insert(&mut self, index: usize, element: Blob) {
-        self.sequence.insert(index, element);
-        self.sum_up();
+    /// Inserts an element before this index; at the end if the index is the length.
+    ///
+    /// # Panics
+    /// If the index is beyond the end.
+    pub fn insert<'a>(&mut self, index: usize, element: impl Into<Piece<'a>>) {
+        self.0.edit(index, |leaf, index| leaf.insert(index, element.into()));
     }
 
-    /// Removes the elements at these ascending indexes. Costs a pass over the leaves.
-    pub fn remove_all(&mut self, indices: &[usize]) {
-        self.sequence.remove_all(indices);
-        self.sum_up();
+    /// Removes the elements at these ascending indexes. It changes each leaf once.
+    ///
+    /// # Panics
+    /// If one is beyond the end.
+    pub fn remove_all(&mut self, mut indices: &[usize]) {
+        while let Some(&last) = indices.last() {
+            assert!(last < self.len(), "there is no element {last} of {}", self.len());
+            self.0.edit(last, |leaf, within| {
+                let start = last - within;
+                let (earlier, here) = indices.split_at(indices.partition_point(|index| *index < start));
+                indices = earlier;
+                if here.len() == 1 {
+                    leaf.remove(within..within + 1);
+                } else {
+                    leaf.retain(|index| here.binary_search(&(start + index)).is_err());
+                }
+                Vec::new()
+            });
+        }
     }
 
     /// Keeps only the elements at these indexes. A large trim does not read the removed elements.
+    ///
+    /// # Panics
+    /// If the range goes beyond the end.
     pub fn retain(&mut self, range: Range<usize>) {
-        if self.len() - range.len() > 64 + self.len() / POP_COST_RATIO {
-            self.sequence.keep(range);
-            self.sum_up();
-            return;
-        }
-        for _ in range.end..self.len() {
-            self.pop(ListEnd::Back);
-        }
-        for _ in 0..range.start {
-            self.pop(ListEnd::Front);
-        }
-    }
-
-    fn sum_up(&mut self) {
-        let (mut all, mut offset) = (Run::default(), RunOffset::default());
-        self.sequence.each_sum(|len, run| {
-            all.fingerprint = all.fingerprint.plus(offset.shift(run.fingerprint));
-            all.bytes += run.bytes;
-            offset.pass(len);
-        });
-        (self.fingerprint, self.bytes) = (all.fingerprint, all.bytes);
+        self.pop(ListEnd::Back, self.len() - range.end);
+        self.pop(ListEnd::Front, range.start);
     }
 
     /// Returns the tree nodes for lazy freeing.
-    pub(super) fn into_nodes(self) -> Nodes<Blob> {
-        self.sequence.into_nodes()
+    pub(super) fn into_nodes(self) -> Box<dyn IncrementalFree> {
+        self.0.into_nodes()
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        self.0.check_invariants();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::fingerprint::tests::sum_of;
+    use crate::state::packed_tests::Rng;
+    use crate::state::{Collection, Item, decode_item, encode_item, weight};
+    use proto::hlc::Timestamp;
 
-    fn blob(number: usize) -> Blob {
-        Blob::from(format!("element {} {}", number % 7, "y".repeat(number % 30)).as_bytes())
-    }
-
-    fn check(list: &List) {
-        let mut copy = List::default();
-        list.iter().for_each(|element| copy.push(ListEnd::Back, element.clone()));
-        assert_eq!((copy.sum(), copy.bytes()), (list.sum(), list.bytes()));
-        assert_eq!(&copy, list);
+    fn check(list: &List, model: &[Blob]) {
+        #[cfg(debug_assertions)]
+        list.check_invariants();
+        assert!(list.iter().eq(model.iter().map(Piece::from)));
+        assert!(list.iter().rev().eq(model.iter().rev().map(Piece::from)));
+        assert_eq!(list.sum(), sum_of(model.iter().map(Blob::as_slice)));
+        assert_eq!(list.weight(), model.iter().map(|it| weight::LIST_ELEMENT + it.weight()).sum::<u64>());
+        let item = Item::new(list.clone().into_value(), Timestamp(1), None);
+        assert!(model.is_empty() || decode_item(&encode_item(b"k", &item)) == Ok(item));
     }
 
     #[test]
-    fn fingerprint_is_independent_of_edit_history() {
+    fn a_list_matches_a_vector_of_blobs() {
+        for longest in [10, 2_200, 6_000] {
+            let (mut rng, mut list, mut model) = (Rng(longest as u64), List::default(), Vec::new());
+            for step in 0..1_500 {
+                let (element, at) = (Blob::from(rng.content(longest)), rng.below(model.len() + 1));
+                let end = [ListEnd::Front, ListEnd::Back][rng.below(2)];
+                let earlier = (step % 60 == 0).then(|| (list.clone(), model.clone()));
+                match rng.below(if step % 750 < 500 { 6 } else { 12 }) {
+                    0 => {
+                        let more: Vec<Blob> =
+                            (0..rng.below(80)).map(|_| rng.content(longest).into()).collect();
+                        list.push_all(end, more.iter().map(Piece::from));
+                        more.into_iter().for_each(|element| model.insert(end.index(model.len()), element));
+                    }
+                    1 => {
+                        list.push(end, element.clone());
+                        model.insert(end.index(model.len()), element);
+                    }
+                    2 | 3 => {
+                        list.insert(at, &element);
+                        model.insert(at, element);
+                    }
+                    4 if at < model.len() => {
+                        list.set(at, element.as_slice());
+                        model[at] = element;
+                    }
+                    6..=8 => {
+                        let share = [15, 500][rng.below(2)];
+                        let indices: Vec<usize> =
+                            (0..model.len()).filter(|_| rng.below(share) == 0).collect();
+                        list.remove_all(&indices);
+                        indices.iter().rev().for_each(|index| drop(model.remove(*index)));
+                    }
+                    9 => {
+                        let kept = at / 20..model.len() - (model.len() - at) / 20;
+                        list.retain(kept.clone());
+                        model = model[kept].to_vec();
+                    }
+                    _ => {
+                        list.pop(end, 1);
+                        drop(if end == ListEnd::Back {
+                            model.pop()
+                        } else {
+                            model.drain(..model.len().min(1)).next()
+                        });
+                    }
+                }
+                assert_eq!((list.len(), list.get(at)), (model.len(), model.get(at).map(Piece::from)));
+                if let Some((earlier, earlier_model)) = earlier {
+                    assert!(earlier.iter().eq(earlier_model.iter().map(Piece::from)), "a clone has changed");
+                    check(&list, &model);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn insertions_before_one_element_fill_their_leaves() {
         let mut list = List::default();
-        for number in 0..400 {
-            list.push(if number % 3 == 0 { ListEnd::Front } else { ListEnd::Back }, blob(number));
-        }
-        check(&list);
-        for number in 0..100 {
-            list.pop(if number % 2 == 0 { ListEnd::Front } else { ListEnd::Back });
-            list.set(number, blob(number + 1000));
-        }
-        check(&list);
-        list.insert(17, blob(5));
-        list.insert(0, blob(6));
-        list.remove_all(&[3, 4, 99, 200]);
-        check(&list);
-        list.retain(10..150);
-        assert_eq!(list.len(), 140);
-        check(&list);
-        (0..5_000).for_each(|number| list.push(ListEnd::Back, blob(number)));
-        list.retain(5..5_130);
-        check(&list);
-        list.set(700, blob(9));
-        list.retain(64..2_000);
-        assert_eq!(list.len(), 1_936);
-        check(&list);
-        list.retain(5..5);
-        assert!(list.is_empty() && list.bytes() == 0 && list.sum() == 0);
-        assert_eq!(list.pop(ListEnd::Back), None);
+        list.push_all(ListEnd::Back, std::iter::repeat_n(Piece::from(&[b'x'; 24][..]), 2_000));
+        let before = list.allocated_bytes();
+        (0..2_000).for_each(|step| list.insert(163 + step, &[b'y'; 24][..]));
+        assert!(list.allocated_bytes() < before * 9 / 4, "{before} and {} bytes", list.allocated_bytes());
+    }
+
+    #[test]
+    fn a_long_element_is_shared_with_replies() {
+        let (mut list, element) = (List::default(), Blob::from(vec![7; 5_000]));
+        list.push(ListEnd::Back, element.clone());
+        assert_eq!(list.get(0).map(|it| it.to_bytes().as_ptr()), Some(element.as_slice().as_ptr()));
     }
 
     #[test]
     fn fingerprint_depends_on_order() {
-        let of = |order: &[usize]| {
+        let of = |order: &[u8]| {
             let mut list = List::default();
-            order.iter().for_each(|&number| list.push(ListEnd::Back, blob(number)));
+            list.push_all(ListEnd::Back, order.chunks(1).map(Piece::from));
             list.sum()
         };
         assert_ne!(of(&[1, 2, 3]), of(&[2, 1, 3]));
@@ -333,14 +275,5 @@ mod tests {
             (a, b) = ([a.clone(), b.clone()].concat(), [b, a].concat());
             assert_ne!(of(&a), of(&b));
         }
-    }
-
-    #[test]
-    fn bases_have_inverses() {
-        for base in BASES {
-            assert!(base < PRIME && base > 1 << 58);
-            assert_eq!(multiply(base, power(base, PRIME - 2)), 1);
-        }
-        assert_eq!(multiply(PRIME - 1, PRIME - 1), 1);
     }
 }

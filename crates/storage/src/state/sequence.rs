@@ -416,20 +416,6 @@ impl<T: Summed> Sequence<T> {
         self.root.each_sum(&mut each);
     }
 
-    /// Computes the sum of the leaf with this index, so that a later [`Sequence::each_sum`] finds
-    /// it.
-    pub(super) fn sum_leaf(&self, index: usize) {
-        let mut node = &self.root;
-        let mut within = index;
-        while let Node::Inner(branches) = node {
-            let (at, rest) = place(branches, within, false);
-            (node, within) = (&branches[at].node, rest);
-        }
-        if let Node::Leaf(leaf) = node {
-            leaf.sum();
-        }
-    }
-
     /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Nodes<T> {
         Nodes(vec![self.root])

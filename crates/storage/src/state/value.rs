@@ -83,7 +83,7 @@ impl Value {
             Value::String(content) => return content.weight(),
             Value::Set(set) => set.0.weight(),
             Value::Hash(hash) => hash.weight(),
-            Value::List(list) => list.bytes(),
+            Value::List(list) => list.weight(),
             Value::SortedSet(sorted) => sorted.weight(),
             Value::Stream(stream) => stream.bytes(),
         };
@@ -131,7 +131,8 @@ impl Value {
             Value::Set(set) => set.0.check_invariants(),
             Value::Hash(hash) => hash.check_invariants(),
             Value::SortedSet(sorted) => sorted.check_invariants(),
-            Value::String(_) | Value::List(_) | Value::Stream(_) => {}
+            Value::List(list) => list.check_invariants(),
+            Value::String(_) | Value::Stream(_) => {}
         }
     }
 
@@ -141,9 +142,7 @@ impl Value {
             Value::String(_) => Vec::new(),
             Value::Set(set) => set.0.into_nodes(),
             Value::Hash(hash) => hash.into_nodes(),
-            Value::List(list) => {
-                Arc::into_inner(list).map(|list| Box::new(list.into_nodes()) as _).into_iter().collect()
-            }
+            Value::List(list) => Arc::into_inner(list).map(List::into_nodes).into_iter().collect(),
             Value::SortedSet(sorted) => sorted.into_nodes(),
             Value::Stream(stream) => Arc::into_inner(stream).map(Stream::into_nodes).unwrap_or_default(),
         }

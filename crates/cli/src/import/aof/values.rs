@@ -20,7 +20,7 @@ pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) 
         Value::String(content) => return sink(owner.part(1, Content::String(content.to_bytes()))),
         Value::List(list) => {
             collector = Collector::new(Some(owner), Kind::List, sink);
-            list.iter().try_for_each(|element| collector.add(text(element.into()), None))?;
+            list.iter().try_for_each(|element| collector.add(text(element), None))?;
         }
         Value::Set(set) => {
             collector = Collector::new(Some(owner), Kind::Set, sink);
