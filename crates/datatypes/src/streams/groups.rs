@@ -15,7 +15,7 @@ use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
-use storage::state::{Blob, Edited, Entry, Group, PendingEntry, ShardState, Stream};
+use storage::state::{Blob, Edited, EntryView, Group, PendingEntry, ShardState, Stream};
 
 fn needs_stream() -> Reply {
     Reply::error(
@@ -283,7 +283,7 @@ fn read_new(
     let ts = state.ts();
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let first = group.last.next().map_or(stream.len(), |next| stream.place(next));
-    let entries = as_many_as_fit(stream.entries().range(first..usize::MAX).take(reader.most), left_bytes);
+    let entries = as_many_as_fit(stream.range(first..usize::MAX).take(reader.most), left_bytes);
     let is_revised = reader.no_ack.is_revised();
     if entries.is_empty() || left_bytes == 0 {
         if is_revised {
@@ -346,7 +346,7 @@ fn read_held(
     Ok(Some(shown_entries))
 }
 
-fn claimed(entry: &Entry, only_ids: Flag) -> Reply {
+fn claimed(entry: EntryView<'_>, only_ids: Flag) -> Reply {
     if only_ids.is_on() { id_reply(entry.id) } else { shown(entry) }
 }
 

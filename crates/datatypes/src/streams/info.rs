@@ -29,7 +29,7 @@ pub(super) fn of_stream(state: &ShardState, key: &[u8]) -> Result<Reply, Reply> 
 pub(super) fn full(state: &ShardState, key: &[u8], count: u64, lag: Lag) -> Result<Reply, Reply> {
     let (stream, most) = (existing(state, key)?, at_most(count));
     let mut info = head(stream);
-    let entries = bounded(stream.entries().iter().take(most).map(shown))?;
+    let entries = bounded(stream.iter().take(most).map(shown))?;
     info.push((word("entries"), Reply::Array(entries)));
     let groups = bounded(stream.groups().map(|group| whole(group, lag(stream, group), most)))?;
     info.push((word("groups"), Reply::Array(groups)));

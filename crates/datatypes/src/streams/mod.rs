@@ -16,7 +16,7 @@ use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Edited, Entry, Group, ShardState, Stream};
+use storage::state::{Edited, Entry, EntryView, Group, Piece, ShardState, Stream};
 
 /// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(crate) const NODE_ENTRIES: usize = 100;
@@ -111,18 +111,18 @@ pub(crate) fn id_reply(id: StreamId) -> Reply {
 }
 
 /// `[id, [name, value, …]]`
-pub(crate) fn shown(entry: &Entry) -> Reply {
-    let pieces = entry.pieces().map(|piece| Reply::Bulk(Bytes::copy_from_slice(piece))).collect();
+pub(crate) fn shown(entry: EntryView<'_>) -> Reply {
+    let pieces = entry.pieces().map(Piece::to_bytes).map(Reply::Bulk).collect();
     Reply::Array(vec![id_reply(entry.id), Reply::Array(pieces)])
 }
 
 /// As many entries as fit in a reply, and at least one. The reader continues after the last one.
 pub(crate) fn as_many_as_fit<'a>(
-    entries: impl Iterator<Item = &'a Entry>,
+    entries: impl Iterator<Item = EntryView<'a>>,
     max_bytes: usize,
-) -> Vec<&'a Entry> {
+) -> Vec<EntryView<'a>> {
     let mut bytes = 0;
-    let fits = |entry: &&Entry| {
+    let fits = |entry: &EntryView<'_>| {
         let is_first = bytes == 0;
         bytes += entry.content_bytes() * 5 + 64;
         is_first || bytes <= max_bytes
@@ -203,8 +203,7 @@ fn excess(stream: &Stream, trim: Trim) -> usize {
     let in_first_node = (gone % NODE_ENTRIES as u64) as usize;
     let allowed = all.min(at_most(trim.limit));
     let whole_nodes = ((in_first_node + allowed) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(in_first_node);
-    let surplus_bytes =
-        || stream.entries().range(whole_nodes..allowed).map(Entry::content_bytes).sum::<usize>();
+    let surplus_bytes = || stream.range(whole_nodes..allowed).map(EntryView::content_bytes).sum::<usize>();
     if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
 }
 
@@ -296,7 +295,7 @@ fn set_id(
     newest_deleted: Option<StreamId>,
 ) -> Result<Reply, Reply> {
     let stream = look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
-    if stream.last().is_some_and(|entry| entry.id > last) {
+    if stream.last_id().is_some_and(|id| id > last) {
         return Err(Reply::error(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
         ));
@@ -328,7 +327,7 @@ fn range(
         return Ok(Reply::NilArray);
     }
     let end = last.next().map_or(stream.len(), |behind| stream.place(behind));
-    let entries = stream.entries().range(stream.place(first)..end.max(stream.place(first)));
+    let entries = stream.range(stream.place(first)..end);
     let most = at_most(count.unwrap_or(0));
     if is_reverse {
         bounded(entries.rev().take(most).map(shown)).map(Reply::Array)
@@ -347,7 +346,7 @@ fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u
             StreamCursor::End => None,
         };
         let Some(first) = first else { continue };
-        let entries = stream.entries().range(first..usize::MAX).take(at_most(count));
+        let entries = stream.range(first..usize::MAX).take(at_most(count));
         let entries = as_many_as_fit(entries, left_bytes);
         if !entries.is_empty() && left_bytes > 0 {
             let entries = Reply::Array(entries.into_iter().map(shown).collect());

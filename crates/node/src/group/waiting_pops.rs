@@ -213,7 +213,7 @@ fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
         (Awaited::Element, Some(Value::List(list))) => list.len(),
         (Awaited::Member, Some(Value::SortedSet(sorted))) => sorted.len(),
         (Awaited::Entry(after), Some(Value::Stream(stream)))
-            if stream.last().is_some_and(|entry| entry.id > *after) =>
+            if stream.last_id().is_some_and(|last| last > *after) =>
         {
             usize::MAX
         }

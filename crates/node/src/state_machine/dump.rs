@@ -10,7 +10,7 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use rdb::output::{Listpack, Payload};
-use storage::state::{Entry, Stream, Value, decode_item};
+use storage::state::{EntryView, Piece, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
@@ -97,7 +97,7 @@ fn id_bytes(id: StreamId) -> Vec<u8> {
 }
 
 fn of_stream(stream: &Stream) -> Payload {
-    let entries: Vec<&Entry> = stream.entries().iter().collect();
+    let entries: Vec<EntryView<'_>> = stream.iter().collect();
     let nodes = entries.chunks(NODE_ENTRIES);
     let mut payload = Payload::stream(nodes.len());
     for node in nodes {
@@ -137,13 +137,13 @@ fn of_stream(stream: &Stream) -> Payload {
 }
 
 /// A listpack of stream entries. Entries with the same field names as the first store only values.
-fn packed(entries: &[&Entry]) -> Vec<u8> {
-    let names = |entry: &Entry| entry.pieces().step_by(2).map(<[u8]>::to_vec).collect::<Vec<_>>();
-    let (first, common) = (entries[0].id, names(entries[0]));
+fn packed<'a>(entries: &[EntryView<'a>]) -> Vec<u8> {
+    let names = |entry: &EntryView<'a>| entry.pieces().step_by(2).collect::<Vec<Piece<'a>>>();
+    let (first, common) = (entries[0].id, names(&entries[0]));
     let mut pack = Listpack::default();
     // The counts of entries, deleted entries and shared fields.
     [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));
-    common.iter().for_each(|name| pack.text(name));
+    common.iter().for_each(|name| pack.text(name.as_slice()));
     pack.number(0);
     for entry in entries {
         let is_like_first = names(entry) == common;
@@ -152,11 +152,11 @@ fn packed(entries: &[&Entry]) -> Vec<u8> {
         pack.number(entry.id.number.wrapping_sub(first.number) as i64);
         let fields = entry.pieces().count() / 2;
         if is_like_first {
-            entry.pieces().skip(1).step_by(2).for_each(|value| pack.text(value));
+            entry.pieces().skip(1).step_by(2).for_each(|value| pack.text(value.as_slice()));
             pack.number(fields as i64 + 3);
         } else {
             pack.number(fields as i64);
-            entry.pieces().for_each(|piece| pack.text(piece));
+            entry.pieces().for_each(|piece| pack.text(piece.as_slice()));
             pack.number(2 * fields as i64 + 4);
         }
     }

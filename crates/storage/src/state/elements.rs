@@ -22,7 +22,7 @@ use super::item::{ItemError, number, piece};
 use super::packed::Row;
 use super::pairs::{Pair, Paired};
 use super::piece::Piece;
-use super::sequence::{Iter, Nodes, Sequence, Summed};
+use super::sequence::{Iter, Nodes, Sequence};
 use super::slot::position_of;
 use super::sorted_set::score_in;
 use super::weight;
@@ -33,7 +33,7 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// An element with a name that is unique in its collection.
-pub(super) trait Element: Summed + PartialEq {
+pub(super) trait Element: Clone + PartialEq {
     /// The weight of an element without its content.
     const WEIGHT: u64;
     /// Whether it has a value or a score besides its name.
@@ -54,18 +54,6 @@ pub(super) trait Element: Summed + PartialEq {
     /// [`ItemError`] if there is no valid element.
     fn decode(input: &mut &[u8]) -> Result<Self, ItemError>;
 }
-
-macro_rules! without_sum {
-    ($($element:ty)*) => {
-        $(impl Summed for $element {
-            type Sum = ();
-
-            fn sum(_: &[Self]) {}
-        })*
-    };
-}
-
-without_sum! { Member Field Scored }
 
 /// A member of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -254,7 +242,7 @@ fn weight_of<E: Element>(element: &E) -> u64 {
 
 /// A collection of named elements.
 #[derive(Clone, Debug)]
-pub(super) struct Elements<E: Summed> {
+pub(super) struct Elements<E: Clone> {
     sequence: Sequence<E>,
     sum: u128,
     weight: u64,

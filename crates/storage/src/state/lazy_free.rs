@@ -11,7 +11,7 @@
 
 use super::expiries::Due;
 use super::item::Item;
-use super::sequence::{Nodes, Summed};
+use super::sequence::Nodes;
 use super::slot::SlotState;
 use super::value::Value;
 use std::collections::{BTreeMap, VecDeque};
@@ -27,10 +27,7 @@ pub(super) trait IncrementalFree: Send {
     fn free(&mut self, steps: &mut usize) -> bool;
 }
 
-impl<T: Summed + Send + Sync + 'static> IncrementalFree for Nodes<T>
-where
-    T::Sum: Send + Sync,
-{
+impl<T: Clone + Send + Sync + 'static> IncrementalFree for Nodes<T> {
     fn free(&mut self, steps: &mut usize) -> bool {
         Nodes::free(self, steps)
     }

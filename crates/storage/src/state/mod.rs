@@ -52,12 +52,16 @@ mod rope;
 mod sampling;
 mod sequence;
 mod set;
+#[cfg(test)]
+mod shape_tests;
 mod shared_names;
 mod slot;
 mod sorted_set;
 mod sorted_tree;
 mod stream;
+mod stream_entry;
 mod stream_group;
+mod stream_leaf;
 mod value;
 mod weight;
 
@@ -72,11 +76,12 @@ pub use pairs::Pair;
 pub use past::Past;
 pub use piece::Piece;
 pub use prefetch::prefetch;
-pub use sequence::{Iter, Sequence, Summed};
+pub use sequence::{Iter, Sequence};
 pub use set::Set;
 pub use slot::SlotState;
 pub use sorted_set::{Ranked, SortedSet};
-pub use stream::{Counters, Entry, EntrySum, Stream};
+pub use stream::{Counters, Stream};
+pub use stream_entry::{Entry, EntryView};
 pub use stream_group::{Consumer, Group, PendingEntry};
 pub use value::{Collection, Value};
 

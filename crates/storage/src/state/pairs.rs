@@ -10,7 +10,6 @@ use super::elements::{Element, Elements, scan_step};
 use super::lazy_free::IncrementalFree;
 use super::packed::{Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
-use super::sequence::Summed;
 use super::slot::position_of;
 use super::weight;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ impl Pair<'_> {
 }
 
 /// An element that is a name with a value. The value of a set's member is empty.
-pub(super) trait Paired: Element + Summed<Sum = ()> + Send + Sync + 'static {
+pub(super) trait Paired: Element + Send + Sync + 'static {
     fn of(pair: Pair<'_>) -> Self;
     fn pair(&self) -> Pair<'_>;
 }

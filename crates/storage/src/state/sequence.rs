@@ -1,4 +1,5 @@
-//! A persistent, indexable sequence. Every collection is built on it.
+//! A persistent, indexable sequence. Large sets, hashes and sorted sets, and the pending
+//! entries of streams, are built on it.
 //!
 //! It is a tree whose leaves hold runs of elements and whose inner nodes count the elements below
 //! them. Access, insertion and removal by index, and binary search in a sorted sequence, cost O(log
@@ -8,91 +9,57 @@
 //! and the current one therefore differ by a few nodes, however large the collection is. No write
 //! copies more than `LEAF_ITEMS` elements and a few times `FAN` pointers.
 //!
-//! A leaf caches the sum of its elements ([`Summed`]) until it changes, so that a list can be
-//! trimmed without reading every element. The sum is computed when the leaf fills up, or on demand.
-//!
 //! Invariants: only the root may be empty. A branch's count is the number of elements below it. A
 //! small node is merged with a sibling if both fit into one, so removals do not leave many tiny
 //! nodes. The shape depends on the history, but no result depends on the shape.
 //!
-//! `elements`, `list` and `sorted_set` add ordering, digests and encodings.
+//! `elements` and `sorted_tree` add ordering, digests and encodings.
 
-use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// Elements of a full leaf.
 const LEAF_ITEMS: usize = 64;
 /// Branches of a full inner node.
 const FAN: usize = 32;
 
-/// Elements whose runs have a sum.
-pub trait Summed: Clone {
-    /// The sum of a run; `()` if the collection needs none.
-    type Sum: Clone + fmt::Debug;
-    /// Computes the sum of a run.
-    fn sum(run: &[Self]) -> Self::Sum;
-}
-
 #[derive(Clone, Debug)]
-struct Leaf<T: Summed> {
-    items: Vec<T>,
-    /// Empty after each change.
-    sum: OnceLock<T::Sum>,
-}
-
-impl<T: Summed> Leaf<T> {
-    fn new(items: Vec<T>) -> Leaf<T> {
-        Leaf { items, sum: OnceLock::new() }
-    }
-
-    fn items_mut(&mut self) -> &mut Vec<T> {
-        self.sum.take();
-        &mut self.items
-    }
-
-    fn sum(&self) -> &T::Sum {
-        self.sum.get_or_init(|| T::sum(&self.items))
-    }
-}
-
-#[derive(Clone, Debug)]
-enum Node<T: Summed> {
-    Leaf(Leaf<T>),
+enum Node<T: Clone> {
+    Leaf(Vec<T>),
     Inner(Vec<Branch<T>>),
 }
 
 #[derive(Clone, Debug)]
-struct Branch<T: Summed> {
+struct Branch<T: Clone> {
     count: usize,
     node: Arc<Node<T>>,
 }
 
 /// A persistent sequence.
 #[derive(Clone, Debug)]
-pub struct Sequence<T: Summed> {
+pub struct Sequence<T: Clone> {
     root: Node<T>,
     len: usize,
 }
 
-impl<T: Summed> Default for Sequence<T> {
+impl<T: Clone> Default for Sequence<T> {
     fn default() -> Self {
-        Sequence { root: Node::Leaf(Leaf::new(Vec::new())), len: 0 }
+        Sequence { root: Node::Leaf(Vec::new()), len: 0 }
     }
 }
 
-impl<T: Summed + PartialEq> PartialEq for Sequence<T> {
+impl<T: Clone + PartialEq> PartialEq for Sequence<T> {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len && self.iter().eq(other.iter())
     }
 }
 
-impl<T: Summed + Eq> Eq for Sequence<T> {}
+impl<T: Clone + Eq> Eq for Sequence<T> {}
 
-impl<T: Summed> Node<T> {
+impl<T: Clone> Node<T> {
     fn count(&self) -> usize {
         match self {
-            Node::Leaf(leaf) => leaf.items.len(),
+            Node::Leaf(items) => items.len(),
             Node::Inner(branches) => branches.iter().map(|branch| branch.count).sum(),
         }
     }
@@ -100,7 +67,7 @@ impl<T: Summed> Node<T> {
     /// The number of elements or branches in this node, and its capacity.
     fn width(&self) -> (usize, usize) {
         match self {
-            Node::Leaf(leaf) => (leaf.items.len(), LEAF_ITEMS),
+            Node::Leaf(items) => (items.len(), LEAF_ITEMS),
             Node::Inner(branches) => (branches.len(), FAN),
         }
     }
@@ -108,7 +75,7 @@ impl<T: Summed> Node<T> {
     /// The first element below this node; `None` only in an empty sequence.
     fn first(&self) -> Option<&T> {
         match self {
-            Node::Leaf(leaf) => leaf.items.first(),
+            Node::Leaf(items) => items.first(),
             Node::Inner(branches) => branches.first()?.node.first(),
         }
     }
@@ -116,20 +83,12 @@ impl<T: Summed> Node<T> {
     /// Inserts before this index. If the node splits, returns its new right sibling.
     fn insert(&mut self, index: usize, value: T) -> Option<Node<T>> {
         match self {
-            Node::Leaf(leaf) => {
-                let items = leaf.items_mut();
+            Node::Leaf(items) => {
                 if items.len() == items.capacity() {
                     items.reserve_exact(2.max(items.len() / 4));
                 }
                 items.insert(index, value);
-                let right = Leaf::new(split_if_full(items, index, LEAF_ITEMS)?);
-                // If the sequence grows at an end, the fuller of the two does not change again.
-                if leaf.items.len() > right.items.len() {
-                    leaf.sum()
-                } else {
-                    right.sum()
-                };
-                Some(Node::Leaf(right))
+                split_if_full(items, index, LEAF_ITEMS).map(Node::Leaf)
             }
             Node::Inner(branches) => {
                 let (at, index) = place(branches, index, true);
@@ -146,8 +105,7 @@ impl<T: Summed> Node<T> {
 
     fn remove(&mut self, index: usize) -> T {
         match self {
-            Node::Leaf(leaf) => {
-                let items = leaf.items_mut();
+            Node::Leaf(items) => {
                 let value = items.remove(index);
                 if items.len() < items.capacity() / 2 {
                     items.shrink_to(items.len() + items.len() / 4);
@@ -171,7 +129,7 @@ impl<T: Summed> Node<T> {
 
     fn get_mut(&mut self, index: usize) -> &mut T {
         match self {
-            Node::Leaf(leaf) => &mut leaf.items_mut()[index],
+            Node::Leaf(items) => &mut items[index],
             Node::Inner(branches) => {
                 let (at, index) = place(branches, index, false);
                 Arc::make_mut(&mut branches[at].node).get_mut(index)
@@ -182,34 +140,9 @@ impl<T: Summed> Node<T> {
     /// Appends the content of another node of the same height.
     fn absorb(&mut self, other: Node<T>) {
         match (self, other) {
-            (Node::Leaf(leaf), Node::Leaf(more)) => leaf.items_mut().extend(more.items),
+            (Node::Leaf(items), Node::Leaf(more)) => items.extend(more),
             (Node::Inner(branches), Node::Inner(more)) => branches.extend(more),
             _ => unreachable!("siblings have the same height"),
-        }
-    }
-
-    /// Keeps only the elements at these indexes. There must be at least one.
-    fn keep(&mut self, range: Range<usize>) {
-        match self {
-            Node::Leaf(leaf) => {
-                let items = leaf.items_mut();
-                items.truncate(range.end);
-                items.drain(..range.start);
-                items.shrink_to_fit();
-            }
-            Node::Inner(branches) => {
-                let mut start = 0;
-                branches.retain_mut(|branch| {
-                    let (from, count) = (start, branch.count);
-                    start += count;
-                    let kept = range.start.clamp(from, start) - from..range.end.clamp(from, start) - from;
-                    if !kept.is_empty() && kept.len() < count {
-                        branch.count = kept.len();
-                        Arc::make_mut(&mut branch.node).keep(kept.clone());
-                    }
-                    !kept.is_empty()
-                });
-            }
         }
     }
 
@@ -217,9 +150,9 @@ impl<T: Summed> Node<T> {
     /// least one element must remain.
     fn remove_all(&mut self, indices: &[usize], mut start: usize) {
         match self {
-            Node::Leaf(leaf) => {
+            Node::Leaf(items) => {
                 let (mut at, mut next) = (start, indices.iter().peekable());
-                leaf.items_mut().retain(|_| {
+                items.retain(|_| {
                     at += 1;
                     next.next_if(|index| **index == at - 1).is_none()
                 });
@@ -246,18 +179,11 @@ impl<T: Summed> Node<T> {
             }
         }
     }
-
-    fn each_sum(&self, each: &mut impl FnMut(usize, &T::Sum)) {
-        match self {
-            Node::Leaf(leaf) => each(leaf.items.len(), leaf.sum()),
-            Node::Inner(branches) => branches.iter().for_each(|branch| branch.node.each_sum(each)),
-        }
-    }
 }
 
 /// The branch of the element at this index, and the element's index in there. With `before`, the
 /// end of a branch is allowed too, to insert there.
-fn place<T: Summed>(branches: &[Branch<T>], mut index: usize, before: bool) -> (usize, usize) {
+fn place<T: Clone>(branches: &[Branch<T>], mut index: usize, before: bool) -> (usize, usize) {
     for (at, branch) in branches.iter().enumerate() {
         if index < branch.count || before && index == branch.count {
             return (at, index);
@@ -287,7 +213,7 @@ fn split_if_full<U>(items: &mut Vec<U>, index: usize, capacity: usize) -> Option
 
 /// Merges the branch with a sibling if it is less than a quarter full, and the two fill at most
 /// three quarters of one node.
-fn join_if_small<T: Summed>(branches: &mut Vec<Branch<T>>, at: usize) {
+fn join_if_small<T: Clone>(branches: &mut Vec<Branch<T>>, at: usize) {
     let (width, capacity) = branches[at].node.width();
     if width >= capacity / 4 {
         return;
@@ -307,7 +233,7 @@ fn join_if_small<T: Summed>(branches: &mut Vec<Branch<T>>, at: usize) {
     Arc::make_mut(&mut branches[left].node).absorb(Arc::unwrap_or_clone(right.node));
 }
 
-impl<T: Summed> Sequence<T> {
+impl<T: Clone> Sequence<T> {
     /// The number of elements.
     pub fn len(&self) -> usize {
         self.len
@@ -370,7 +296,7 @@ impl<T: Summed> Sequence<T> {
     fn lower(&mut self) {
         while let Node::Inner(branches) = &mut self.root {
             match &mut branches[..] {
-                [] => self.root = Node::Leaf(Leaf::new(Vec::new())),
+                [] => self.root = Node::Leaf(Vec::new()),
                 [_] => {
                     let only = branches.pop().expect("there is one");
                     self.root = Arc::unwrap_or_clone(only.node);
@@ -378,21 +304,6 @@ impl<T: Summed> Sequence<T> {
                 _ => break,
             }
         }
-    }
-
-    /// Keeps only the elements at these indexes. The others are not read.
-    ///
-    /// # Panics
-    /// If the range goes beyond the end.
-    pub fn keep(&mut self, range: Range<usize>) {
-        assert!(range.end <= self.len, "{range:?} goes beyond the end of {} elements", self.len);
-        if range.is_empty() {
-            *self = Sequence::default();
-            return;
-        }
-        self.len = range.len();
-        self.root.keep(range);
-        self.lower();
     }
 
     /// Removes the elements at these ascending indexes. It visits each node on the way once.
@@ -411,11 +322,6 @@ impl<T: Summed> Sequence<T> {
         self.lower();
     }
 
-    /// Calls `each` with the length and the sum of every leaf, in order.
-    pub(super) fn each_sum(&self, mut each: impl FnMut(usize, &T::Sum)) {
-        self.root.each_sum(&mut each);
-    }
-
     /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Nodes<T> {
         Nodes(vec![self.root])
@@ -426,7 +332,7 @@ impl<T: Summed> Sequence<T> {
         let (mut node, mut passed) = (&self.root, 0);
         loop {
             match node {
-                Node::Leaf(leaf) => return passed + leaf.items.partition_point(&before),
+                Node::Leaf(items) => return passed + items.partition_point(&before),
                 Node::Inner(branches) => {
                     let starts_before = |branch: &Branch<T>| branch.node.first().is_some_and(&before);
                     let at = branches.partition_point(starts_before).saturating_sub(1);
@@ -445,7 +351,7 @@ impl<T: Summed> Sequence<T> {
         let (mut node, mut within) = (&self.root, index);
         loop {
             match node {
-                Node::Leaf(leaf) => return Some((&leaf.items, index - within)),
+                Node::Leaf(items) => return Some((items, index - within)),
                 Node::Inner(branches) => {
                     let (at, rest) = place(branches, within, false);
                     (node, within) = (&branches[at].node, rest);
@@ -467,7 +373,7 @@ impl<T: Summed> Sequence<T> {
     }
 }
 
-impl<T: Summed> FromIterator<T> for Sequence<T> {
+impl<T: Clone> FromIterator<T> for Sequence<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         let mut sequence = Sequence::default();
         items.into_iter().for_each(|item| sequence.push(item));
@@ -478,7 +384,7 @@ impl<T: Summed> FromIterator<T> for Sequence<T> {
 /// Iterates over elements of a [`Sequence`]. It keeps a leaf for each end, so that a step costs as
 /// much as in a slice.
 #[derive(Clone, Debug)]
-pub struct Iter<'a, T: Summed> {
+pub struct Iter<'a, T: Clone> {
     sequence: &'a Sequence<T>,
     next: usize,
     end: usize,
@@ -490,7 +396,7 @@ fn within<T>((items, start): (&[T], usize), index: usize) -> Option<&T> {
     items.get(index.checked_sub(start)?)
 }
 
-impl<'a, T: Summed> Iterator for Iter<'a, T> {
+impl<'a, T: Clone> Iterator for Iter<'a, T> {
     type Item = &'a T;
 
     fn next(&mut self) -> Option<&'a T> {
@@ -510,7 +416,7 @@ impl<'a, T: Summed> Iterator for Iter<'a, T> {
     }
 }
 
-impl<'a, T: Summed> DoubleEndedIterator for Iter<'a, T> {
+impl<'a, T: Clone> DoubleEndedIterator for Iter<'a, T> {
     fn next_back(&mut self) -> Option<&'a T> {
         if self.next >= self.end {
             return None;
@@ -523,12 +429,12 @@ impl<'a, T: Summed> DoubleEndedIterator for Iter<'a, T> {
     }
 }
 
-impl<T: Summed> ExactSizeIterator for Iter<'_, T> {}
+impl<T: Clone> ExactSizeIterator for Iter<'_, T> {}
 
 /// Nodes that no sequence needs, to be freed a few at a time.
-pub(super) struct Nodes<T: Summed>(Vec<Node<T>>);
+pub(super) struct Nodes<T: Clone>(Vec<Node<T>>);
 
-impl<T: Summed> Nodes<T> {
+impl<T: Clone> Nodes<T> {
     /// Frees nodes until `steps` reaches 0, at one step per element or branch. Nodes shared with
     /// another sequence are kept. Returns whether the queue is empty.
     pub(super) fn free(&mut self, steps: &mut usize) -> bool {
@@ -546,24 +452,7 @@ impl<T: Summed> Nodes<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    impl Summed for u32 {
-        type Sum = u64;
-
-        fn sum(run: &[u32]) -> u64 {
-            run.iter().map(|number| u64::from(*number)).sum()
-        }
-    }
-
-    /// A seeded generator, so that failures are reproducible.
-    struct Rng(u64);
-
-    impl Rng {
-        fn below(&mut self, bound: usize) -> usize {
-            self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (self.0 >> 33) as usize % bound
-        }
-    }
+    use crate::state::packed_tests::Rng;
 
     fn check(sequence: &Sequence<u32>, model: &[u32]) {
         assert_eq!(sequence.len(), model.len());
@@ -571,9 +460,6 @@ mod tests {
         assert!(sequence.iter().rev().eq(model.iter().rev()));
         check_node(&sequence.root, true);
         assert_eq!(sequence.root.count(), model.len());
-        let (mut len, mut sum) = (0, 0);
-        sequence.each_sum(|run, of_run| (len, sum) = (len + run, sum + of_run));
-        assert_eq!((len, sum), (model.len(), u32::sum(model)));
     }
 
     /// Checks the invariants, and returns the height.
@@ -658,7 +544,7 @@ mod tests {
     fn a_change_of_a_copy_leaves_the_original_and_nearly_all_nodes_alone() {
         fn leaves(node: &Node<u32>, into: &mut Vec<*const u32>) {
             match node {
-                Node::Leaf(leaf) => into.push(leaf.items.as_ptr()),
+                Node::Leaf(items) => into.push(items.as_ptr()),
                 Node::Inner(branches) => branches.iter().for_each(|branch| leaves(&branch.node, into)),
             }
         }
@@ -684,32 +570,8 @@ mod tests {
             sequence.remove_all(&indices);
             let left = |index: &u32| indices.binary_search(&(*index as usize)).is_err();
             check(&sequence, &(0..len).filter(left).collect::<Vec<_>>());
-            for (start, end) in
-                [(0, len), (0, len / 2), (len / 3, len), (len / 3, len / 3 + 1), (len / 2, len / 2)]
-            {
-                let mut sequence = original.clone();
-                sequence.keep(start as usize..end as usize);
-                check(&sequence, &(start..end).collect::<Vec<_>>());
-            }
             check(&original, &(0..len).collect::<Vec<_>>());
         }
-    }
-
-    #[test]
-    fn a_list_that_grows_at_an_end_has_nearly_all_its_sums() {
-        fn missing(node: &Node<u32>) -> usize {
-            match node {
-                Node::Leaf(leaf) => usize::from(leaf.sum.get().is_none()),
-                Node::Inner(branches) => branches.iter().map(|branch| missing(&branch.node)).sum(),
-            }
-        }
-        let back: Sequence<u32> = (0..10_000).collect();
-        let mut front = Sequence::default();
-        (0..10_000).for_each(|number| front.insert(0, number));
-        assert!(missing(&back.root) <= 1 && missing(&front.root) <= 1);
-        let mut cut = back.clone();
-        cut.keep(100..9_000);
-        assert!(missing(&cut.root) <= 2);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::allocation;
 use super::blob::Blob;
 use super::elements::{Element, Elements, Scored};
 use super::lazy_free::IncrementalFree;
-use super::sequence::{Sequence, Summed};
+use super::sequence::Sequence;
 use proto::score::Score;
 use std::ops::Range;
 
@@ -22,12 +22,6 @@ pub(super) struct ByScore {
     pub(super) score: Score,
     /// Its name.
     pub(super) name: Blob,
-}
-
-impl Summed for ByScore {
-    type Sum = ();
-
-    fn sum(_: &[ByScore]) {}
 }
 
 /// Scored members in both orders.

@@ -16,84 +16,25 @@
 //! pending   | 5  | group | consumer | id | delivered at ms u64 le | delivery count u64 le
 //! ```
 //!
-//! `stream_group` implements consumer groups, and `datatypes` the commands.
+//! The entries are in a tree (`rope`) of packed leaves (`stream_leaf`). `stream_group` implements
+//! consumer groups, and `datatypes` the commands.
 
 use super::blob::Blob;
 use super::elements::put_piece;
 use super::item::{ItemError, number, piece};
 use super::lazy_free::IncrementalFree;
-use super::sequence::{Sequence, Summed};
+use super::rope::{Leaf, Rope};
+use super::stream_entry::{ENTRY_TAG, Entry, EntryView};
 use super::stream_group::{Consumer, Group, PendingEntry};
-use super::weight;
+use super::stream_leaf::StreamLeaf;
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128;
-
-/// Removing one entry costs about as much as summing the leaves of this many entries.
-const TRIM_COST_RATIO: usize = 200;
-
-/// A stream entry: an ID and its field-value pairs, in their original order.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// Its id.
-    pub id: StreamId,
-    /// Alternating names and values, each with a length prefix.
-    content: Blob,
-}
-
-impl Entry {
-    /// An entry of these names and values. Copies them.
-    pub fn new<'a>(id: StreamId, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Entry {
-        let mut content = Vec::new();
-        for piece in fields.flat_map(|(name, value)| [name, value]) {
-            content.put_u32_le(u32::try_from(piece.len()).expect("pieces are bounded"));
-            content.put_slice(piece);
-        }
-        Entry { id, content: Blob::from(content) }
-    }
-
-    /// Alternating names and values.
-    pub fn pieces(&self) -> impl Iterator<Item = &[u8]> {
-        let mut rest = self.content.as_slice();
-        std::iter::from_fn(move || {
-            let (length, behind) = rest.split_first_chunk::<4>()?;
-            let (piece, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            rest = behind;
-            Some(piece)
-        })
-    }
-
-    /// The approximate size of the names and values.
-    pub fn content_bytes(&self) -> usize {
-        self.content.as_slice().len()
-    }
-}
-
-/// The digest and the bytes of a run of entries.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct EntrySum {
-    digest: u128,
-    bytes: u64,
-}
-
-impl Summed for Entry {
-    type Sum = EntrySum;
-
-    fn sum(run: &[Entry]) -> EntrySum {
-        run.iter().fold(EntrySum::default(), |sum, entry| EntrySum {
-            digest: sum.digest.wrapping_add(Part::Entry(entry.clone()).digest()),
-            bytes: sum.bytes + bytes_of(entry),
-        })
-    }
-}
-
-fn bytes_of(entry: &Entry) -> u64 {
-    weight::STREAM_ENTRY + entry.content.weight()
-}
 
 /// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -142,11 +83,7 @@ impl Part {
                     out.put_u64_le(modified_at.0);
                 }
             }
-            Part::Entry(entry) => {
-                out.put_u8(2);
-                put_id(out, entry.id);
-                put_piece(out, entry.content.as_slice());
-            }
+            Part::Entry(entry) => entry.view().encode(out),
             Part::Group { name, last, read } => {
                 out.put_u8(3);
                 put_piece(out, name.as_slice());
@@ -179,7 +116,7 @@ impl Part {
                 (_, 0) => return Err(ItemError::Flags),
                 (counters, modified_at) => Part::Counters(counters, Timestamp(modified_at)),
             },
-            2 => Part::Entry(Entry {
+            tag if tag == u64::from(ENTRY_TAG) => Part::Entry(Entry {
                 id: take_id(input)?,
                 content: Blob::from(piece(input, MAX_VALUE_BYTES)?),
             }),
@@ -211,19 +148,29 @@ impl Part {
 }
 
 /// The content of a stream.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Stream {
     counters: Counters,
     /// `Item::modified_at`, as of the latest quiet change. It counts only while the item is quiet.
     modified_at: Timestamp,
-    entries: Sequence<Entry>,
+    entries: Rope<StreamLeaf>,
     groups: BTreeMap<Blob, Arc<Group>>,
-    /// The digests of all entries and groups.
-    sum: u128,
-    bytes: u64,
+    /// The digests of the groups.
+    group_sum: u128,
+    group_weight: u64,
     /// The parts of a continuation record, until they are joined to their stream.
     unjoined: Vec<Part>,
 }
+
+impl PartialEq for Stream {
+    fn eq(&self, other: &Stream) -> bool {
+        (self.counters, self.modified_at, self.sum()) == (other.counters, other.modified_at, other.sum())
+            && (&self.groups, &self.unjoined) == (&other.groups, &other.unjoined)
+            && self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Stream {}
 
 impl Stream {
     /// The number of entries.
@@ -233,12 +180,22 @@ impl Stream {
 
     /// Whether it has no entry.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.len() == 0
     }
 
-    /// The entries in the order of their ids.
-    pub fn entries(&self) -> &Sequence<Entry> {
-        &self.entries
+    /// The entry with this index in the order of IDs.
+    pub fn at(&self, index: usize) -> Option<EntryView<'_>> {
+        self.range(index..usize::MAX).next()
+    }
+
+    /// The entries with these indexes. Indexes beyond the end are left out.
+    pub fn range(&self, range: Range<usize>) -> impl DoubleEndedIterator<Item = EntryView<'_>> {
+        self.entries.range(range)
+    }
+
+    /// All entries, in the order of their IDs.
+    pub fn iter(&self) -> impl Iterator<Item = EntryView<'_>> {
+        self.range(0..usize::MAX)
     }
 
     /// Its counters.
@@ -259,24 +216,36 @@ impl Stream {
         self.modified_at = version;
     }
 
+    /// The first entry with this ID or a greater one, and its index.
+    fn seek(&self, id: StreamId) -> Option<(usize, EntryView<'_>)> {
+        self.last_id().filter(|last| id <= *last)?;
+        let (leaf, start) = self.entries.find(|run, _| run.digest.last < id);
+        (start..).zip(leaf.items_from(0)).find(|(_, entry)| entry.id >= id)
+    }
+
     /// The number of entries before this id, whether or not there is one with it.
     pub fn place(&self, id: StreamId) -> usize {
-        self.entries.partition_point(|entry| entry.id < id)
+        self.seek(id).map_or(self.len(), |(index, _)| index)
     }
 
     /// The entry with this id.
-    pub fn get(&self, id: StreamId) -> Option<&Entry> {
-        self.entries.get(self.place(id)).filter(|entry| entry.id == id)
+    pub fn get(&self, id: StreamId) -> Option<EntryView<'_>> {
+        self.seek(id).map(|(_, entry)| entry).filter(|entry| entry.id == id)
     }
 
     /// The first entry.
-    pub fn first(&self) -> Option<&Entry> {
-        self.entries.get(0)
+    pub fn first(&self) -> Option<EntryView<'_>> {
+        self.at(0)
     }
 
     /// The last entry.
-    pub fn last(&self) -> Option<&Entry> {
-        self.entries.get(self.len().checked_sub(1)?)
+    pub fn last(&self) -> Option<EntryView<'_>> {
+        self.at(self.len().checked_sub(1)?)
+    }
+
+    /// The ID of the last entry. This reads no leaf.
+    pub fn last_id(&self) -> Option<StreamId> {
+        (!self.is_empty()).then(|| self.entries.totals().digest.last)
     }
 
     /// Appends an entry.
@@ -291,52 +260,20 @@ impl Stream {
     }
 
     fn append(&mut self, entry: Entry) {
-        self.bytes += bytes_of(&entry);
-        self.sum = self.sum.wrapping_add(Part::Entry(entry.clone()).digest());
-        self.entries.push(entry);
-    }
-
-    fn forget(&mut self, entry: &Entry) {
-        self.bytes -= bytes_of(entry);
-        self.sum = self.sum.wrapping_sub(Part::Entry(entry.clone()).digest());
+        self.entries.edit(self.len(), |leaf, _| leaf.push(entry).into_iter().collect());
     }
 
     /// Deletes the entry with this id. Returns whether there was one.
     pub fn remove(&mut self, id: StreamId) -> bool {
-        let place = self.place(id);
-        if self.entries.get(place).is_none_or(|entry| entry.id != id) {
-            return false;
-        }
-        let entry = self.entries.remove(place);
-        self.forget(&entry);
+        let Some((index, _)) = self.seek(id).filter(|(_, entry)| entry.id == id) else { return false };
+        self.entries.remove(index..index + 1);
         self.counters.newest_deleted = self.counters.newest_deleted.max(id);
         true
     }
 
-    /// Removes the oldest `count` entries. A large trim does not read them.
+    /// Removes the oldest `count` entries. It reads only those in the first leaf that remains.
     pub fn trim(&mut self, count: usize) {
-        let count = count.min(self.len());
-        if count <= 64 + self.len() / TRIM_COST_RATIO {
-            for _ in 0..count {
-                let entry = self.entries.remove(0);
-                self.forget(&entry);
-            }
-            return;
-        }
-        let before = self.sum_of_entries();
-        self.entries.keep(count..self.entries.len());
-        let after = self.sum_of_entries();
-        self.sum = self.sum.wrapping_sub(before.digest).wrapping_add(after.digest);
-        self.bytes = self.bytes - before.bytes + after.bytes;
-    }
-
-    fn sum_of_entries(&self) -> EntrySum {
-        let mut all = EntrySum::default();
-        self.entries.each_sum(|_, run| {
-            all.digest = all.digest.wrapping_add(run.digest);
-            all.bytes += run.bytes;
-        });
-        all
+        self.entries.remove(0..count.min(self.len()));
     }
 
     /// The groups, by name.
@@ -351,8 +288,8 @@ impl Stream {
 
     /// Adds a group, which must not exist yet.
     pub fn add_group(&mut self, group: Group) {
-        self.sum = self.sum.wrapping_add(group.sum());
-        self.bytes += group.bytes();
+        self.group_sum = self.group_sum.wrapping_add(group.sum());
+        self.group_weight += group.bytes();
         self.groups.insert(group.name().clone(), Arc::new(group));
     }
 
@@ -361,32 +298,33 @@ impl Stream {
         let group = Arc::make_mut(self.groups.get_mut(&Blob::from(name))?);
         let (sum, bytes) = (group.sum(), group.bytes());
         let result = change(group);
-        self.sum = self.sum.wrapping_sub(sum).wrapping_add(group.sum());
-        self.bytes = self.bytes - bytes + group.bytes();
+        self.group_sum = self.group_sum.wrapping_sub(sum).wrapping_add(group.sum());
+        self.group_weight = self.group_weight - bytes + group.bytes();
         Some(result)
     }
 
     /// Removes a group. Returns whether there was one.
     pub fn remove_group(&mut self, name: &[u8]) -> bool {
         let Some(group) = self.groups.remove(&Blob::from(name)) else { return false };
-        self.sum = self.sum.wrapping_sub(group.sum());
-        self.bytes -= group.bytes();
+        self.group_sum = self.group_sum.wrapping_sub(group.sum());
+        self.group_weight -= group.bytes();
         true
     }
 
     /// The digest of all parts.
     pub(super) fn sum(&self) -> u128 {
-        self.sum.wrapping_add(Part::Counters(self.counters, self.modified_at).digest())
+        let counters = Part::Counters(self.counters, self.modified_at).digest();
+        counters.wrapping_add(self.entries.totals().digest.sum).wrapping_add(self.group_sum)
     }
 
     /// The weight of the entries and groups.
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+    pub(super) fn weight(&self) -> u64 {
+        self.entries.totals().weight + self.group_weight
     }
 
-    /// The memory that the entries and groups occupy, which is about their weight.
+    /// The memory that the entries and groups occupy. Groups take about their weight.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        self.bytes
+        self.entries.totals().allocated_bytes + self.group_weight
     }
 
     /// The number of parts. The counters are always one.
@@ -397,7 +335,8 @@ impl Stream {
     /// The parts from this one on.
     pub(super) fn parts_from(&self, index: usize) -> impl Iterator<Item = Part> {
         let counters = (index == 0).then_some(Part::Counters(self.counters, self.modified_at));
-        let entries = self.entries.range(index.saturating_sub(1)..usize::MAX).cloned().map(Part::Entry);
+        let entries =
+            self.range(index.saturating_sub(1)..usize::MAX).map(|entry| Part::Entry(entry.to_entry()));
         let mut skipped = index.saturating_sub(1 + self.len());
         let groups = self.groups().flat_map(move |group| {
             let here = skipped.min(group.part_count());
@@ -416,7 +355,7 @@ impl Stream {
                 return is_first;
             }
             Part::Entry(entry) => {
-                let is_next = self.last().is_none_or(|last| last.id < entry.id);
+                let is_next = self.last_id().is_none_or(|last| last < entry.id);
                 if !is_next || entry.id > self.counters.last || !self.groups.is_empty() {
                     return false;
                 }
@@ -456,15 +395,22 @@ impl Stream {
 
     /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
-        let mut nodes: Vec<Box<dyn IncrementalFree>> = vec![Box::new(self.entries.into_nodes())];
+        let mut nodes = vec![self.entries.into_nodes()];
         nodes.extend(self.groups.into_values().filter_map(Arc::into_inner).flat_map(Group::into_nodes));
         nodes
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        self.entries.check_invariants();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::packed_tests::Rng;
+    use crate::state::weight;
 
     fn id(ms: u64) -> StreamId {
         StreamId { ms, number: 0 }
@@ -514,13 +460,76 @@ mod tests {
         });
         for size in [1, 2, 100, 1_000_000] {
             let copy = rebuilt(&stream, size);
-            assert_eq!((copy.sum(), copy.bytes()), (stream.sum(), stream.bytes()), "{size}");
+            assert_eq!((copy.sum(), copy.weight()), (stream.sum(), stream.weight()), "{size}");
             assert_eq!(copy, stream);
         }
         assert!(stream.remove_group(b"workers") && stream.remove_group(b"audit"));
         stream.trim(usize::MAX);
-        assert_eq!((stream.len(), stream.bytes(), stream.sum, stream.part_count()), (0, 0, 0, 1));
+        assert_eq!((stream.len(), stream.weight(), stream.group_sum, stream.part_count()), (0, 0, 0, 1));
         assert_eq!(stream.counters(), Counters { last: id(3_000), added: 3_000, newest_deleted: id(2_997) });
+    }
+
+    /// The digest of an entry by the format in the header of this file.
+    fn digest_of(Entry { id, content }: &Entry) -> u128 {
+        let (content, id) = (content.as_slice(), [id.ms.to_le_bytes(), id.number.to_le_bytes()].concat());
+        xxh3_128(&[&[2], &id[..], &(content.len() as u32).to_le_bytes(), content].concat())
+    }
+
+    fn random_entry(rng: &mut Rng, last: StreamId, longest: usize) -> Entry {
+        let id = match rng.below(40) {
+            0 if last.ms < 1 << 63 => StreamId { ms: last.ms + (1 << 63), number: u64::MAX - 9 },
+            1..20 => last.next().expect("there is a next ID"),
+            _ => StreamId { ms: last.ms + 1 + rng.below(300) as u64, number: rng.below(2) as u64 },
+        };
+        let [name, first, second] = [(); 3].map(|()| rng.content(longest));
+        match rng.below(60) {
+            0 => Entry { id, content: Blob::from(name) },
+            1 => Entry::new(id, [].into_iter()),
+            2..6 => Entry::new(id, [(&name[..], &first[..])].into_iter()),
+            _ => Entry::new(id, [(&b"first"[..], &first[..]), (b"2", &second)].into_iter()),
+        }
+    }
+
+    #[test]
+    fn a_stream_matches_a_vector_of_entries() {
+        for longest in [10, 2_200] {
+            let (mut rng, mut stream, mut model) =
+                (Rng(longest as u64), Stream::default(), Vec::<Entry>::new());
+            for step in 0..6_000 {
+                let at = rng.below(model.len() + 1);
+                let id = model.get(at).map_or(StreamId::MAX, |entry| entry.id);
+                let id = StreamId { number: id.number ^ u64::from(step % 5 == 0), ..id };
+                let place = model.partition_point(|entry| entry.id < id);
+                let found = model.get(place).filter(|entry| entry.id == id);
+                assert_eq!((stream.place(id), stream.get(id)), (place, found.map(Entry::view)));
+                if rng.below(10) < if step % 3_000 < 1_700 { 9 } else { 1 } {
+                    model.push(random_entry(&mut rng, stream.counters().last, longest));
+                    stream.add(model[model.len() - 1].clone());
+                } else if step % 40 == 0 {
+                    stream.trim(at / 8);
+                    model.drain(..at / 8);
+                } else {
+                    assert_eq!(stream.remove(id), found.is_some());
+                    model.retain(|entry| entry.id != id);
+                }
+                assert_eq!((stream.len(), stream.last_id()), (model.len(), model.last().map(|it| it.id)));
+                if step % 100 == 0 {
+                    #[cfg(debug_assertions)]
+                    stream.check_invariants();
+                    assert!(
+                        stream
+                            .range(0..usize::MAX)
+                            .rev()
+                            .map(EntryView::to_entry)
+                            .eq(model.iter().rev().cloned())
+                    );
+                    let totals = stream.entries.totals();
+                    assert_eq!(totals.digest.sum, model.iter().map(digest_of).fold(0, u128::wrapping_add));
+                    let weights = model.iter().map(|entry| weight::STREAM_ENTRY + entry.content.weight());
+                    assert_eq!((totals.weight, &rebuilt(&stream, 500)), (weights.sum(), &stream));
+                }
+            }
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use super::blob::Blob;
 use super::lazy_free::IncrementalFree;
-use super::sequence::{Sequence, Summed};
+use super::sequence::Sequence;
 use super::stream::Part;
 use super::weight;
 use proto::stream_id::StreamId;
@@ -21,18 +21,6 @@ pub struct PendingEntry {
     pub at_ms: u64,
     /// The delivery count.
     pub times: u64,
-}
-
-impl Summed for PendingEntry {
-    type Sum = ();
-
-    fn sum(_: &[PendingEntry]) {}
-}
-
-impl Summed for StreamId {
-    type Sum = ();
-
-    fn sum(_: &[StreamId]) {}
 }
 
 /// A consumer of a group.

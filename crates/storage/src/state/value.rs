@@ -85,7 +85,7 @@ impl Value {
             Value::Hash(hash) => hash.weight(),
             Value::List(list) => list.weight(),
             Value::SortedSet(sorted) => sorted.weight(),
-            Value::Stream(stream) => stream.bytes(),
+            Value::Stream(stream) => stream.weight(),
         };
         weight::COLLECTION + elements
     }
@@ -132,7 +132,8 @@ impl Value {
             Value::Hash(hash) => hash.check_invariants(),
             Value::SortedSet(sorted) => sorted.check_invariants(),
             Value::List(list) => list.check_invariants(),
-            Value::String(_) | Value::Stream(_) => {}
+            Value::Stream(stream) => stream.check_invariants(),
+            Value::String(_) => {}
         }
     }
 

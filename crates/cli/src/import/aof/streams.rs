@@ -88,7 +88,7 @@ pub(super) fn trim(state: &mut ShardState, key: &[u8], kept: TrimStrategy, refer
     edit(state, key, |stream| {
         let (counters, mut at) = (stream.counters(), 0);
         let names: Vec<_> = stream.groups().map(Group::name).cloned().collect();
-        while let Some(id) = stream.entries().get(at).map(|entry| entry.id) {
+        while let Some(id) = stream.at(at).map(|entry| entry.id) {
             let is_done = match kept {
                 TrimStrategy::Newest(length) => stream.len() as u64 <= length,
                 TrimStrategy::From(first) => id >= first,

@@ -43,8 +43,8 @@ pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) 
         }
         Value::Stream(stream) => {
             collector = Collector::new(Some(owner), Kind::Stream, sink);
-            for entry in stream.entries().iter() {
-                collector.add_entry(entry.id, entry.pieces().map(Bytes::copy_from_slice).collect())?;
+            for entry in stream.iter() {
+                collector.add_entry(entry.id, entry.pieces().map(Piece::to_bytes).collect())?;
             }
             let counters = stream.counters();
             collector.end_entries(Counters {
