@@ -139,18 +139,31 @@ pub(crate) fn check_combination_size(sizes: &[usize], operation: SetOperation) -
     )))
 }
 
+/// How a scan treats a collection that Redis stores in a compact encoding.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Small {
+    /// Like any other.
+    InSteps,
+    /// It returns all elements at once.
+    Whole,
+}
+
 /// One step of SSCAN, HSCAN or ZSCAN: `[next cursor, [what each element shows…]]`. Elements that
 /// would make the step too long are left for the next one. `step` gets the position, the count and the
-/// most bytes, and returns `None` if the key is absent.
+/// most bytes, and returns `None` if the key is absent. A scan that begins returns `whole` instead, if
+/// there is one.
 pub(crate) fn scan<'a, E>(
     scan: &ElementScan,
+    whole: impl FnOnce() -> Option<Vec<E>>,
     step: impl FnOnce(u64, usize, usize) -> Option<(Vec<E>, Option<u64>)>,
     name: impl Fn(&E) -> Piece<'a>,
     show: impl Fn(E) -> Vec<Reply>,
 ) -> Result<Reply, Reply> {
     let pattern = scan.pattern.as_deref().map(Pattern::new);
     let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
-    let (found, next) = step(scan.cursor, scan.count.max(1) as usize, max_bytes).unwrap_or_default();
+    let whole = if scan.cursor == 0 { whole().map(|all| (all, None)) } else { None };
+    let (found, next) =
+        whole.or_else(|| step(scan.cursor, scan.count.max(1) as usize, max_bytes)).unwrap_or_default();
     let matching = found
         .into_iter()
         .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(name(element).as_slice())));

@@ -2,7 +2,7 @@
 //!
 //! Each type is a directory: `strings`, `hashes`, `lists`, `sets`, `sorted_sets`, `streams`,
 //! `bitmaps` (with HyperLogLog), `selections` (geospatial and SORT), and `keys` for keys of any
-//! type. They share `collection`, `long_double` and `random`. Each has the same parts:
+//! type. They share `collection`, `compact`, `long_double` and `random`. Each has the same parts:
 //!
 //! * `apply` and `read` execute its operations on a [`ShardState`](storage::state::ShardState).
 //!   `apply` changes it only through a `writer`, which fills a [`Report`].
@@ -66,6 +66,7 @@ macro_rules! for_type {
 mod apply;
 mod bitmaps;
 mod collection;
+mod compact;
 pub mod effort;
 pub mod footprint;
 pub mod growth;

@@ -8,6 +8,7 @@
 //! one would reject scripts that are fast. The limit on CPU time covers the difference.
 
 use crate::collection::bytes_of;
+use crate::compact::scan_effort;
 use crate::growth::{Growth, weigh};
 use crate::lists;
 use crate::sorted_sets::unions::members;
@@ -114,6 +115,8 @@ fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) -> Cost {
         }
         Task::ScansKeys(count) => u64::from(count).min(state.len() as u64) * ELEMENT_UNITS / 2,
         Task::ScansElements(key, count) => {
+            let len = state.get(key).map_or(0, |item| item.value.elements());
+            let count = scan_effort(len, count) as u32;
             u64::from(count.min(MAX_SCAN_COUNT)).min(bytes_of(state, key) / 16) * 4
         }
         Task::Searches { key, most, until } => {

@@ -46,6 +46,8 @@ impl Versions {
     pub const SLOW_PEERS: u8 = 14;
     /// `XSETID` has a revised form with `ENTRIESADDED` too.
     pub const REVISED_XSETID: u8 = 14;
+    /// Reads return small collections in Redis's order, and in one scan call.
+    pub const COMPACT_READS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

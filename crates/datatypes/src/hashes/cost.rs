@@ -1,6 +1,7 @@
 //! The cost of the operations on hashes.
 
 use crate::collection::look;
+use crate::compact::scan_effort;
 use crate::effort::drawn;
 use crate::growth::Addition;
 use crate::work::Task;
@@ -8,22 +9,22 @@ use proto::ops::{HashRead, HashWrite};
 use storage::state::{Hash, ShardState};
 
 pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
+    let len = |key: &[u8]| look::<Hash>(state, key).ok().flatten().map_or(0, Hash::len);
     match read {
-        HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => {
-            look::<Hash>(state, key).ok().flatten().map_or(0, |hash| hash.len())
-        }
+        HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => len(key),
         HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),
         HashRead::RandomField { count, .. } => drawn(count),
         HashRead::Scan { scan, .. } | HashRead::ScanNames { scan, .. } => scan.count as usize,
+        HashRead::WholeScan { key, scan, .. } => scan_effort(len(key), scan.count),
         HashRead::Get { .. } | HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::StrLen { .. } => 1,
     }
 }
 
 pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
     match read {
-        HashRead::Scan { key, scan } | HashRead::ScanNames { key, scan } => {
-            Task::ScansElements(key, scan.count)
-        }
+        HashRead::Scan { key, scan }
+        | HashRead::ScanNames { key, scan }
+        | HashRead::WholeScan { key, scan, .. } => Task::ScansElements(key, scan.count),
         HashRead::Get { .. }
         | HashRead::MGet { .. }
         | HashRead::GetAll { .. }

@@ -4,7 +4,8 @@ pub(crate) mod cost;
 mod field_expiry;
 pub(crate) mod footprint;
 
-use crate::collection::{bounded, bounded_pairs, bulk, count, either, look, scan};
+use crate::collection::{Small, bounded, bounded_pairs, bulk, count, either, look, scan};
+use crate::compact;
 use crate::long_double::LongDouble;
 use crate::random::SeededRandom;
 use crate::report::Event;
@@ -69,8 +70,13 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         HashRead::Ttl { key, fields, unit } => {
             Ok(field_expiry::time_to_live(look(state, key)?, now_ms, fields, *unit))
         }
-        HashRead::ScanNames { key, scan: step } => scan_fields(look(state, key)?, step, false),
-        HashRead::Scan { key, scan: step } => scan_fields(look(state, key)?, step, true),
+        HashRead::ScanNames { key, scan: step } => {
+            scan_fields(look(state, key)?, step, false, Small::InSteps)
+        }
+        HashRead::Scan { key, scan: step } => scan_fields(look(state, key)?, step, true, Small::InSteps),
+        HashRead::WholeScan { key, scan: step, with_values } => {
+            scan_fields(look(state, key)?, step, *with_values, Small::Whole)
+        }
         HashRead::RandomField { key, count: None, seed, .. } => {
             let hash: Option<&Hash> = look(state, key)?;
             let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
@@ -93,12 +99,21 @@ fn shown(field: Pair<'_>) -> (Reply, Reply) {
     (bulk(field.name), bulk(field.value))
 }
 
-fn scan_fields(hash: Option<&Hash>, step: &ElementScan, with_values: bool) -> Result<Reply, Reply> {
+fn scan_fields(
+    hash: Option<&Hash>,
+    step: &ElementScan,
+    with_values: bool,
+    small: Small,
+) -> Result<Reply, Reply> {
+    let whole = || {
+        hash.filter(|hash| small == Small::Whole && compact::fits_hash(hash))
+            .map(|hash| hash.iter().collect())
+    };
     let fields = |position, count, max_bytes| Some(hash?.scan(position, count, max_bytes));
     let show = |field: Pair<'_>| {
         if with_values { vec![bulk(field.name), bulk(field.value)] } else { vec![bulk(field.name)] }
     };
-    scan(step, fields, |field| field.name, show)
+    scan(step, whole, fields, |field| field.name, show)
 }
 
 fn set(

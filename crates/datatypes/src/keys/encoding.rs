@@ -4,36 +4,22 @@
 //! content with Redis's default thresholds. Unlike in Redis, a collection that shrinks returns to
 //! the compact encoding, because no history is kept.
 
+use crate::compact;
 use crate::strings::content;
 use proto::commands::number::parse_i64;
 use storage::state::{Item, Piece, Value};
 
 /// The longest string that Redis stores in one allocation with its header.
 const EMBEDDED_BYTES: usize = 44;
-/// The most members of an intset.
-const INTSET_ENTRIES: usize = 512;
-/// The most fields of a hash in a listpack, and the most members of a sorted set.
-const HASH_LISTPACK_ENTRIES: usize = 512;
-const SORTED_SET_LISTPACK_ENTRIES: usize = 128;
-/// The longest element in a listpack.
-const LISTPACK_BYTES: usize = 64;
-/// The most members of a set in a listpack.
-const SET_LISTPACK_ENTRIES: usize = 128;
 /// The most bytes of a list in a listpack, of which each element takes about two for its length.
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
-
-fn short(piece: Piece<'_>) -> bool {
-    piece.as_slice().len() <= LISTPACK_BYTES
-}
 
 /// The name of the encoding in Redis 7.4.
 pub(super) fn revised_name(item: &Item) -> &'static str {
     let subtract = |left: usize, element: Piece<'_>| left.checked_sub(element.as_slice().len() + 2);
     match (&item.value, name(item)) {
         (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
-        (Value::Set(set), "hashtable") if set.len() <= SET_LISTPACK_ENTRIES && set.iter().all(short) => {
-            "listpack"
-        }
+        (Value::Set(set), "hashtable") if compact::fits_set(set) => "listpack",
         (Value::Hash(hash), "listpack") if hash.first_expiry_ms().is_some() => "listpackex",
         (_, name) => name,
     }
@@ -46,19 +32,12 @@ pub(super) fn name(item: &Item) -> &'static str {
         Value::String(_) if parse_i64(content(item)).is_some() => "int",
         Value::String(content) if content.as_slice().len() > EMBEDDED_BYTES => "raw",
         Value::String(_) => "embstr",
-        Value::Set(set) => {
-            let integers = || set.iter().all(|member| parse_i64(member.as_slice()).is_some());
-            if set.len() <= INTSET_ENTRIES && integers() { "intset" } else { "hashtable" }
-        }
-        Value::Hash(hash) => {
-            let all_short = || hash.iter().all(|field| short(field.name) && short(field.value));
-            if hash.len() <= HASH_LISTPACK_ENTRIES && all_short() { "listpack" } else { "hashtable" }
-        }
+        Value::Set(set) if compact::intset(set).is_some() => "intset",
+        Value::Hash(hash) if compact::fits_hash(hash) => "listpack",
+        Value::Set(_) | Value::Hash(_) => "hashtable",
         Value::List(_) => "quicklist",
         Value::Stream(_) => "stream",
-        Value::SortedSet(sorted) => {
-            let all_short = || sorted.iter().all(|member| short(member.name));
-            if sorted.len() <= SORTED_SET_LISTPACK_ENTRIES && all_short() { "listpack" } else { "skiplist" }
-        }
+        Value::SortedSet(sorted) if compact::fits_sorted_set(sorted) => "listpack",
+        Value::SortedSet(_) => "skiplist",
     }
 }

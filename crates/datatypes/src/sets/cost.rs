@@ -1,5 +1,6 @@
 //! The cost of the operations on sets.
 
+use crate::compact::scan_effort;
 use crate::effort::drawn;
 use crate::growth::{Addition, Size};
 use crate::sorted_sets::unions::members;
@@ -9,25 +10,31 @@ use storage::state::ShardState;
 
 pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
     match read {
-        SetRead::Members { key } => members(state, key),
+        SetRead::Members { key } | SetRead::OrderedMembers { key } => members(state, key),
         SetRead::AreMembers { members, .. } => members.len(),
         SetRead::RandomMember { count, .. } => drawn(count),
         SetRead::Scan { scan, .. } => scan.count as usize,
-        SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => {
-            keys.iter().map(|key| members(state, key)).sum()
-        }
+        SetRead::WholeScan { key, scan } => scan_effort(members(state, key), scan.count),
+        SetRead::Combine { keys, .. }
+        | SetRead::OrderedCombine { keys, .. }
+        | SetRead::InterCard { keys, .. } => keys.iter().map(|key| members(state, key)).sum(),
         SetRead::IsMember { .. } | SetRead::Card { .. } => 1,
     }
 }
 
 pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
     match read {
-        SetRead::Combine { keys, operation } => Task::Combines(keys, *operation, Combined::Read),
+        SetRead::Combine { keys, operation } | SetRead::OrderedCombine { keys, operation } => {
+            Task::Combines(keys, *operation, Combined::Read)
+        }
         SetRead::InterCard { keys, limit } => {
             Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
         }
-        SetRead::Scan { key, scan } => Task::ScansElements(key, scan.count),
+        SetRead::Scan { key, scan } | SetRead::WholeScan { key, scan } => {
+            Task::ScansElements(key, scan.count)
+        }
         SetRead::Members { .. }
+        | SetRead::OrderedMembers { .. }
         | SetRead::IsMember { .. }
         | SetRead::AreMembers { .. }
         | SetRead::Card { .. }

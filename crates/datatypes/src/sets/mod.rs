@@ -4,9 +4,10 @@ pub(crate) mod cost;
 pub(crate) mod footprint;
 
 use crate::collection::{
-    bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look, look_all, scan,
-    store,
+    Small, bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look,
+    look_all, scan, store,
 };
+use crate::compact;
 use crate::random::SeededRandom;
 use crate::report::{Event, Transfer};
 use crate::writer::Writer;
@@ -78,7 +79,12 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
             let indices = SeededRandom::new(*seed).indices(*count, set.len());
             bounded(indices.filter_map(|index| set.at(index).map(bulk))).map(Reply::Array)
         }
-        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?, step),
+        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?, step, Small::InSteps),
+        SetRead::WholeScan { key, scan: step } => scan_members(look(state, key)?, step, Small::Whole),
+        SetRead::OrderedMembers { key } => ordered(look(state, key)?.unwrap_or(&Set::default())),
+        SetRead::OrderedCombine { keys, operation } => {
+            ordered(&combined(&look_all(state, keys)?, *operation)?)
+        }
         SetRead::Combine { keys, operation } => {
             let result = combined(&look_all(state, keys)?, *operation)?;
             bounded(result.iter().map(bulk)).map(Reply::Set)
@@ -92,9 +98,22 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
     }
 }
 
-fn scan_members(set: Option<&Set>, step: &ElementScan) -> Result<Reply, Reply> {
+/// All members, and those of an intset in ascending order.
+fn ordered(set: &Set) -> Result<Reply, Reply> {
+    match compact::intset(set) {
+        Some(ascending) => bounded(ascending.into_iter().map(bulk)),
+        None => bounded(set.iter().map(bulk)),
+    }
+    .map(Reply::Set)
+}
+
+fn scan_members(set: Option<&Set>, step: &ElementScan, small: Small) -> Result<Reply, Reply> {
+    let whole = || {
+        let set = set.filter(|_| small == Small::Whole)?;
+        compact::intset(set).or_else(|| compact::fits_set(set).then(|| set.iter().collect()))
+    };
     let members = |position, count, max_bytes| Some(set?.scan(position, count, max_bytes));
-    scan(step, members, |member| *member, |member| vec![bulk(member)])
+    scan(step, whole, members, |member| *member, |member| vec![bulk(member)])
 }
 
 fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {

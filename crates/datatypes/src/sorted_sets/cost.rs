@@ -2,6 +2,7 @@
 
 use super::selected_len;
 use super::unions::members;
+use crate::compact::scan_effort;
 use crate::effort::drawn;
 use crate::growth::{Addition, Size};
 use crate::work::{Combined, Task};
@@ -15,6 +16,7 @@ pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
         SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
         SortedSetRead::RandomMember { count, .. } => drawn(count),
         SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
+        SortedSetRead::WholeScan { key, scan } => scan_effort(members(state, key), scan.count),
         SortedSetRead::Combine { combination, .. } => {
             combination.keys.iter().map(|key| members(state, key)).sum()
         }
@@ -34,9 +36,9 @@ pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
         SortedSetRead::InterCard { keys, limit } => {
             Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
         }
-        SortedSetRead::Scan { key, scan } | SortedSetRead::RevisedScan { key, scan } => {
-            Task::ScansElements(key, scan.count)
-        }
+        SortedSetRead::Scan { key, scan }
+        | SortedSetRead::RevisedScan { key, scan }
+        | SortedSetRead::WholeScan { key, scan } => Task::ScansElements(key, scan.count),
         SortedSetRead::Score { .. }
         | SortedSetRead::Scores { .. }
         | SortedSetRead::Card { .. }

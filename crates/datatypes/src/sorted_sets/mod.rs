@@ -6,8 +6,9 @@ pub(crate) mod footprint;
 pub mod unions;
 
 use crate::collection::{
-    bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, scan, store,
+    Small, bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, scan, store,
 };
+use crate::compact;
 use crate::lists::between;
 use crate::random::SeededRandom;
 use crate::report::{Event, Transfer};
@@ -103,8 +104,15 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             let with = || Reply::Array(vec![rank.clone(), score(Some(sorted), member)]);
             Ok(if *with_score { with() } else { rank })
         }
-        SortedSetRead::Scan { key, scan: step } => scan_members(of(key)?, step, |score| score.to_string()),
-        SortedSetRead::RevisedScan { key, scan: step } => scan_members(of(key)?, step, shortest_text),
+        SortedSetRead::Scan { key, scan: step } => {
+            scan_members(of(key)?, step, |score| score.to_string(), Small::InSteps)
+        }
+        SortedSetRead::RevisedScan { key, scan: step } => {
+            scan_members(of(key)?, step, shortest_text, Small::InSteps)
+        }
+        SortedSetRead::WholeScan { key, scan: step } => {
+            scan_members(of(key)?, step, shortest_text, Small::Whole)
+        }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
             let drawn = of(key)?.and_then(|sorted| sorted.at(SeededRandom::new(*seed).below(sorted.len())));
             Ok(drawn.map_or(Reply::Nil, |ranked| bulk(ranked.name)))
@@ -136,10 +144,17 @@ fn scan_members(
     sorted: Option<&SortedSet>,
     step: &ElementScan,
     text: fn(Score) -> String,
+    small: Small,
 ) -> Result<Reply, Reply> {
+    let whole = || {
+        sorted
+            .filter(|it| small == Small::Whole && compact::fits_sorted_set(it))
+            .map(|it| it.iter().collect())
+    };
     let members = |position, count, max_bytes| Some(sorted?.scan(position, count, max_bytes));
     scan(
         step,
+        whole,
         members,
         |member| member.name,
         |member| vec![bulk(member.name), Reply::bulk(text(member.score))],

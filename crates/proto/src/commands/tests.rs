@@ -415,10 +415,11 @@ fn the_operations_of_a_transaction_are_revised() {
 
 #[test]
 fn an_operation_keeps_its_original_form_until_all_nodes_can_decode_the_revised_one() {
-    let original = command("xsetid s 5 entriesadded 7");
-    for (protocol, is_revised) in [(13, false), (14, true)] {
-        let mut revised = original.clone();
-        revised.revise(protocol);
-        assert_eq!(revised != original, is_revised, "protocol {protocol}");
+    for line in ["xsetid s 5 entriesadded 7", "smembers s", "sunion a b", "sscan s 0", "hscan h 0 novalues"] {
+        for (protocol, is_revised) in [(13, false), (14, true)] {
+            let mut revised = command(line);
+            revised.revise(protocol);
+            assert_eq!(revised != command(line), is_revised, "{line} in protocol {protocol}");
+        }
     }
 }

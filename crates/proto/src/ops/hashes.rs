@@ -131,6 +131,8 @@ pub enum HashRead {
     Ttl { key: Bytes, fields: Vec<Bytes>, unit: TtlUnit },
     /// HSCAN with NOVALUES.
     ScanNames { key: Bytes, scan: ElementScan },
+    /// `Scan` or `ScanNames` that returns a small hash whole.
+    WholeScan { key: Bytes, scan: ElementScan, with_values: bool },
 }
 
 impl HashRead {
@@ -146,6 +148,7 @@ impl HashRead {
             | HashRead::StrLen { key, .. }
             | HashRead::Scan { key, .. }
             | HashRead::ScanNames { key, .. }
+            | HashRead::WholeScan { key, .. }
             | HashRead::Ttl { key, .. }
             | HashRead::RandomField { key, .. } => ReadScope::one(key),
         }
@@ -162,9 +165,9 @@ impl HashRead {
             | HashRead::Values { key }
             | HashRead::Len { key }
             | HashRead::RandomField { key, .. } => key.len(),
-            HashRead::Scan { key, scan: step } | HashRead::ScanNames { key, scan: step } => {
-                key.len() + step.payload_bytes()
-            }
+            HashRead::Scan { key, scan: step }
+            | HashRead::ScanNames { key, scan: step }
+            | HashRead::WholeScan { key, scan: step, .. } => key.len() + step.payload_bytes(),
         }
     }
 
@@ -179,7 +182,8 @@ impl HashRead {
             | HashRead::StrLen { .. }
             | HashRead::Scan { .. }
             | HashRead::RandomField { .. }
-            | HashRead::ScanNames { .. } => false,
+            | HashRead::ScanNames { .. }
+            | HashRead::WholeScan { .. } => false,
         }
     }
 }

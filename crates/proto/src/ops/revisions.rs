@@ -2,11 +2,13 @@
 //!
 //! A released operation must keep its effect and its reply, because logs are replayed and replicas
 //! of two releases apply the same entries. That includes reads, whose replies a transaction stores.
-//! Where Redis has changed since 7.0, an operation therefore has a second, *revised* form. Parsers
-//! produce the original, and [`Command::revise`] converts it before it runs.
+//! Where Redis has changed since 7.0, or where the released form differs from Redis, an operation
+//! therefore has a second, *revised* form. Parsers produce the original, and [`Command::revise`]
+//! converts it before it runs.
 
 use super::{
-    KeyRead, Read, SelectionRead, SelectionWrite, SortedSetRead, Step, StreamRead, StreamWrite, Write,
+    HashRead, KeyRead, Read, SelectionRead, SelectionWrite, SetRead, SortedSetRead, Step, StreamRead,
+    StreamWrite, Write,
 };
 use crate::command::Command;
 use crate::versions::Versions;
@@ -54,7 +56,7 @@ impl Command {
     #[inline]
     pub fn revise(&mut self, protocol: u8) {
         match self {
-            Command::Read { read, .. } => read.revise(),
+            Command::Read { read, .. } => read.revise(protocol),
             Command::Write { write, .. } => write.revise(protocol),
             Command::Across(across) => across.step.revise(protocol),
             Command::Blocking(blocking) => {
@@ -71,7 +73,7 @@ impl Command {
 impl Step {
     fn revise(&mut self, protocol: u8) {
         match self {
-            Step::Read(read) => read.revise(),
+            Step::Read(read) => read.revise(protocol),
             Step::Write(write) => write.revise(protocol),
             Step::Publish(_) => {}
         }
@@ -79,8 +81,29 @@ impl Step {
 }
 
 impl Read {
-    fn revise(&mut self) {
+    fn revise(&mut self, protocol: u8) {
+        let is_compact = protocol >= Versions::COMPACT_READS;
         *self = match self {
+            Read::Set(SetRead::Members { key }) if is_compact => {
+                Read::Set(SetRead::OrderedMembers { key: take(key) })
+            }
+            Read::Set(SetRead::Combine { keys, operation }) if is_compact => {
+                Read::Set(SetRead::OrderedCombine { keys: take(keys), operation: *operation })
+            }
+            Read::Set(SetRead::Scan { key, scan }) if is_compact => {
+                Read::Set(SetRead::WholeScan { key: take(key), scan: scan.clone() })
+            }
+            Read::Hash(HashRead::Scan { key, scan }) if is_compact => {
+                Read::Hash(HashRead::WholeScan { key: take(key), scan: scan.clone(), with_values: true })
+            }
+            Read::Hash(HashRead::ScanNames { key, scan }) if is_compact => {
+                Read::Hash(HashRead::WholeScan { key: take(key), scan: scan.clone(), with_values: false })
+            }
+            Read::SortedSet(SortedSetRead::Scan { key, scan } | SortedSetRead::RevisedScan { key, scan })
+                if is_compact =>
+            {
+                Read::SortedSet(SortedSetRead::WholeScan { key: take(key), scan: scan.clone() })
+            }
             Read::Selection(SelectionRead::GeoSearch { query, .. }) => return query.any.revise(),
             Read::Selection(SelectionRead::Positions { key, members }) => {
                 Read::Selection(SelectionRead::RevisedPositions { key: take(key), members: take(members) })

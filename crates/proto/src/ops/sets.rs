@@ -96,28 +96,45 @@ pub enum SetRead {
     Combine { keys: Vec<Bytes>, operation: SetOperation },
     /// SINTERCARD; all keys in one shard. `limit` 0 means no limit.
     InterCard { keys: Vec<Bytes>, limit: u64 },
+    /// `Members` with a small set of integers in ascending order.
+    OrderedMembers { key: Bytes },
+    /// `Combine` with a small result of integers in ascending order.
+    OrderedCombine { keys: Vec<Bytes>, operation: SetOperation },
+    /// `Scan` that returns a small set whole, and integers in ascending order.
+    WholeScan { key: Bytes, scan: ElementScan },
 }
 
 impl SetRead {
     pub(super) fn scope(&self) -> ReadScope<'_> {
         match self {
             SetRead::Members { key }
+            | SetRead::OrderedMembers { key }
             | SetRead::IsMember { key, .. }
             | SetRead::AreMembers { key, .. }
             | SetRead::Card { key }
             | SetRead::RandomMember { key, .. }
-            | SetRead::Scan { key, .. } => ReadScope::one(key),
-            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
+            | SetRead::Scan { key, .. }
+            | SetRead::WholeScan { key, .. } => ReadScope::one(key),
+            SetRead::Combine { keys, .. }
+            | SetRead::OrderedCombine { keys, .. }
+            | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
         }
     }
 
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
-            SetRead::Members { key } | SetRead::Card { key } | SetRead::RandomMember { key, .. } => key.len(),
+            SetRead::Members { key }
+            | SetRead::OrderedMembers { key }
+            | SetRead::Card { key }
+            | SetRead::RandomMember { key, .. } => key.len(),
             SetRead::IsMember { key, member } => key.len() + member.len(),
             SetRead::AreMembers { key, members } => key.len() + all(members),
-            SetRead::Scan { key, scan: step } => key.len() + step.payload_bytes(),
-            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => all(keys),
+            SetRead::Scan { key, scan: step } | SetRead::WholeScan { key, scan: step } => {
+                key.len() + step.payload_bytes()
+            }
+            SetRead::Combine { keys, .. }
+            | SetRead::OrderedCombine { keys, .. }
+            | SetRead::InterCard { keys, .. } => all(keys),
         }
     }
 
@@ -125,9 +142,12 @@ impl SetRead {
         match self {
             SetRead::IsMember { .. } | SetRead::AreMembers { .. } | SetRead::Card { .. } => true,
             SetRead::Members { .. }
+            | SetRead::OrderedMembers { .. }
             | SetRead::RandomMember { .. }
             | SetRead::Scan { .. }
+            | SetRead::WholeScan { .. }
             | SetRead::Combine { .. }
+            | SetRead::OrderedCombine { .. }
             | SetRead::InterCard { .. } => false,
         }
     }

@@ -238,6 +238,8 @@ pub enum SortedSetRead {
     InterCard { keys: Vec<Bytes>, limit: u64 },
     /// `Scan` with scores in their shortest form.
     RevisedScan { key: Bytes, scan: ElementScan },
+    /// `RevisedScan` that returns a small sorted set whole, in the order of scores.
+    WholeScan { key: Bytes, scan: ElementScan },
 }
 
 impl SortedSetRead {
@@ -251,6 +253,7 @@ impl SortedSetRead {
             | SortedSetRead::Rank { key, .. }
             | SortedSetRead::Scan { key, .. }
             | SortedSetRead::RevisedScan { key, .. }
+            | SortedSetRead::WholeScan { key, .. }
             | SortedSetRead::RandomMember { key, .. } => ReadScope::one(key),
             SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
             SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
@@ -266,9 +269,9 @@ impl SortedSetRead {
             SortedSetRead::Card { key } | SortedSetRead::RandomMember { key, .. } => key.len(),
             SortedSetRead::Count { key, range: of } => key.len() + of.payload_bytes(),
             SortedSetRead::Range { key, query, .. } => key.len() + query.range.payload_bytes(),
-            SortedSetRead::Scan { key, scan: step } | SortedSetRead::RevisedScan { key, scan: step } => {
-                key.len() + step.payload_bytes()
-            }
+            SortedSetRead::Scan { key, scan: step }
+            | SortedSetRead::RevisedScan { key, scan: step }
+            | SortedSetRead::WholeScan { key, scan: step } => key.len() + step.payload_bytes(),
             SortedSetRead::Combine { combination, .. } => {
                 all(&combination.keys) + combination.weights.len() * 8
             }
@@ -288,7 +291,8 @@ impl SortedSetRead {
             | SortedSetRead::RandomMember { .. }
             | SortedSetRead::Combine { .. }
             | SortedSetRead::InterCard { .. }
-            | SortedSetRead::RevisedScan { .. } => false,
+            | SortedSetRead::RevisedScan { .. }
+            | SortedSetRead::WholeScan { .. } => false,
         }
     }
 }
