@@ -114,7 +114,7 @@ impl<'a> Writer<'a> {
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
         if self.get(key).is_none() {
-            let mut collection = C::default();
+            let mut collection = C::created(self.orders_fields());
             let (result, edited) = change(&mut collection);
             if edited.into() != Edited::No {
                 self.put(key, Item::new(collection.into_value(), self.ts(), None), events);

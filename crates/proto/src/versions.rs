@@ -48,6 +48,8 @@ impl Versions {
     pub const REVISED_XSETID: u8 = 14;
     /// Reads return small collections in Redis's order, and in one scan call.
     pub const COMPACT_READS: u8 = 14;
+    /// A small hash can keep the insertion order of its fields.
+    pub const ORDERED_FIELDS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

@@ -14,7 +14,7 @@ impl ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
         let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
-        excerpt.shared_names = SharedNames::off();
+        (excerpt.shared_names, excerpt.orders_fields) = (SharedNames::off(), self.orders_fields);
         (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));

@@ -1,4 +1,4 @@
-//! An iterator over one of the two forms of a collection.
+//! An iterator over one of the two forms of some data.
 
 /// One of two iterators with the same items.
 pub(super) enum Either<P, U> {

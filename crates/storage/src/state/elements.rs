@@ -18,6 +18,7 @@
 use super::allocation;
 use super::blob::Blob;
 use super::cell::Cell;
+use super::insertion_order::InsertionOrder;
 use super::item::{ItemError, number, piece};
 use super::packed::Row;
 use super::pairs::{Pair, Paired};
@@ -246,11 +247,13 @@ pub(super) struct Elements<E: Clone> {
     sequence: Sequence<E>,
     sum: u128,
     weight: u64,
+    /// The encoded insertion order, if it has one.
+    order: Option<Vec<u8>>,
 }
 
 impl<E: Element> Default for Elements<E> {
     fn default() -> Self {
-        Elements { sequence: Sequence::default(), sum: 0, weight: 0 }
+        Elements { sequence: Sequence::default(), sum: 0, weight: 0, order: None }
     }
 }
 
@@ -280,7 +283,25 @@ impl<E: Element> Elements<E> {
 
     /// The memory that the elements occupy. Long names and values take about their weight.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        allocation::of_sequence::<E>(self.len()) + self.weight - self.len() as u64 * E::WEIGHT
+        let order_bytes = self.order.as_ref().map_or(0, Vec::len) as u64;
+        allocation::of_sequence::<E>(self.len()) + order_bytes + self.weight - self.len() as u64 * E::WEIGHT
+    }
+
+    pub(super) fn insertion_order(&self) -> Option<InsertionOrder<'_>> {
+        self.order.as_deref().map(InsertionOrder)
+    }
+
+    /// Sets the insertion order of the present elements.
+    pub(super) fn set_insertion_order(&mut self, order: Option<InsertionOrder<'_>>) {
+        self.order = order.map(|order| order.0.to_vec());
+    }
+
+    fn note_insertion(&mut self, index: usize) {
+        self.order = self.insertion_order().and_then(|order| order.with(index));
+    }
+
+    fn note_removal(&mut self, index: usize) {
+        self.order = self.insertion_order().map(|order| order.without(index..index + 1));
     }
 
     fn place(&self, position: u64, name: &[u8]) -> usize {
@@ -312,6 +333,7 @@ impl<E: Element> Elements<E> {
         let is_there = self.sequence.get(index).is_some_and(|other| other.name() == element.name());
         if !is_there {
             self.sequence.insert(index, element);
+            self.note_insertion(index);
             return None;
         }
         let old = std::mem::replace(self.sequence.get_mut(index), element);
@@ -330,6 +352,7 @@ impl<E: Element> Elements<E> {
     /// If there is none.
     pub(super) fn remove_at(&mut self, index: usize) -> E {
         let old = self.sequence.remove(index);
+        self.note_removal(index);
         self.forget(&old);
         old
     }
@@ -342,6 +365,7 @@ impl<E: Element> Elements<E> {
             weight += weight_of(old);
         }
         self.sequence.remove_all(indices);
+        indices.iter().rev().for_each(|index| self.note_removal(*index));
         self.sum = self.sum.wrapping_sub(sum);
         self.weight -= weight;
     }
@@ -375,6 +399,7 @@ impl<E: Element> Elements<E> {
         }
         self.sum = self.sum.wrapping_add(digest_of(&element));
         self.weight += weight_of(&element);
+        self.note_insertion(self.len());
         self.sequence.push(element);
         true
     }

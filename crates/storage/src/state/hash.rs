@@ -3,10 +3,14 @@
 //! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries pays
 //! nothing for them, and its size and digest are those of its fields alone.
 //!
+//! A hash may also keep the order in which its fields were inserted (`insertion_order`). That is part of
+//! its content. It has one from its creation or never, and loses it when it exceeds `MAX_ORDERED_FIELDS`.
+//!
 //! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
 use super::elements::{Element, Field};
 use super::lazy_free::IncrementalFree;
+use super::packed::Packed;
 use super::pairs::{Pair, Pairs};
 use super::piece::Piece;
 use super::sorted_set::SortedSet;
@@ -42,6 +46,15 @@ impl Default for Hash {
 }
 
 impl Hash {
+    /// An empty hash that keeps the insertion order of its fields.
+    pub(super) fn ordered() -> Hash {
+        Hash(Form::Lasting(Pairs::Packed(Packed::ordered())))
+    }
+
+    pub(super) fn is_ordered(&self) -> bool {
+        self.fields().insertion_order().is_some()
+    }
+
     pub(super) fn fields(&self) -> &Pairs<Field> {
         match &self.0 {
             Form::Lasting(fields) => fields,
@@ -81,14 +94,14 @@ impl Hash {
         self.fields().value(name)
     }
 
-    /// The field with this index in the order of the hash.
+    /// The field with this index in the order of scans.
     pub fn at(&self, index: usize) -> Option<Pair<'_>> {
         self.fields().iter_from(index).next()
     }
 
-    /// All fields, in the order of the hash.
+    /// All fields, in their insertion order if it is kept, and otherwise in the order of scans.
     pub fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.fields().iter_from(0)
+        self.fields().listed_from(0)
     }
 
     /// Returns about `count` fields from `position` on, and the position of the rest, if any. Stops
@@ -156,7 +169,7 @@ impl Hash {
         due.map(|first| first.name.to_blob()).is_some_and(|name| self.remove(name.as_slice()))
     }
 
-    /// Appends a decoded field with its expiry. Returns `false` if it does not sort after all others.
+    /// Appends a decoded field with its expiry. Returns `false` if it cannot follow the others.
     pub(super) fn push(&mut self, (field, expiry_ms): (Field, Option<u64>)) -> bool {
         let expiry = expiry_ms.map(|at_ms| (field.name().clone(), at_ms));
         let is_in_order = self.fields_mut().push(field);

@@ -10,13 +10,16 @@
 //! ```
 //!
 //! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, and 6 a stream. Kind 7 is a
-//! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Flag 1: the item
-//! has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4: the record
-//! continues the collection of the previous record. The other flags hold the item's `Past`. Flag 8:
-//! the time of birth follows. Flag 16: it is the time of the version. Flag 32: the key is open.
-//! Flag 64: its history was compacted. Flag 128: the stream's version is quiet. The format version
-//! is 1. Kinds 2 to 7 and the flags from 4 on were added later, and builds without them reject
-//! them.
+//! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Kinds 8 and 9 are
+//! 3 and 7 with the fields in their insertion order.
+//!
+//! Flag 1: the item has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4:
+//! the record continues the collection of the previous record. The other flags hold the item's
+//! `Past`. Flag 8: the time of birth follows. Flag 16: it is the time of the version. Flag 32: the key
+//! is open. Flag 64: its history was compacted. Flag 128: the stream's version is quiet.
+//!
+//! The format version is 1. Kinds 2 to 9 and the flags from 4 on were added later, and builds without
+//! them reject them.
 //!
 //! A string is one record. A collection takes as many as it needs: a record ends with the element
 //! that brings its size to `RECORD_BYTES`. An item therefore has exactly one encoding, and no
@@ -51,6 +54,8 @@ const KIND_LIST: u8 = 4;
 const KIND_SORTED_SET: u8 = 5;
 const KIND_STREAM: u8 = 6;
 const KIND_EXPIRING_HASH: u8 = 7;
+const KIND_ORDERED_HASH: u8 = 8;
+const KIND_ORDERED_EXPIRING_HASH: u8 = 9;
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_EDITED: u8 = 2;
 const FLAG_CONTINUES: u8 = 4;
@@ -168,8 +173,12 @@ impl Item {
         head[1] = match &self.value {
             Value::String(_) => KIND_STRING,
             Value::Set(_) => KIND_SET,
-            Value::Hash(hash) if hash.first_expiry_ms().is_some() => KIND_EXPIRING_HASH,
-            Value::Hash(_) => KIND_HASH,
+            Value::Hash(hash) => match (hash.is_ordered(), hash.first_expiry_ms()) {
+                (false, None) => KIND_HASH,
+                (false, Some(_)) => KIND_EXPIRING_HASH,
+                (true, None) => KIND_ORDERED_HASH,
+                (true, Some(_)) => KIND_ORDERED_EXPIRING_HASH,
+            },
             Value::List(_) => KIND_LIST,
             Value::SortedSet(_) => KIND_SORTED_SET,
             Value::Stream(_) => KIND_STREAM,
@@ -252,12 +261,12 @@ pub fn encode_record(out: &mut BytesMut, key: &[u8], item: &Item, from: usize) -
             encode_run(out, from, set.0.iter_from(from), |member, out| put_piece(out, member.name.as_slice()))
         }
         Value::Hash(hash) if hash.first_expiry_ms().is_some() => {
-            encode_run(out, from, hash.fields().iter_from(from), |field, out| {
+            encode_run(out, from, hash.fields().listed_from(from), |field, out| {
                 put_field(field, out);
                 out.put_u64_le(hash.expiry_ms(field.name.as_slice()).unwrap_or(0));
             })
         }
-        Value::Hash(hash) => encode_run(out, from, hash.fields().iter_from(from), put_field),
+        Value::Hash(hash) => encode_run(out, from, hash.fields().listed_from(from), put_field),
         Value::List(list) => encode_run(out, from, list.range(from..usize::MAX), |element, out| {
             put_piece(out, element.as_slice())
         }),
@@ -379,7 +388,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let flag = match kind {
         KIND_STRING => FLAG_EDITED,
         KIND_STREAM => FLAG_CONTINUES | FLAG_QUIET,
-        KIND_SET..=KIND_EXPIRING_HASH => FLAG_CONTINUES,
+        KIND_SET..=KIND_ORDERED_EXPIRING_HASH => FLAG_CONTINUES,
         _ => return Err(ItemError::Kind(kind)),
     };
     let flags = number::<1>(&mut rest)? as u8;
@@ -402,11 +411,13 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         .with_quiet(flags & FLAG_QUIET != 0);
     let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
     let value = match kind {
-        KIND_SET => decode_run(&mut rest, Member::decode, |set: &mut Set, member| set.0.push(member))?,
-        KIND_HASH => decode_run(&mut rest, |input| Ok((Field::decode(input)?, None)), Hash::push)?,
-        KIND_EXPIRING_HASH => decode_run(&mut rest, decode_expiring, Hash::push)?,
+        KIND_SET => decode_run(&mut rest, Set::default(), Member::decode, |set, member| set.0.push(member))?,
+        KIND_HASH => decode_run(&mut rest, Hash::default(), decode_lasting, Hash::push)?,
+        KIND_EXPIRING_HASH => decode_run(&mut rest, Hash::default(), decode_expiring, Hash::push)?,
+        KIND_ORDERED_HASH => decode_run(&mut rest, Hash::ordered(), decode_lasting, Hash::push)?,
+        KIND_ORDERED_EXPIRING_HASH => decode_run(&mut rest, Hash::ordered(), decode_expiring, Hash::push)?,
         KIND_LIST => decode_list(&mut rest)?,
-        KIND_SORTED_SET => decode_run(&mut rest, Element::decode, SortedSet::push)?,
+        KIND_SORTED_SET => decode_run(&mut rest, SortedSet::default(), Element::decode, SortedSet::push)?,
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         _ => Value::String(Blob::from(piece(&mut rest, MAX_VALUE_BYTES)?)),
     };
@@ -418,6 +429,10 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     *input = rest;
     let item = if flags & FLAG_EDITED == 0 { item } else { item.edited() };
     Ok(Record { key, item, continues: flags & FLAG_CONTINUES != 0 })
+}
+
+fn decode_lasting(input: &mut &[u8]) -> Result<(Field, Option<u64>), ItemError> {
+    Ok((Field::decode(input)?, None))
 }
 
 fn decode_expiring(input: &mut &[u8]) -> Result<(Field, Option<u64>), ItemError> {
@@ -439,11 +454,11 @@ fn decode_list(input: &mut &[u8]) -> Result<Value, ItemError> {
 /// Decodes the elements of a record. There must be at least one, and named ones must be in order.
 fn decode_run<C: Collection, E>(
     input: &mut &[u8],
+    mut collection: C,
     decode: impl Fn(&mut &[u8]) -> Result<E, ItemError>,
     push: impl Fn(&mut C, E) -> bool,
 ) -> Result<Value, ItemError> {
     let count = number::<4>(input)?;
-    let mut collection = C::default();
     for _ in 0..count {
         let element = decode(input)?;
         if !push(&mut collection, element) {
@@ -458,7 +473,7 @@ fn decode_run<C: Collection, E>(
 /// The parts of a continuation record are buffered until they are joined to their stream.
 fn decode_stream(input: &mut &[u8], continues: bool) -> Result<Value, ItemError> {
     if !continues {
-        return decode_run(input, Part::decode, Stream::push);
+        return decode_run(input, Stream::default(), Part::decode, Stream::push);
     }
     let count = number::<4>(input)?;
     let parts = (0..count).map(|_| Part::decode(input)).collect::<Result<Vec<_>, _>>()?;
@@ -478,7 +493,7 @@ impl Item {
             (Value::Set(into), Value::Set(more)) => {
                 more.0.iter_from(0).all(|member| into.0.push(Member::of(member)))
             }
-            (Value::Hash(into), Value::Hash(more)) => {
+            (Value::Hash(into), Value::Hash(more)) if into.is_ordered() == more.is_ordered() => {
                 more.iter().all(|field| into.push((Field::of(field), more.expiry_ms(field.name.as_slice()))))
             }
             (Value::List(into), Value::List(more)) => {
@@ -634,7 +649,7 @@ mod tests {
             decode_record(&mut &bytes[..])
         };
         assert_eq!(with(0, 2), Err(ItemError::Format(2)));
-        assert_eq!(with(1, 9), Err(ItemError::Kind(9)));
+        assert_eq!(with(1, 99), Err(ItemError::Kind(99)));
         assert_eq!(with(2, 4), Err(ItemError::Flags));
         assert_eq!(with(2, 1 | 16), Err(ItemError::Flags));
         assert_eq!(with(2, 128), Err(ItemError::Flags));

@@ -32,6 +32,7 @@ mod expiries;
 mod field_expiries;
 mod fingerprint;
 mod hash;
+mod insertion_order;
 #[cfg(debug_assertions)]
 mod invariants;
 mod item;
@@ -143,6 +144,8 @@ pub struct ShardState {
     is_sparse: bool,
     /// Whether new values get a time of birth. Logs of earlier releases produce none.
     records_births: bool,
+    /// Whether new hashes keep the insertion order of their fields. Logs of earlier releases produce none.
+    orders_fields: bool,
 }
 
 impl ShardState {
@@ -161,12 +164,24 @@ impl ShardState {
             lazy_free: LazyFree::default(),
             is_sparse: false,
             records_births: false,
+            orders_fields: false,
         }
     }
 
-    /// Gives all values that are created from now on a time of birth.
+    /// Gives all values that are created from now on a time of birth, and hashes an insertion order.
     pub fn record_births(&mut self) {
         self.records_births = true;
+        self.order_fields();
+    }
+
+    /// Makes all hashes that are created from now on keep the insertion order of their fields.
+    pub fn order_fields(&mut self) {
+        self.orders_fields = true;
+    }
+
+    /// Whether new hashes keep the insertion order of their fields.
+    pub fn orders_fields(&self) -> bool {
+        self.orders_fields
     }
 
     /// Whether [`ShardState::record_births`] was called.

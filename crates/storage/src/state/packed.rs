@@ -8,6 +8,8 @@
 //!           \__ above `UNSUMMED_ROWS` rows ___/ \___ unless they are shared ______/
 //! ```
 //!
+//! If a hash has an insertion order, that ends its names, with one byte for each row.
+//!
 //! The names come first and together, so that a search skips no values and hashes can share them
 //! (`shared_names`). A search visits every name, and a change copies the string. The limits keep both
 //! below a microsecond.
@@ -17,6 +19,8 @@
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
 use super::elements::Element;
+use super::insertion_order::InsertionOrder;
+use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -88,18 +92,20 @@ pub(super) struct Totals {
 pub(super) struct Packed<E> {
     /// `None` if there is no row.
     string: Option<ThinArc<Option<Names>, u8>>,
+    /// Whether the names end with an insertion order.
+    is_ordered: bool,
     element: PhantomData<E>,
 }
 
 impl<E> Default for Packed<E> {
     fn default() -> Self {
-        Packed { string: None, element: PhantomData }
+        Packed { string: None, is_ordered: false, element: PhantomData }
     }
 }
 
 impl<E> Clone for Packed<E> {
     fn clone(&self) -> Self {
-        Packed { string: self.string.clone(), element: PhantomData }
+        Packed { string: self.string.clone(), ..*self }
     }
 }
 
@@ -117,6 +123,7 @@ impl<E: Element> Packed<E> {
     /// Joins the parts of the names and of the values; `None` if they exceed a limit. `shared` has the
     /// same bytes as `names`, and is stored in their place.
     fn assemble(
+        is_ordered: bool,
         len: usize,
         totals: impl FnOnce() -> Totals,
         (names, shared): (&[&[u8]], Option<Names>),
@@ -127,7 +134,7 @@ impl<E: Element> Packed<E> {
             return None;
         }
         if len == 0 {
-            return Some(Packed::default());
+            return Some(Packed { is_ordered, ..Packed::default() });
         }
         let mut bytes = Vec::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
         bytes.push(len as u8);
@@ -143,7 +150,11 @@ impl<E: Element> Packed<E> {
             names.iter().for_each(|part| bytes.extend_from_slice(part));
         }
         values.iter().for_each(|part| bytes.extend_from_slice(part));
-        Some(Packed { string: Some(ThinArc::from_header_and_slice(shared, &bytes)), element: PhantomData })
+        Some(Packed {
+            string: Some(ThinArc::from_header_and_slice(shared, &bytes)),
+            is_ordered,
+            element: PhantomData,
+        })
     }
 
     /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the row
@@ -151,6 +162,7 @@ impl<E: Element> Packed<E> {
     pub(super) fn of<T>(
         elements: impl ExactSizeIterator<Item = T>,
         totals: Totals,
+        order: Option<InsertionOrder<'_>>,
         with_row: impl Fn(T, &mut dyn FnMut(Row<'_>)),
     ) -> Option<Self> {
         let len = Some(elements.len()).filter(|len| *len <= MAX_ROWS)?;
@@ -158,7 +170,8 @@ impl<E: Element> Packed<E> {
         for element in elements {
             with_row(element, &mut |row| fits = fits && Self::put(row, &mut names, &mut values));
         }
-        if fits { Self::assemble(len, || totals, (&[&names], None), &[&values]) } else { None }
+        let names = [&names[..], order.map_or(&[][..], |order| order.0)];
+        if fits { Self::assemble(order.is_some(), len, || totals, (&names, None), &[&values]) } else { None }
     }
 
     /// Appends a row to the two columns, unless they would exceed the limit.
@@ -183,14 +196,29 @@ impl<E: Element> Packed<E> {
         usize::from(self.bytes()[0])
     }
 
-    /// All rows, in order.
-    pub(super) fn rows(&self) -> Rows<'_> {
+    /// No rows, and an insertion order.
+    pub(super) fn ordered() -> Self {
+        Packed { is_ordered: true, ..Packed::default() }
+    }
+
+    /// The names with the insertion order, and the values.
+    fn columns(&self) -> (&[u8], &[u8]) {
         let columns = &self.bytes()[if self.len() > UNSUMMED_ROWS { MAX_HEAD_BYTES - 2 } else { 1 }..];
-        let (names, values) = match self.shared_names() {
+        match self.shared_names() {
             Some(shared) => (&shared.slice, columns),
             None => columns[2..].split_at(usize::from(u16::from_le_bytes([columns[0], columns[1]]))),
-        };
-        Rows { names: Cells(names), values: Cells(values) }
+        }
+    }
+
+    /// All rows, in order.
+    pub(super) fn rows(&self) -> Rows<'_> {
+        let ((names, values), order_bytes) = (self.columns(), if self.is_ordered { self.len() } else { 0 });
+        Rows { names: Cells(&names[..names.len() - order_bytes]), values: Cells(values) }
+    }
+
+    pub(super) fn insertion_order(&self) -> Option<InsertionOrder<'_>> {
+        let names = self.is_ordered.then(|| self.names())?;
+        Some(InsertionOrder(&names[names.len() - self.len()..]))
     }
 
     fn stored_totals(&self) -> Option<Totals> {
@@ -279,11 +307,18 @@ impl<E: Element> Packed<E> {
             let sum = sum.wrapping_sub(gone.sum).wrapping_add(added.sum);
             Totals { sum, weight: weight - gone.weight + added.weight }
         };
-        let names = [&all.names.0[..all.names.0.len() - from.names.0.len()], &name, rest.names.0];
+        let order = match (self.insertion_order(), old.len(), new) {
+            (None, ..) => Cow::Borrowed(&[][..]),
+            (Some(order), 0, Some(_)) => Cow::Owned(order.with(old.start)?),
+            (Some(order), _, Some(_)) => Cow::Borrowed(order.0),
+            (Some(order), _, None) => Cow::Owned(order.without(old.clone())),
+        };
+        let names = [&all.names.0[..all.names.0.len() - from.names.0.len()], &name, rest.names.0, &order];
         let values = [&all.values.0[..all.values.0.len() - from.values.0.len()], &value, rest.values.0];
         let old_names = &from.names.0[..from.names.0.len() - rest.names.0.len()];
         let shared = self.shared_names().filter(|_| old_names == name).cloned();
-        Self::assemble(self.len() - old.len() + usize::from(new.is_some()), totals, (&names, shared), &values)
+        let len = self.len() - old.len() + usize::from(new.is_some());
+        Self::assemble(self.is_ordered, len, totals, (&names, shared), &values)
     }
 
     /// Replaces no row or one by `new`. Returns `false`, and changes nothing, if that would exceed a limit.
@@ -301,9 +336,9 @@ impl<E: Element> Packed<E> {
         *self = self.spliced(rows, None).expect("fewer rows fit");
     }
 
-    /// The encoded names.
+    /// The encoded names, with the insertion order.
     pub(super) fn names(&self) -> &[u8] {
-        self.rows().names.0
+        self.columns().0
     }
 
     /// The names, if they are stored apart.
@@ -313,9 +348,10 @@ impl<E: Element> Packed<E> {
 
     /// Refers to this copy of its names, or with `None` stores its own.
     pub(super) fn share_names(&mut self, shared: Option<Names>) {
-        let Rows { names, values } = self.rows();
-        debug_assert!(shared.as_ref().is_none_or(|shared| shared.slice == *names.0), "the names differ");
-        let copy = Self::assemble(self.len(), || self.totals(), (&[names.0], shared), &[values.0]);
+        let (names, values) = self.columns();
+        debug_assert!(shared.as_ref().is_none_or(|shared| shared.slice == *names), "the names differ");
+        let copy =
+            Self::assemble(self.is_ordered, self.len(), || self.totals(), (&[names], shared), &[values]);
         *self = copy.expect("the same rows fit");
     }
 

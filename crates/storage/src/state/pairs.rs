@@ -7,6 +7,7 @@ use super::allocation;
 use super::cell::Cell;
 use super::either::Either;
 use super::elements::{Element, Elements, scan_step};
+use super::insertion_order::InsertionOrder;
 use super::lazy_free::IncrementalFree;
 use super::packed::{Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
@@ -72,11 +73,19 @@ impl<E: Paired> Pairs<E> {
         }
     }
 
-    /// The sum of the hashes of the elements.
+    /// The sum of the hashes of the elements and of their insertion order.
     pub(super) fn sum(&self) -> u128 {
-        match self {
+        let sum = match self {
             Pairs::Packed(packed) => packed.totals().sum,
             Pairs::Tree(tree) => tree.sum(),
+        };
+        sum.wrapping_add(self.insertion_order().map_or(0, InsertionOrder::digest))
+    }
+
+    pub(super) fn insertion_order(&self) -> Option<InsertionOrder<'_>> {
+        match self {
+            Pairs::Packed(packed) => packed.insertion_order(),
+            Pairs::Tree(tree) => tree.insertion_order(),
         }
     }
 
@@ -119,6 +128,14 @@ impl<E: Paired> Pairs<E> {
             Pairs::Packed(packed) => Either::Packed(packed.rows().after(index).map(Pair::of)),
             Pairs::Tree(tree) => Either::Unpacked(tree.iter_from(index).map(E::pair)),
         }
+    }
+
+    /// Like [`Pairs::iter_from`], but in the insertion order if there is one.
+    pub(super) fn listed_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
+        let Some(order) = self.insertion_order() else { return Either::Unpacked(self.iter_from(index)) };
+        let mut all = Vec::with_capacity(self.len());
+        all.extend(self.iter_from(0));
+        Either::Packed(order.indexes().skip(index).map(move |index| all[index]))
     }
 
     /// See [`scan_step`].
@@ -181,16 +198,21 @@ impl<E: Paired> Pairs<E> {
         self.pack_if_shrunk();
     }
 
-    /// Appends a decoded element; call [`Pairs::pack`] after the last. Returns `false` if it does not
-    /// sort after all others.
+    /// Appends a decoded element; call [`Pairs::pack`] after the last. Returns `false` if it cannot
+    /// follow the others in [`Pairs::listed_from`].
     pub(super) fn push(&mut self, element: E) -> bool {
-        self.unpack().push(element)
+        let tree = self.unpack();
+        if tree.insertion_order().is_none() {
+            return tree.push(element);
+        }
+        tree.insert(element).is_none() && tree.insertion_order().is_some()
     }
 
     fn unpack(&mut self) -> &mut Elements<E> {
         if let Pairs::Packed(packed) = self {
             let mut tree = Elements::default();
             assert!(packed.rows().all(|row| tree.push(E::of(Pair::of(row)))), "both forms have one order");
+            tree.set_insertion_order(packed.insertion_order());
             *self = Pairs::Tree(Arc::new(tree));
         }
         let Pairs::Tree(tree) = self else { unreachable!("it was just unpacked") };
@@ -207,7 +229,9 @@ impl<E: Paired> Pairs<E> {
     pub(super) fn pack(&mut self) {
         let Pairs::Tree(tree) = self else { return };
         let totals = Totals { sum: tree.sum(), weight: tree.weight() };
-        if let Some(packed) = Packed::of(tree.iter(), totals, |element, put| put(element.pair().row())) {
+        if let Some(packed) =
+            Packed::of(tree.iter(), totals, tree.insertion_order(), |element, put| put(element.pair().row()))
+        {
             *self = Pairs::Packed(packed);
         }
     }
@@ -220,6 +244,7 @@ impl<E: Paired> Pairs<E> {
 
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self) {
+        self.insertion_order().iter().for_each(|order| order.check_invariants(self.len()));
         if let Pairs::Packed(packed) = self {
             packed.check_invariants();
             let places = packed.rows().map(|row| (position_of_row(row), row.name.piece()));

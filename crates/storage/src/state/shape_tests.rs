@@ -29,7 +29,7 @@ fn check<C: Collection>(
     let (at, mut state, mut only_keys) =
         (Timestamp(1), ShardState::new(slot_of(b"k"), 1), ShardState::sparse(Timestamp(1)));
     for number in 0..keys {
-        let (key, mut first) = (format!("{{k}}{number}").into_bytes(), C::default());
+        let (key, mut first) = (format!("{{k}}{number}").into_bytes(), C::created(true));
         add(&mut first, 0, number * size);
         state.put(&key, Item::new(first.into_value(), at, None));
         only_keys.put_string(&key, b"", at);
@@ -52,7 +52,7 @@ fn small_hashes_are_compact() {
             if index % 2 == 1 { text(unique, 12) } else { (mix(unique) % 100_000).to_string().into_bytes() };
         hash.insert(name.as_bytes(), &value);
     };
-    for (size, shared, own) in [(5, 66.0, 112.0), (20, 230.0, 448.0), (100, 930.0, 1_800.0)] {
+    for (size, shared, own) in [(5, 66.0, 128.0), (20, 230.0, 448.0), (100, 930.0, 2_048.0)] {
         check(&format!("hash of {size}"), (200, size), shared, |hash, index, unique| {
             add(hash, format!("field_{index:02}"), index, unique);
         });

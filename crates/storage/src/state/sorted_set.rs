@@ -258,7 +258,7 @@ impl SortedSet {
         let Form::Tree(tree) = &self.0 else { return };
         let totals = Totals { sum: self.sum(), weight: self.weight() };
         let members = tree.order().iter().map(Ranked::of_ordered);
-        if let Some(packed) = Packed::of(members, totals, |member, put| member.with_row(put)) {
+        if let Some(packed) = Packed::of(members, totals, None, |member, put| member.with_row(put)) {
             self.0 = Form::Packed(packed);
         }
     }

@@ -158,11 +158,16 @@ pub trait Collection: Clone + Default {
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
     /// Wraps the collection in a value.
     fn into_value(self) -> Value;
+
+    /// An empty collection for a new key. `orders_fields` is
+    /// [`ShardState::orders_fields`](super::ShardState::orders_fields).
+    fn created(orders_fields: bool) -> Self;
 }
 
-/// Each type is followed by the functions that open and create the content of its variant.
+/// Each type is followed by the functions that open and wrap the content of its variant, and by the one
+/// that creates it in a state that orders fields.
 macro_rules! collections {
-    ($($shape:ident: $open:expr, $wrap:expr;)*) => {
+    ($($shape:ident: $open:expr, $wrap:expr, $ordered:expr;)*) => {
         $(impl Collection for $shape {
             fn of(value: &Value) -> Option<&Self> {
                 if let Value::$shape(collection) = value { Some(collection) } else { None }
@@ -175,14 +180,18 @@ macro_rules! collections {
             fn into_value(self) -> Value {
                 Value::$shape($wrap(self))
             }
+
+            fn created(orders_fields: bool) -> Self {
+                if orders_fields { $ordered() } else { Self::default() }
+            }
         })*
     };
 }
 
 collections! {
-    Set: identity, identity;
-    Hash: identity, identity;
-    SortedSet: identity, identity;
-    List: Arc::make_mut, Arc::new;
-    Stream: Arc::make_mut, Arc::new;
+    Set: identity, identity, Self::default;
+    Hash: identity, identity, Hash::ordered;
+    SortedSet: identity, identity, Self::default;
+    List: Arc::make_mut, Arc::new, Self::default;
+    Stream: Arc::make_mut, Arc::new, Self::default;
 }

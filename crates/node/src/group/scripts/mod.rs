@@ -45,6 +45,7 @@ use proto::ops::{KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, Strea
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::stream_id::StreamId;
+use proto::versions::Versions;
 use proto::watch::ItemSummary;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -136,7 +137,11 @@ impl Sandbox {
 
     /// An empty sandbox for keys of any shard.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
-        Sandbox::on(ShardState::sparse(at), protocol)
+        let mut state = ShardState::sparse(at);
+        if protocol >= Versions::ORDERED_FIELDS {
+            state.order_fields();
+        }
+        Sandbox::on(state, protocol)
     }
 
     /// A sandbox on this state, at its time.
@@ -624,7 +629,7 @@ mod tests {
         };
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
-        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), proto::versions::Versions::OURS.newest);
+        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);
         sandbox.run(&program, &mut Some(Box::new(interpreter)), &SubscriberCounts::default(), None);
         sandbox.is_after(1)
     }
