@@ -19,8 +19,8 @@ use storage::state::{Item, Value};
 
 /// The memory of an image without its key, value and write.
 const IMAGE_BYTES: usize = 256;
-/// The memory of the nodes that a change of a collection copies.
-const PATH_BYTES: usize = 2_048;
+/// The memory of the nodes or the packed bytes that a change of a collection copies.
+const PATH_BYTES: usize = 4_096;
 /// The memory of a write beyond its weight.
 const WRITE_BYTES: usize = 384;
 
