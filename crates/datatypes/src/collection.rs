@@ -149,9 +149,9 @@ pub(crate) enum Small {
 }
 
 /// One step of SSCAN, HSCAN or ZSCAN: `[next cursor, [what each element shows…]]`. Elements that
-/// would make the step too long are left for the next one. `step` gets the position, the count and the
-/// most bytes, and returns `None` if the key is absent. A scan that begins returns `whole` instead, if
-/// there is one.
+/// would make the step too long are left for the next one. `step` gets the position, the count and
+/// the most bytes, and returns `None` if the key is absent. A scan that begins returns `whole`
+/// instead, if there is one.
 pub(crate) fn scan<'a, E>(
     scan: &ElementScan,
     whole: impl FnOnce() -> Option<Vec<E>>,

@@ -1,8 +1,8 @@
 //! Which collections Redis stores in a compact encoding, with its default settings.
 //!
-//! Programs depend on what follows from it: such a collection is scanned in one call, and integers and
-//! scores come in ascending order. The answers depend only on the content, not on how Quartet stores it.
-//! Replies depend on them, so they must not change.
+//! Programs depend on what follows from it: such a collection is scanned in one call, and integers
+//! and scores come in ascending order. The answers depend only on the content, not on how Quartet
+//! stores it. Replies depend on them, so they must not change.
 
 use proto::commands::number::parse_i64;
 use storage::state::{Hash, Piece, Set, SortedSet};

@@ -107,8 +107,8 @@ fn unpacking_bytes(state: &ShardState, write: &Write) -> u64 {
     item.map_or(0, |item| item.value.unpacking_bytes(elements, write.weight_bytes()))
 }
 
-/// `measure` returns the size of a key that is copied or replaced as a whole. A value that is built from the
-/// elements of others takes at most their weight.
+/// `measure` returns the size of a key that is copied or replaced as a whole. A value that is built
+/// from the elements of others takes at most their weight.
 fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -> u64) -> Growth<'a> {
     let arguments =
         |elements: usize| write.weight_bytes() as u64 + KEY_BYTES + elements as u64 * ELEMENT_BYTES;

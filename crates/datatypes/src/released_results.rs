@@ -1,8 +1,8 @@
 //! Pins what released operations on collections compute, however the collections are stored.
 //!
-//! Each test runs seeded commands that grow and shrink a few keys through all sizes. It hashes every
-//! reply, digest, weight and encoding. Replicas of two releases must agree on all of these, so the
-//! expected hashes never change.
+//! Each test runs seeded commands that grow and shrink a few keys through all sizes. It hashes
+//! every reply, digest, weight and encoding. Replicas of two releases must agree on all of these,
+//! so the expected hashes never change.
 
 use crate::random::SeededRandom;
 use crate::{apply, read};

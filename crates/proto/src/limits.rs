@@ -56,8 +56,8 @@ pub const MAX_COMMAND_WORK: u64 = 8_000_000_000;
 
 /// The latest expiry of a hash field, in milliseconds since the Unix epoch, as in Redis.
 pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
-/// The most fields of a hash that keeps their insertion order, as in Redis. The number is part of the
-/// semantics of entries and cannot be changed.
+/// The most fields of a hash that keeps their insertion order, as in Redis. The number is part of
+/// the semantics of entries and cannot be changed.
 pub const MAX_ORDERED_FIELDS: usize = 512;
 /// Expired fields that one log entry removes. Later entries remove the rest. The number is part of
 /// the semantics of entries and cannot be changed.

@@ -1,8 +1,8 @@
 //! The *allocated size* of keys and values: an estimate of the memory that they use on this node.
 //!
 //! It depends on the layout in memory, and so on the release and on the history of a value. The
-//! memory limit, eviction and metrics use it. **Applying an entry must never read it**; `weight` has
-//! the sizes on which replicas agree.
+//! memory limit, eviction and metrics use it. **Applying an entry must never read it**; `weight`
+//! has the sizes on which replicas agree.
 
 use std::ops::{AddAssign, SubAssign};
 

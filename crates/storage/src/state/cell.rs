@@ -1,7 +1,7 @@
 //! Cells: the names, values and numbers in a packed byte string.
 //!
-//! The first byte of a cell determines its form and, except for long text, its size. Skipping a cell
-//! therefore reads one byte.
+//! The first byte of a cell determines its form and, except for long text, its size. Skipping a
+//! cell therefore reads one byte.
 //!
 //! ```text
 //! 0x00 to 0x7F | text of that length
@@ -11,7 +11,8 @@
 //! 0xFE         | length u16 le | text
 //! ```
 //!
-//! Invariant: a cell has exactly one encoding. Cells exist only in memory, so this may change freely.
+//! Invariant: a cell has exactly one encoding. Cells exist only in memory, so this may change
+//! freely.
 
 use super::piece::Piece;
 use super::weight;
@@ -119,7 +120,8 @@ impl Cells<'_> {
         self
     }
 
-    /// The index of the first cell that equals this one. It compares encodings, and decodes nothing.
+    /// The index of the first cell that equals this one. It compares encodings, and decodes
+    /// nothing.
     pub(super) fn index_of(mut self, wanted: Cell<'_>) -> Option<usize> {
         let ((head, head_bytes), text) = (wanted.head(), wanted.text());
         // Names often differ only at their end.

@@ -1,7 +1,7 @@
 //! The digest of a list, which depends on the order of its elements.
 //!
-//! It is a polynomial in a prime field, the sum of `h(element i) · P^i`, computed for two bases `P`.
-//! The fingerprint of two adjacent runs follows from theirs, so a tree can maintain it.
+//! It is a polynomial in a prime field, the sum of `h(element i) · P^i`, computed for two bases
+//! `P`. The fingerprint of two adjacent runs follows from theirs, so a tree can maintain it.
 
 use super::rope::{Digest, LEAF_ITEMS};
 use xxhash_rust::xxh3::xxh3_128;

@@ -1,10 +1,11 @@
 //! A hash: fields with values and optional expiries. `pairs` stores the fields.
 //!
-//! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries pays
-//! nothing for them, and its size and digest are those of its fields alone.
+//! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries
+//! pays nothing for them, and its size and digest are those of its fields alone.
 //!
-//! A hash may also keep the order in which its fields were inserted (`insertion_order`). That is part of
-//! its content. It has one from its creation or never, and loses it when it exceeds `MAX_ORDERED_FIELDS`.
+//! A hash may also keep the order in which its fields were inserted (`insertion_order`). That is
+//! part of its content. It has one from its creation or never, and loses it when it exceeds
+//! `MAX_ORDERED_FIELDS`.
 //!
 //! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
@@ -162,8 +163,8 @@ impl Hash {
         had_one
     }
 
-    /// Removes the field that expires first, if it has expired by this millisecond. Returns whether it
-    /// has.
+    /// Removes the field that expires first, if it has expired by this millisecond. Returns whether
+    /// it has.
     pub(super) fn remove_due(&mut self, by_ms: u64) -> bool {
         let due = self.expiries().and_then(|all| all.at(0)).filter(|first| first.score.get() as u64 <= by_ms);
         due.map(|first| first.name.to_blob()).is_some_and(|name| self.remove(name.as_slice()))

@@ -1,8 +1,8 @@
 //! The order in which the fields of a small hash were inserted.
 //!
-//! Fields are stored by the hashes of their names. The order lists their indexes, from the oldest field
-//! to the newest. An index is one byte for up to 256 fields, and otherwise a u16 le. The digest of the
-//! hash covers these bytes, so they must not change.
+//! Fields are stored by the hashes of their names. The order lists their indexes, from the oldest
+//! field to the newest. An index is one byte for up to 256 fields, and otherwise a u16 le. The
+//! digest of the hash covers these bytes, so they must not change.
 
 use super::either::Either;
 use proto::limits::MAX_ORDERED_FIELDS;

@@ -1,7 +1,7 @@
 //! A leaf of a list: short elements as cells (`cell`) in one byte string, or one long element.
 //!
-//! A change hashes the elements between it and the nearer end of the leaf, so a push or a pop hashes
-//! only its own.
+//! A change hashes the elements between it and the nearer end of the leaf, so a push or a pop
+//! hashes only its own.
 
 use super::allocation::block_bytes;
 use super::blob::Blob;
@@ -97,8 +97,8 @@ impl ListLeaf {
         fits
     }
 
-    /// Inserts an element before this index. Returns the new leaves that follow this one. A full leaf
-    /// stays full if the index is at an end, so a list that grows there wastes no space.
+    /// Inserts an element before this index. Returns the new leaves that follow this one. A full
+    /// leaf stays full if the index is at an end, so a list that grows there wastes no space.
     pub(super) fn insert(&mut self, index: usize, element: Piece<'_>) -> Vec<ListLeaf> {
         if self.try_insert(index, element) {
             return Vec::new();

@@ -37,11 +37,14 @@ mod insertion_order;
 mod invariants;
 mod item;
 mod item_chunks;
+#[cfg(test)]
+mod item_tests;
 mod item_trie;
 mod lazy_free;
 mod list;
 mod list_leaf;
 mod listing;
+mod overdue;
 mod packed;
 #[cfg(test)]
 mod packed_tests;
@@ -63,6 +66,7 @@ mod stream;
 mod stream_entry;
 mod stream_group;
 mod stream_leaf;
+mod stream_part;
 mod value;
 mod weight;
 
@@ -144,7 +148,8 @@ pub struct ShardState {
     is_sparse: bool,
     /// Whether new values get a time of birth. Logs of earlier releases produce none.
     records_births: bool,
-    /// Whether new hashes keep the insertion order of their fields. Logs of earlier releases produce none.
+    /// Whether new hashes keep the insertion order of their fields. Logs of earlier releases
+    /// produce none.
     orders_fields: bool,
 }
 
@@ -168,7 +173,8 @@ impl ShardState {
         }
     }
 
-    /// Gives all values that are created from now on a time of birth, and hashes an insertion order.
+    /// Gives all values that are created from now on a time of birth, and hashes an insertion
+    /// order.
     pub fn record_births(&mut self) {
         self.records_births = true;
         self.order_fields();
@@ -303,8 +309,8 @@ impl ShardState {
         self.get(key).map(|item| slot::sizes_of(key, item).weight - weight::KEY_IN_SHARD)
     }
 
-    /// The memory that a key and its item occupy on this node; `None` if the key is absent. Applying
-    /// an entry must not depend on it.
+    /// The memory that a key and its item occupy on this node; `None` if the key is absent.
+    /// Applying an entry must not depend on it.
     pub fn allocated_bytes_of(&self, key: &[u8]) -> Option<u64> {
         self.get(key).map(|item| slot::sizes_of(key, item).allocated)
     }
@@ -461,85 +467,6 @@ impl ShardState {
         if let Some(at) = expires_at_ms {
             self.expiry.remove((at, slot.0, slot::position_of(key)));
         }
-    }
-
-    /// Advances the time to an entry's timestamp. Every key that has expired by then becomes
-    /// absent, and counts as deleted at its expiry, or at its version if that is later. Its item is
-    /// removed by [`ShardState::sweep`], or when the key is written.
-    ///
-    /// # Panics
-    /// If the time would move backward.
-    pub fn advance(&mut self, to: Timestamp) {
-        assert!(to >= self.last, "entries are applied in the order of their timestamps");
-        self.last = to;
-        self.expiry.pass(to.wall_ms());
-    }
-
-    /// The slots in which keys would expire if the time advanced to this, each with the time of
-    /// such an expiry.
-    pub fn expiring_by(&self, to: Timestamp) -> Vec<(Slot, Timestamp)> {
-        let mut all = Vec::new();
-        for (ms, slot, _) in self.expiry.coming_by(to.wall_ms()) {
-            let expiry = (Slot(slot), Timestamp::from_wall_ms(ms));
-            all.extend(Some(expiry).filter(|expiry| all.last() != Some(expiry)));
-        }
-        all
-    }
-
-    /// The number of overdue items.
-    pub fn overdue_len(&self) -> usize {
-        self.expiry.overdue_len()
-    }
-
-    /// The number of items with an expiry up to this millisecond, counted up to `limit`.
-    pub fn due_by(&self, ms: u64, limit: usize) -> usize {
-        self.expiry.count_by(ms, limit)
-    }
-
-    /// Removes about `limit` overdue items, oldest expiry first. Returns their keys.
-    pub fn sweep(&mut self, limit: usize) -> Vec<Expired> {
-        let mut expired = Vec::new();
-        while expired.len() < limit
-            && let Some((at, slot, position)) = self.expiry.first_overdue()
-        {
-            let keys = keys_at(self.slot(Slot(slot)), position)
-                .filter(|(_, item)| item.expires_at_ms() == Some(at))
-                .map(|(key, _)| key.to_vec());
-            for key in keys.collect::<Vec<_>>() {
-                expired.extend(self.settle(&key));
-            }
-        }
-        expired
-    }
-
-    /// Returns the key's expiry information if its item is overdue.
-    pub fn overdue(&self, key: &[u8]) -> Option<Expired> {
-        if self.expiry.overdue_len() == 0 {
-            return None;
-        }
-        let item = self.stored(key).filter(|item| self.is_overdue(item))?;
-        let at = item.expires_at_ms().map(Timestamp::from_wall_ms).unwrap_or_default();
-        let Item { version, past, .. } = *item;
-        Some(Expired { key: key.to_vec(), version, at: at.max(version), past, item: Some(item.clone()) })
-    }
-
-    /// Removes a key's item if it is overdue, before the key is written. The caller must first
-    /// record the key's arbitration metadata.
-    pub fn settle(&mut self, key: &[u8]) -> Option<Expired> {
-        let expired = self.overdue(key)?;
-        self.take_out(key, expired.at);
-        Some(expired)
-    }
-
-    /// The earliest expiry of an existing key or field, in milliseconds since the Unix epoch.
-    pub fn next_expiry_ms(&self) -> Option<u64> {
-        self.expiry.next_ms().into_iter().chain(self.next_field_expiry_ms()).min()
-    }
-
-    /// How many keys have an expiry, and the sum of these expiries in milliseconds since the Unix
-    /// epoch.
-    pub fn expiries(&self) -> (usize, u128) {
-        self.expiry.ahead()
     }
 
     /// If the key is absent, records a deletion at this time. Used by writes that found nothing to

@@ -1,7 +1,7 @@
 //! A small set, hash or sorted set as one immutable byte string.
 //!
-//! An element is a *row*: a name, and a value unless the collection is a set. Both are cells (`cell`).
-//! The owner determines the order of the rows.
+//! An element is a *row*: a name, and a value unless the collection is a set. Both are cells
+//! (`cell`). The owner determines the order of the rows.
 //!
 //! ```text
 //! | rows u8 | digest sum u128 le | weight u16 le | size of the names u16 le | names | values
@@ -11,8 +11,8 @@
 //! If a hash has an insertion order, that ends its names, with one byte for each row.
 //!
 //! The names come first and together, so that a search skips no values and hashes can share them
-//! (`shared_names`). A search visits every name, and a change copies the string. The limits keep both
-//! below a microsecond.
+//! (`shared_names`). A search visits every name, and a change copies the string. The limits keep
+//! both below a microsecond.
 //!
 //! Invariant: the digest sum and the weight are those that `Elements` has for the same elements.
 
@@ -120,8 +120,8 @@ fn total_bytes(parts: &[&[u8]]) -> usize {
 }
 
 impl<E: Element> Packed<E> {
-    /// Joins the parts of the names and of the values; `None` if they exceed a limit. `shared` has the
-    /// same bytes as `names`, and is stored in their place.
+    /// Joins the parts of the names and of the values; `None` if they exceed a limit. `shared` has
+    /// the same bytes as `names`, and is stored in their place.
     fn assemble(
         is_ordered: bool,
         len: usize,
@@ -157,8 +157,8 @@ impl<E: Element> Packed<E> {
         })
     }
 
-    /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the row
-    /// of an element to its second argument.
+    /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the
+    /// row of an element to its second argument.
     pub(super) fn of<T>(
         elements: impl ExactSizeIterator<Item = T>,
         totals: Totals,
@@ -255,9 +255,9 @@ impl<E: Element> Packed<E> {
         self.string.as_ref().map_or(0, |string| block_bytes(THIN_ARC_BYTES + string.slice.len()) as u64)
     }
 
-    /// The most memory that adding these rows and bytes allocates beyond their own size. The names may
-    /// be copied, or the collection unpacked. Other writes may be applied first, so it counts as
-    /// unpacked from half of a limit on.
+    /// The most memory that adding these rows and bytes allocates beyond their own size. The names
+    /// may be copied, or the collection unpacked. Other writes may be applied first, so it counts
+    /// as unpacked from half of a limit on.
     pub(super) fn unpacking_bytes(&self, rows: usize, bytes: usize) -> u64 {
         let Rows { names, values } = self.rows();
         if self.len() + rows > MAX_ROWS / 2 || names.0.len() + values.0.len() + bytes > MAX_BYTES / 2 {
@@ -321,7 +321,8 @@ impl<E: Element> Packed<E> {
         Self::assemble(self.is_ordered, len, totals, (&names, shared), &values)
     }
 
-    /// Replaces no row or one by `new`. Returns `false`, and changes nothing, if that would exceed a limit.
+    /// Replaces no row or one by `new`. Returns `false`, and changes nothing, if that would exceed
+    /// a limit.
     #[must_use]
     pub(super) fn splice(&mut self, old: Range<usize>, new: Row<'_>) -> bool {
         self.spliced(old, Some(new)).map(|spliced| *self = spliced).is_some()

@@ -1,4 +1,5 @@
-//! Seeded tests of sets, hashes and sorted sets against plain trees, which never pack their elements.
+//! Seeded tests of sets, hashes and sorted sets against plain trees, which never pack their
+//! elements.
 
 use super::elements::{Element, Elements, Field, Member};
 use super::pairs::{Pair, Paired, Pairs};

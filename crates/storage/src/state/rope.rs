@@ -1,14 +1,14 @@
 //! A persistent tree of packed leaves, for lists and streams.
 //!
 //! Each branch has the totals of the elements below it: their number, sizes and digest. A change
-//! updates one leaf and the totals on its path, so it costs O(log n) wherever it is. Removing a range
-//! does not read the leaves within it.
+//! updates one leaf and the totals on its path, so it costs O(log n) wherever it is. Removing a
+//! range does not read the leaves within it.
 //!
 //! A clone shares every node, and a change copies only the nodes on its path.
 //!
 //! Invariants: only the root may be empty, and all leaves have the same depth. Neighbours that have
-//! become small are merged. The shape depends on the history, but only the allocated size depends on
-//! the shape.
+//! become small are merged. The shape depends on the history, but only the allocated size depends
+//! on the shape.
 
 use super::allocation::{self, block_bytes};
 use super::lazy_free::IncrementalFree;
@@ -20,7 +20,8 @@ use std::sync::Arc;
 pub(super) const LEAF_BYTES: usize = 4 * 1024;
 /// The most elements of a leaf. A search within a leaf visits them all.
 pub(super) const LEAF_ITEMS: usize = 256;
-/// A longer element is not packed. It is a leaf of its own, which a change or a reply does not copy.
+/// A longer element is not packed. It is a leaf of its own, which a change or a reply does not
+/// copy.
 pub(super) const MAX_PACKED_BYTES: usize = LEAF_BYTES / 2;
 /// The most branches of an inner node.
 const FAN: usize = 16;
@@ -288,8 +289,8 @@ impl<L: Leaf> Rope<L> {
         }
     }
 
-    /// The first leaf for which `before` does not hold, or else the last one, with the index of its first
-    /// element. `before` gets the totals of a run and the index of its first element.
+    /// The first leaf for which `before` does not hold, or else the last one, with the index of its
+    /// first element. `before` gets the totals of a run and the index of its first element.
     pub(super) fn find(&self, before: impl Fn(&Totals<L::Digest>, usize) -> bool) -> (&L, usize) {
         let (mut node, mut start) = (&self.0, 0);
         loop {
@@ -331,7 +332,8 @@ pub(super) struct Iter<'a, L: Leaf> {
     rope: &'a Rope<L>,
     left: Range<usize>,
     front: Option<L::Items<'a>>,
-    /// The last elements that are left. A leaf can only be read forward, so they are read in batches.
+    /// The last elements that are left. A leaf can only be read forward, so they are read in
+    /// batches.
     back: Vec<L::Item<'a>>,
     /// The size of the next batch. It grows, so that both short and long reads are cheap.
     batch: usize,

@@ -34,8 +34,8 @@ impl Set {
         self.0.iter_from(0).map(|pair| pair.name)
     }
 
-    /// Returns about `count` members from `position` on, and the position of the rest, if any. Stops
-    /// early once the members weigh `max_bytes`.
+    /// Returns about `count` members from `position` on, and the position of the rest, if any.
+    /// Stops early once the members weigh `max_bytes`.
     pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<Piece<'_>>, Option<u64>) {
         let (found, next) = self.0.scan(position, count, max_bytes);
         (found.into_iter().map(|pair| pair.name).collect(), next)

@@ -17,8 +17,8 @@ fn text(number: usize, length: usize) -> Vec<u8> {
     format!("v{:016x}", mix(number)).bytes().cycle().take(length).collect()
 }
 
-/// Checks the bytes per key, or per element if there is one key. `add` gets the index of an element in
-/// its collection, and a number that is unique among all collections.
+/// Checks the bytes per key, or per element if there is one key. `add` gets the index of an element
+/// in its collection, and a number that is unique among all collections.
 #[expect(clippy::print_stdout, reason = "the figures are documented")]
 fn check<C: Collection>(
     shape: &str,

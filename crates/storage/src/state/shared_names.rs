@@ -1,12 +1,14 @@
 //! The lists of field names that the packed hashes of a shard share.
 //!
-//! Hashes that store records have the same names, which are often half of their bytes. A list is shared
-//! once two different keys have had it within a short time, so names that never recur cost nothing. It
-//! is dropped with its last holder.
+//! Hashes that store records have the same names, which are often half of their bytes. A list is
+//! shared once two different keys have had it within a short time, so names that never recur cost
+//! nothing. It is dropped with its last holder.
 //!
-//! Sharing changes only the allocated size. It depends on the order of the writes, and on nothing else.
+//! Sharing changes only the allocated size. It depends on the order of the writes, and on nothing
+//! else.
 //!
-//! Invariant: each stored hash with shared names is a holder of the list that has their fingerprint.
+//! Invariant: each stored hash with shared names is a holder of the list that has their
+//! fingerprint.
 
 use super::packed::{Names, allocated_bytes_of};
 use super::pairs::Pairs;

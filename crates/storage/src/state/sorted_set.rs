@@ -1,8 +1,8 @@
 //! A sorted set: packed while it is small, and otherwise two trees (`sorted_tree`).
 //!
-//! The packed rows are ordered by (score, name). A score is an integer cell if it is a whole number,
-//! and otherwise its 8 bytes. Scans and snapshots need the order by the hashes of the names, for which
-//! the rows are sorted on demand.
+//! The packed rows are ordered by (score, name). A score is an integer cell if it is a whole
+//! number, and otherwise its 8 bytes. Scans and snapshots need the order by the hashes of the
+//! names, for which the rows are sorted on demand.
 //!
 //! The form depends on the history, but no result depends on the form.
 
@@ -164,8 +164,8 @@ impl SortedSet {
         }
     }
 
-    /// Returns about `count` members from `position` on, and the position of the rest, if any. Stops
-    /// early once the members weigh `max_bytes`.
+    /// Returns about `count` members from `position` on, and the position of the rest, if any.
+    /// Stops early once the members weigh `max_bytes`.
     pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<Ranked<'_>>, Option<u64>) {
         match &self.0 {
             Form::Packed(packed) => {
@@ -229,8 +229,8 @@ impl SortedSet {
         self.pack_if_shrunk();
     }
 
-    /// Appends a decoded member; call [`SortedSet::pack`] after the last. Returns `false` if it does not
-    /// follow all others in the order of snapshots.
+    /// Appends a decoded member; call [`SortedSet::pack`] after the last. Returns `false` if it
+    /// does not follow all others in the order of snapshots.
     pub(super) fn push(&mut self, member: Scored) -> bool {
         self.unpack().push(member)
     }

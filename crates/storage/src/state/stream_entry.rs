@@ -10,7 +10,7 @@ use bytes::{BufMut, BytesMut};
 use proto::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The first byte of an entry's encoding (`stream`).
+/// The first byte of an entry's encoding (`stream_part`).
 pub(super) const ENTRY_TAG: u8 = 2;
 
 /// A stream entry: an ID and its field-value pairs, in their original order.

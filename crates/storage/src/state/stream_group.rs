@@ -5,7 +5,7 @@
 use super::blob::Blob;
 use super::lazy_free::IncrementalFree;
 use super::sequence::Sequence;
-use super::stream::Part;
+use super::stream_part::Part;
 use super::weight;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;

@@ -1,16 +1,15 @@
 //! A leaf of a stream: short entries as cells (`cell`) in one byte string, or one long entry.
 //!
-//! The leaf has the field names of its first entry once, and each ID as a difference to the one before
-//! it. The first one follows 0-0.
+//! The leaf has the field names of its first entry once, and each ID as a difference to the one
+//! before it. The first one follows 0-0.
 //!
 //! ```text
 //! leaf  | size of the names | names | entry | entry …
-//! entry | Δ ms | number, or Δ number if Δ ms is 0 | content bytes - size of the values | size of the values
-//!       | values
+//! entry | Δ ms | number, or Δ number if Δ ms is 0 | content bytes - size | size | values
 //! ```
 //!
-//! An entry with other names stores the size of its values as `!size`, followed by the size of its names
-//! and the names.
+//! `size` is that of the values. An entry with other names stores `!size`, followed by the size of
+//! its names and the names.
 
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
@@ -92,8 +91,8 @@ fn put_id(out: &mut Vec<u8>, id: StreamId, previous: StreamId) {
     Cell::Integer(number as i64).put(out);
 }
 
-/// The names and the values of an entry as cells; `None` if it is long, or if cells cannot represent it.
-/// A decoded entry may have any content.
+/// The names and the values of an entry as cells; `None` if it is long, or if cells cannot
+/// represent it. A decoded entry may have any content.
 fn columns_of(entry: EntryView<'_>) -> Option<[Vec<u8>; 2]> {
     let mut left = Some(entry.content_bytes()).filter(|bytes| *bytes <= MAX_PACKED_BYTES)?;
     let (mut columns, mut count) = ([Vec::with_capacity(left), Vec::with_capacity(left)], 0_usize);
@@ -125,7 +124,8 @@ impl Entries<'_> {
         self
     }
 
-    /// Encodes the ID of the next entry as the successor of another, and returns the bytes behind it.
+    /// Encodes the ID of the next entry as the successor of another, and returns the bytes behind
+    /// it.
     fn rebase(mut self, out: &mut Vec<u8>, previous: StreamId) -> Self {
         if !self.rest.0.is_empty() {
             put_id(out, take_id(&mut self.rest, self.previous), previous);
@@ -148,7 +148,8 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 impl StreamLeaf {
-    /// Appends an entry with a greater ID than all others. If it does not fit, returns a new leaf with it.
+    /// Appends an entry with a greater ID than all others. If it does not fit, returns a new leaf
+    /// with it.
     pub(super) fn push(&mut self, entry: Entry) -> Option<StreamLeaf> {
         let digest = EntrySum { sum: entry.view().digest(), last: entry.id };
         let weight = u32::try_from(entry.view().weight()).expect("entries are bounded");

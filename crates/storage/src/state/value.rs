@@ -1,10 +1,9 @@
 //! The value of a key: a string, or one of five collection types.
 //!
-//! A collection is one shared pointer. Copying a slot that a snapshot holds copies only pointers, and
-//! a change then copies one packed string (`packed`), or the root and one path of a tree. A collection
-//! that becomes empty
-//! deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key holds an empty
-//! one. A stream is never empty, because its counters count as an element.
+//! A collection is one shared pointer. Copying a slot that a snapshot holds copies only pointers,
+//! and a change then copies one packed string (`packed`), or the root and one path of a tree. A
+//! collection that becomes empty deletes its key ([`ShardState::edit`](super::ShardState::edit)),
+//! so no key holds an empty one. A stream is never empty, because its counters count as an element.
 
 use super::allocation;
 use super::blob::Blob;
@@ -164,8 +163,8 @@ pub trait Collection: Clone + Default {
     fn created(orders_fields: bool) -> Self;
 }
 
-/// Each type is followed by the functions that open and wrap the content of its variant, and by the one
-/// that creates it in a state that orders fields.
+/// Each type is followed by the functions that open and wrap the content of its variant, and by the
+/// one that creates it in a state that orders fields.
 macro_rules! collections {
     ($($shape:ident: $open:expr, $wrap:expr, $ordered:expr;)*) => {
         $(impl Collection for $shape {

@@ -173,7 +173,8 @@ impl Core {
         self.groups.values().map(|group| group.machine.allocated_bytes()).sum()
     }
 
-    /// The weight of the data of all local replicas, which stands in for the size of their snapshots.
+    /// The weight of the data of all local replicas, which stands in for the size of their
+    /// snapshots.
     pub fn data_bytes(&self) -> u64 {
         self.groups.values().map(|group| group.machine.bytes()).sum()
     }
