@@ -3,6 +3,7 @@
 pub(crate) mod cost;
 pub(crate) mod footprint;
 mod hyperloglog;
+mod words;
 
 use crate::collection::either;
 use crate::report::{Event, Transfer};
@@ -133,7 +134,7 @@ fn ones(bytes: &[u8], range: std::ops::Range<u64>) -> u64 {
         return 0;
     }
     let (first, last) = ((range.start / 8) as usize, ((range.end - 1) / 8) as usize);
-    let all: u64 = bytes[first..=last].iter().map(|byte| u64::from(byte.count_ones())).sum();
+    let all = words::count_ones(&bytes[first..=last]);
     let before = u64::from((u16::from(bytes[first]) >> (8 - range.start % 8)).count_ones());
     let behind = range.end.next_multiple_of(8) - range.end;
     let after = (bytes[last] & ((1_u16 << behind) - 1) as u8).count_ones();
@@ -146,7 +147,8 @@ fn position(bytes: &[u8], bit: bool, range: BitRange) -> Option<u64> {
     let mut at = within.start;
     while at < within.end {
         if at.is_multiple_of(8) && bytes[(at / 8) as usize] == whole {
-            at += 8;
+            let rest = &bytes[(at / 8) as usize..within.end.div_ceil(8) as usize];
+            at += 8 * words::count_leading(rest, whole) as u64;
         } else if bit_at(bytes, at) == bit {
             return Some(at);
         } else {
@@ -166,22 +168,8 @@ fn combine(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let sources = keys.iter().map(|key| string(state, key)).collect::<Result<Vec<_>, _>>()?;
-    let len = sources.iter().map(|source| source.len()).max().unwrap_or(0);
-    let mut result = copy(sources[0], len as u64 * 8);
-    if operation == BitOperation::Not {
-        result.iter_mut().for_each(|byte| *byte = !*byte);
-    }
-    for source in &sources[1..] {
-        let padded = source.iter().copied().chain(std::iter::repeat(0));
-        for (byte, other) in result.iter_mut().zip(padded) {
-            match operation {
-                BitOperation::And => *byte &= other,
-                BitOperation::Or => *byte |= other,
-                BitOperation::Xor => *byte ^= other,
-                BitOperation::Not => {}
-            }
-        }
-    }
+    let result = words::combine(operation, &sources);
+    let len = result.len();
     if len == 0 {
         state.remove(to, Event::DEL);
     } else {
@@ -266,6 +254,7 @@ pub(crate) fn put_hyperloglog(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::random::SeededRandom;
 
     fn range(start: i64, end: i64, in_bits: bool) -> BitRange {
         BitRange { start, end: Some(end), in_bits }
@@ -291,6 +280,31 @@ mod tests {
         let open = BitRange { start: 0, end: None, in_bits: false };
         assert_eq!(position(&[0xFF; 3], false, open), Some(24));
         assert_eq!(position(&[0xFF; 3], false, range(0, -1, false)), None);
+    }
+
+    #[test]
+    fn long_runs_are_counted_and_searched_as_by_single_bits() {
+        for seed in 0..2_000 {
+            let mut random = SeededRandom::new(seed);
+            let mut bytes = vec![[0, 0xFF][random.below(2)]; 1 + random.below(400)];
+            for _ in 0..[0, 1, 3, 200][random.below(4)] {
+                let at = random.below(bytes.len());
+                bytes[at] ^= 1 << random.below(8);
+            }
+            let in_bits = random.below(2) == 0;
+            let span = bytes.len() * if in_bits { 8 } else { 1 } + 2;
+            let mut index = || random.below(2 * span) as i64 - span as i64;
+            let range = BitRange { start: index(), end: Some(index()).filter(|_| seed % 3 > 0), in_bits };
+            let within = selected(&bytes, range);
+            let slow = within.clone().filter(|at| bit_at(&bytes, *at)).count() as u64;
+            assert_eq!(ones(&bytes, within.clone()), slow, "seed {seed}");
+            for bit in [false, true] {
+                // An open range includes the first bit of the padding.
+                let end = within.end + u64::from(range.end.is_none() && !within.is_empty());
+                let slow = (within.start..end).find(|at| bit_at(&bytes, *at) == bit);
+                assert_eq!(position(&bytes, bit, range), slow, "seed {seed}");
+            }
+        }
     }
 
     #[test]

@@ -1,0 +1,95 @@
+//! Loops over whole bitmaps, which process a word or more in each step.
+//!
+//! The compiler vectorises a loop only if its body has no branch. Overflow checks are branches, and
+//! release builds have them, so sums that cannot overflow use wrapping arithmetic.
+
+use proto::ops::BitOperation;
+
+/// The bytes that a search compares in one step.
+const BLOCK_BYTES: usize = 64;
+
+/// The number of bits that are set.
+pub(super) fn count_ones(bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks::<8>();
+    let in_words = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones());
+    let in_rest = rest.iter().map(|byte| byte.count_ones());
+    in_words.chain(in_rest).fold(0, |sum, ones| sum.wrapping_add(ones.into()))
+}
+
+/// The number of bytes at the start that equal `filler`.
+pub(super) fn count_leading(bytes: &[u8], filler: u8) -> usize {
+    let is_filled = |block: &&[u8; BLOCK_BYTES]| block.iter().fold(0, |bits, byte| bits | byte ^ filler) == 0;
+    let skipped = bytes.as_chunks().0.iter().take_while(is_filled).count() * BLOCK_BYTES;
+    skipped + bytes[skipped..].iter().take_while(|byte| **byte == filler).count()
+}
+
+/// The result of BITOP. It has the length of the longest source, and shorter ones are padded with
+/// zeros. `NOT` reads only the first source.
+pub(super) fn combine(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
+    let Some((first, others)) = sources.split_first() else { return Vec::new() };
+    let len = others.iter().fold(first.len(), |len, other| len.max(other.len()));
+    let mut result = Vec::with_capacity(len);
+    result.extend_from_slice(first);
+    result.resize(len, 0);
+    match operation {
+        BitOperation::Not => result.iter_mut().for_each(|byte| *byte = !*byte),
+        BitOperation::Or => fold_into(&mut result, others, |one, other| one | other),
+        BitOperation::Xor => fold_into(&mut result, others, |one, other| one ^ other),
+        BitOperation::And => {
+            let shortest = others.iter().fold(first.len(), |len, other| len.min(other.len()));
+            let (shared, rest) = result.split_at_mut(shortest);
+            fold_into(shared, others, |one, other| one & other);
+            rest.fill(0);
+        }
+    }
+    result
+}
+
+/// Combines each source with the part of `result` that it overlaps.
+fn fold_into(result: &mut [u8], sources: &[&[u8]], operator: impl Fn(u8, u8) -> u8) {
+    for source in sources {
+        result.iter_mut().zip(*source).for_each(|(byte, other)| *byte = operator(*byte, *other));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::random::SeededRandom;
+
+    /// BITOP by single bytes.
+    fn model(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
+        let mut result = sources[0].to_vec();
+        result.resize(sources.iter().map(|source| source.len()).max().unwrap_or(0), 0);
+        if operation == BitOperation::Not {
+            result.iter_mut().for_each(|byte| *byte = !*byte);
+        }
+        for source in &sources[1..] {
+            let padded = source.iter().copied().chain(std::iter::repeat(0));
+            for (byte, other) in result.iter_mut().zip(padded) {
+                match operation {
+                    BitOperation::And => *byte &= other,
+                    BitOperation::Or => *byte |= other,
+                    BitOperation::Xor => *byte ^= other,
+                    BitOperation::Not => {}
+                }
+            }
+        }
+        result
+    }
+
+    #[test]
+    fn sources_of_any_lengths_are_combined_as_by_single_bytes() {
+        for seed in 0..500 {
+            let mut random = SeededRandom::new(seed);
+            let lens: Vec<usize> =
+                (0..=random.below(4)).map(|_| random.below(150).saturating_sub(15)).collect();
+            let sources: Vec<Vec<u8>> =
+                lens.iter().map(|len| (0..*len).map(|_| random.below(256) as u8).collect()).collect();
+            let sources: Vec<&[u8]> = sources.iter().map(Vec::as_slice).collect();
+            for operation in [BitOperation::And, BitOperation::Or, BitOperation::Xor, BitOperation::Not] {
+                assert_eq!(combine(operation, &sources), model(operation, &sources), "seed {seed}");
+            }
+        }
+    }
+}
