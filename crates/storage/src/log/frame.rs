@@ -4,7 +4,7 @@
 //! still contains its old frames, but none of them is valid under the new number, because CRC-32C
 //! always differs with a different seed.
 //!
-//! `record` and `recover` interpret the payloads.
+//! `record` and `replay` interpret the payloads.
 
 use super::LogOwner;
 use proto::ids::{ClusterId, Incarnation, NodeId};

@@ -22,6 +22,7 @@ mod frame;
 mod ledger;
 mod record;
 mod recover;
+mod replay;
 mod segments;
 mod writer;
 
@@ -168,6 +169,10 @@ pub enum LogError {
     },
     /// The disk failed.
     Disk(DiskError),
+}
+
+fn damage(file: &str, offset: u64, why: String) -> LogError {
+    LogError::Damage { file: file.to_owned(), offset, why }
 }
 
 impl fmt::Display for LogError {

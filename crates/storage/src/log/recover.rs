@@ -14,14 +14,12 @@
 //! Invariant: the result is a prefix of the sealed batches and includes every completed batch.
 
 use super::frame::{self, BLOCK_BYTES, FrameHeader, FrameKind, SegmentHeader, SegmentStart};
-use super::ledger::{Effect, GroupState, Ledger, SegmentState};
-use super::record::{self, GroupCheckpoint, Item};
-use super::{LogError, LogOwner, Record, Recovered, RecoveredGroup, SegmentSizes, TruncatedTail, segments};
+use super::ledger::{Ledger, SegmentState};
+use super::record::{self, Item};
+use super::replay::Replay;
+use super::{LogError, LogOwner, Recovered, SegmentSizes, TruncatedTail, damage, segments};
 use crate::disk::Disk;
 use bytes::Bytes;
-use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
-use proto::peer::ConsensusEntry;
-use std::collections::{BTreeMap, VecDeque};
 
 /// The end of the log, where the next frame goes.
 #[derive(Clone, Copy, Debug)]
@@ -91,9 +89,9 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
     let spare_bytes = keep_spare(disk, owner)?;
     let Some(newest) = newest else { return create(disk, owner, sizes, spare_bytes) };
     let truncated_tail = repair_tail(disk, &newest)?;
-    let groups = replay.finish(owner.core)?;
+    let (ledger, groups) = replay.finish(owner.core)?;
     let recovered = Recovered { groups, truncated_tail };
-    Ok(Opened { ledger: replay.ledger, tail: newest.tail, spare_bytes, recovered })
+    Ok(Opened { ledger, tail: newest.tail, spare_bytes, recovered })
 }
 
 /// Creates the first segment of an empty log.
@@ -280,174 +278,4 @@ fn payload<'a>(bytes: &'a Bytes, owner: &LogOwner, number: u64, checkpoint: &Fra
 fn decode(file: &str, offset: u64, payload: &[u8]) -> Result<Vec<Item>, LogError> {
     record::decode(payload)
         .ok_or_else(|| damage(file, offset, "the checksum matches, but the records are malformed".to_owned()))
-}
-
-fn damage(file: &str, offset: u64, why: String) -> LogError {
-    LogError::Damage { file: file.to_owned(), offset, why }
-}
-
-/// The state of the log after the records that were read so far.
-#[derive(Default)]
-struct Replay {
-    ledger: Ledger,
-    held: BTreeMap<GroupId, ReplayedGroup>,
-}
-
-/// The entries of one group so far.
-#[derive(Default)]
-struct ReplayedGroup {
-    entries: VecDeque<ConsensusEntry>,
-    /// Entries up to this index were in released segments. A mark that covers them must follow.
-    missing_through: LogIndex,
-}
-
-impl Replay {
-    fn begin_segment(&mut self, number: u64, len_bytes: u64) {
-        self.ledger.segments.push_back(SegmentState::new(number, len_bytes));
-    }
-
-    /// Replay starts from the checkpoint of the oldest segment. Every later checkpoint must match
-    /// what was replayed.
-    fn checkpoint(&mut self, file: &str, items: Vec<Item>, oldest: bool) -> Result<(), LogError> {
-        let mut groups: Vec<GroupCheckpoint> = Vec::with_capacity(items.len());
-        for item in items {
-            match (item, groups.last_mut()) {
-                (Item::Group(group), _) => groups.push(group),
-                (Item::Record(Record::ReplicaRemoved { group, replica }), Some(last))
-                    if last.group == group =>
-                {
-                    last.gone = Some(replica);
-                }
-                (Item::Record(Record::ReplicaCreated { group, replica }), Some(last))
-                    if last.group == group =>
-                {
-                    last.replica = Some(replica);
-                }
-                _ => {
-                    return Err(damage(
-                        file,
-                        BLOCK_BYTES,
-                        "the checkpoint contains an unexpected record".to_owned(),
-                    ));
-                }
-            }
-        }
-        if !oldest {
-            return match self.ledger.checkpoints().eq(groups) {
-                true => Ok(()),
-                false => Err(damage(
-                    file,
-                    BLOCK_BYTES,
-                    "the checkpoint does not match the preceding segments".to_owned(),
-                )),
-            };
-        }
-        for group in groups {
-            self.ledger.begin_with(&group);
-            self.held.entry(group.group).or_default().missing_through = group.last;
-        }
-        Ok(())
-    }
-
-    fn item(&mut self, file: &str, offset: u64, item: Item) -> Result<(), LogError> {
-        let wrong = |why: String| Err(damage(file, offset, why));
-        match item {
-            Item::Group(_) => return wrong("a batch contains a checkpoint record".to_owned()),
-            Item::Record(Record::HardState { group, state }) => {
-                self.ledger.apply(Effect::HardState { group, state });
-                self.held.entry(group).or_default();
-            }
-            Item::Record(Record::Entries { group, entries }) => {
-                let (mark, last_before) = self.bounds(group);
-                let (first, last) = (entries[0].index, entries[entries.len() - 1].index);
-                // A group's log starts at the index that bootstrap sets, with no entry before it.
-                let begins = mark.0 == 0 && last_before.0 == 0;
-                if first <= mark || (first.0 > last_before.0 + 1 && !begins) {
-                    return wrong(format!(
-                        "entries {first} to {last} of group {group} do not follow {last_before}"
-                    ));
-                }
-                let held = self.held.entry(group).or_default();
-                while held.entries.back().is_some_and(|entry| entry.index >= first) {
-                    held.entries.pop_back();
-                }
-                held.missing_through = held.missing_through.min(LogIndex(first.0 - 1));
-                let bytes = entries.iter().map(|entry| (entry.data.len() + entry.context.len()) as u64).sum();
-                held.entries.extend(entries);
-                self.ledger.apply(Effect::Entries { group, first, last, bytes });
-            }
-            Item::Record(Record::SnapshotMark { group, index, term, reset }) => {
-                let (mark, last) = self.bounds(group);
-                if index < mark || (!reset && index > last) {
-                    return wrong(format!(
-                        "the snapshot mark at {index} of group {group} is inconsistent with its entries up to {last}"
-                    ));
-                }
-                let held = self.held.entry(group).or_default();
-                if reset {
-                    held.entries.clear();
-                    held.missing_through = LogIndex(0);
-                }
-                while held.entries.front().is_some_and(|entry| entry.index <= index) {
-                    held.entries.pop_front();
-                }
-                self.ledger.apply(Effect::Mark { group, index, term, reset });
-            }
-            Item::Record(Record::ReplicaCreated { group, replica }) => {
-                let (here, gone) = self.replicas(group);
-                if here.is_some() || gone.is_some_and(|gone| gone.number() >= replica.number()) {
-                    return wrong(format!(
-                        "replica {replica} of group {group} conflicts with an earlier replica"
-                    ));
-                }
-                self.ledger.apply(Effect::ReplicaCreated { group, replica });
-                self.held.entry(group).or_default();
-            }
-            Item::Record(Record::ReplicaRemoved { group, replica }) => {
-                if self.replicas(group).0 != Some(replica) {
-                    return wrong(format!(
-                        "replica {replica} of group {group} is removed but does not exist"
-                    ));
-                }
-                self.ledger.apply(Effect::ReplicaRemoved { group, replica });
-                self.held.insert(group, ReplayedGroup::default());
-            }
-        }
-        Ok(())
-    }
-
-    /// The current and the most recently removed replica of a group.
-    fn replicas(&self, group: GroupId) -> (Option<ReplicaId>, Option<ReplicaId>) {
-        self.ledger.groups.get(&group).map_or((None, None), |state| (state.replica, state.gone))
-    }
-
-    /// The mark and the last index of a group.
-    fn bounds(&self, group: GroupId) -> (LogIndex, LogIndex) {
-        self.ledger
-            .groups
-            .get(&group)
-            .map_or((LogIndex(0), LogIndex(0)), |state| (state.mark_index(), state.last))
-    }
-
-    /// The groups, once all segments are read.
-    fn finish(&mut self, core: u16) -> Result<BTreeMap<GroupId, RecoveredGroup>, LogError> {
-        let mut groups = BTreeMap::new();
-        for (group, held) in std::mem::take(&mut self.held) {
-            let state = &self.ledger.groups[&group];
-            let mark: Option<(LogIndex, Term)> = state.mark;
-            if held.missing_through > state.mark_index() {
-                let oldest = segments::segment_name(core, self.ledger.segments[0].number);
-                let why = format!(
-                    "entries {} to {} of group {group} are in no segment, and no snapshot covers them",
-                    state.mark_index().0 + 1,
-                    held.missing_through
-                );
-                return Err(damage(&oldest, 0, why));
-            }
-            let entries = held.entries.into();
-            let GroupState { hard_state, replica, gone, .. } = *state;
-            groups.insert(group, RecoveredGroup { replica, gone, hard_state, mark, entries });
-        }
-        Ok(groups)
-    }
 }
