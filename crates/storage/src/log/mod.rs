@@ -18,6 +18,7 @@
 //! * A running node never reads entries back. A follower that needs entries which are no longer in
 //!   memory gets a snapshot.
 
+mod deferred;
 mod frame;
 mod ledger;
 mod record;
@@ -26,6 +27,7 @@ mod replay;
 mod segments;
 mod writer;
 
+pub use deferred::DeferredEntries;
 pub use writer::Log;
 
 /// Whether a frame payload can be decoded. Only for fuzz targets.
@@ -137,6 +139,15 @@ impl Default for SegmentSizes {
     }
 }
 
+/// Which entries a log keeps in memory when it is opened. The others are [`DeferredEntries`].
+#[derive(Clone, Copy, Debug)]
+pub struct EntryBudget<'a> {
+    /// The memory for the newest entries of all groups together.
+    pub bytes: usize,
+    /// Groups that keep all their entries, outside of the budget.
+    pub exempt: &'a [GroupId],
+}
+
 /// The number of a sealed batch. It increases by one with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BatchNumber(pub u64);
@@ -227,7 +238,7 @@ pub struct RecoveredGroup {
     pub hard_state: Option<HardState>,
     /// The newest snapshot mark.
     pub mark: Option<(LogIndex, Term)>,
-    /// The entries above the mark, contiguous.
+    /// The entries above the mark, contiguous, except for those that are in [`DeferredEntries`].
     pub entries: Vec<ConsensusEntry>,
 }
 

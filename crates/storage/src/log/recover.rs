@@ -11,13 +11,16 @@
 //! The last frame is rewritten and fsynced, because after a failed fsync in an earlier run, the
 //! page cache may hold bytes that are not on disk.
 //!
+//! One segment is in memory at a time.
+//!
 //! Invariant: the result is a prefix of the sealed batches and includes every completed batch.
 
+use super::deferred::{Batches, DeferredEntries};
 use super::frame::{self, BLOCK_BYTES, FrameHeader, FrameKind, SegmentHeader, SegmentStart};
 use super::ledger::{Ledger, SegmentState};
 use super::record::{self, Item};
-use super::replay::Replay;
-use super::{LogError, LogOwner, Recovered, SegmentSizes, TruncatedTail, damage, segments};
+use super::replay::{Replay, Replayed};
+use super::{EntryBudget, LogError, LogOwner, Recovered, SegmentSizes, TruncatedTail, damage, segments};
 use crate::disk::Disk;
 use bytes::Bytes;
 
@@ -37,22 +40,27 @@ pub(super) struct Opened {
     pub(super) tail: Tail,
     pub(super) spare_bytes: Option<u64>,
     pub(super) recovered: Recovered,
+    pub(super) deferred: DeferredEntries,
 }
 
 /// A segment whose valid frames have been read.
 struct ScannedSegment {
-    file: String,
+    batches: Batches,
     header: SegmentHeader,
-    bytes: Bytes,
-    salt: u32,
     /// The offset of its newest frame.
     newest_offset: u64,
     tail: Tail,
 }
 
-pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) -> Result<Opened, LogError> {
-    let mut replay = Replay::default();
-    let mut newest: Option<ScannedSegment> = None;
+pub(super) fn open(
+    disk: &mut dyn Disk,
+    owner: &LogOwner,
+    sizes: &SegmentSizes,
+    budget: EntryBudget<'_>,
+) -> Result<Opened, LogError> {
+    let mut replay = Replay::new(budget);
+    let mut scanned: Vec<ScannedSegment> = Vec::new();
+    let mut last_bytes = None;
     let numbers: Vec<u64> =
         disk.list()?.iter().filter_map(|name| segments::segment_number(owner.core, name)).collect();
     for (at, &number) in numbers.iter().enumerate() {
@@ -60,14 +68,14 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
         if at > 0 && numbers[at - 1] + 1 != number {
             return Err(damage(&file, 0, format!("the preceding segment {} is missing", number - 1)));
         }
-        let len_bytes = disk.len_bytes(&file)?.unwrap_or(0);
-        let bytes = disk.read(&file, 0, len_bytes)?;
-        match begin(&file, &bytes, owner, number, newest.as_ref())? {
+        let bytes = read_whole(disk, &file)?;
+        match begin(&file, &bytes, owner, number, scanned.last())? {
             Some((header, checkpoint)) => {
                 let groups = decode(&file, BLOCK_BYTES, payload(&bytes, owner, number, &checkpoint))?;
                 replay.begin_segment(number, header.len_bytes);
-                replay.checkpoint(&file, groups, newest.is_none())?;
-                newest = Some(read_frames(file, bytes, owner, &header, &checkpoint, &mut replay)?);
+                replay.checkpoint(&file, groups, scanned.is_empty())?;
+                scanned.push(read_frames(file, &bytes, owner, &header, &checkpoint, &mut replay)?);
+                last_bytes = (at + 1 == numbers.len()).then_some(bytes);
             }
             None if at + 1 < numbers.len() => {
                 return Err(damage(
@@ -76,7 +84,7 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
                     "the segment header is invalid, but a later segment exists".to_owned(),
                 ));
             }
-            None if newest.is_none() && number > 1 => {
+            None if scanned.is_empty() && number > 1 => {
                 return Err(damage(
                     &file,
                     0,
@@ -87,11 +95,19 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
         }
     }
     let spare_bytes = keep_spare(disk, owner)?;
-    let Some(newest) = newest else { return create(disk, owner, sizes, spare_bytes) };
-    let truncated_tail = repair_tail(disk, &newest)?;
-    let (ledger, groups) = replay.finish(owner.core)?;
-    let recovered = Recovered { groups, truncated_tail };
-    Ok(Opened { ledger, tail: newest.tail, spare_bytes, recovered })
+    let Some(newest) = scanned.last() else { return create(disk, owner, sizes, spare_bytes) };
+    // If the last segment was never begun, the log ends in the one before it.
+    let bytes = last_bytes.map_or_else(|| read_whole(disk, &newest.batches.file), Ok)?;
+    let (truncated_tail, tail) = (repair_tail(disk, newest, &bytes)?, newest.tail);
+    let Replayed { ledger, groups, deferred } = replay.finish(owner.core)?;
+    let deferred =
+        DeferredEntries::new(scanned.into_iter().map(|segment| segment.batches).collect(), deferred);
+    Ok(Opened { ledger, tail, spare_bytes, recovered: Recovered { groups, truncated_tail }, deferred })
+}
+
+fn read_whole(disk: &mut dyn Disk, file: &str) -> Result<Bytes, LogError> {
+    let len_bytes = disk.len_bytes(file)?.unwrap_or(0);
+    Ok(disk.read(file, 0, len_bytes)?)
 }
 
 /// Creates the first segment of an empty log.
@@ -111,7 +127,13 @@ fn create(
     ledger.segments.push_back(SegmentState::new(number, len_bytes));
     let offset = first.bytes.len() as u64;
     let tail = Tail { number, len_bytes, offset, next_sequence: 2, checksum: first.checksum };
-    Ok(Opened { ledger, tail, spare_bytes, recovered: Recovered::default() })
+    Ok(Opened {
+        ledger,
+        tail,
+        spare_bytes,
+        recovered: Recovered::default(),
+        deferred: DeferredEntries::default(),
+    })
 }
 
 /// Cleans up after interrupted maintenance. Only the length of a spare matters, not its content.
@@ -173,7 +195,7 @@ fn begin(
             "batch {} is missing or invalid, and the next segment continues with batch {}",
             before.tail.next_sequence, header.first_sequence
         );
-        return Err(damage(&before.file, before.tail.offset, why));
+        return Err(damage(&before.batches.file, before.tail.offset, why));
     }
     Ok(Some((header, checkpoint)))
 }
@@ -210,25 +232,26 @@ fn successor(bytes: &[u8], salt: u32, from: u64, sequence: Option<u64>) -> Optio
 /// Replays the frames of a segment up to the first invalid one.
 fn read_frames(
     file: String,
-    bytes: Bytes,
+    bytes: &[u8],
     owner: &LogOwner,
     header: &SegmentHeader,
     checkpoint: &FrameHeader,
-    replay: &mut Replay,
+    replay: &mut Replay<'_>,
 ) -> Result<ScannedSegment, LogError> {
     let salt = frame::salt(owner, header.number);
     let mut newest_offset = 0; // header and checkpoint were one write
+    let first_offset = BLOCK_BYTES + checkpoint.frame_bytes();
     let mut tail = Tail {
         number: header.number,
         len_bytes: header.len_bytes,
-        offset: BLOCK_BYTES + checkpoint.frame_bytes(),
+        offset: first_offset,
         next_sequence: header.first_sequence + 1,
         checksum: checkpoint.checksum,
     };
-    while let Some((found, payload)) = frame::frame_header_at(&bytes, salt, tail.offset)
+    while let Some((found, payload)) = frame::frame_header_at(bytes, salt, tail.offset)
         .filter(|found| found.kind == FrameKind::Records && found.sequence == tail.next_sequence)
         .filter(|found| found.previous == tail.checksum)
-        .and_then(|found| Some((found, frame::payload_at(&bytes, salt, tail.offset, &found)?)))
+        .and_then(|found| Some((found, frame::payload_at(bytes, salt, tail.offset, &found)?)))
     {
         for item in decode(&file, tail.offset, payload)? {
             replay.item(&file, tail.offset, item)?;
@@ -238,17 +261,22 @@ fn read_frames(
         tail.next_sequence += 1;
         tail.checksum = found.checksum;
     }
-    Ok(ScannedSegment { file, header: *header, bytes, salt, newest_offset, tail })
+    let batches = Batches { file, salt, offsets: first_offset..tail.offset, previous: checkpoint.checksum };
+    Ok(ScannedSegment { batches, header: *header, newest_offset, tail })
 }
 
 /// Repairs the end of the log. Fails if a frame follows the end. Otherwise zeroes a torn frame,
 /// rewrites the newest frame, upgrades the segment to the current version, and fsyncs.
-fn repair_tail(disk: &mut dyn Disk, newest: &ScannedSegment) -> Result<Option<TruncatedTail>, LogError> {
-    let (file, cut) = (&newest.file, newest.tail.offset);
-    let torn = frame::frame_header_at(&newest.bytes, newest.salt, cut)
+fn repair_tail(
+    disk: &mut dyn Disk,
+    newest: &ScannedSegment,
+    bytes: &[u8],
+) -> Result<Option<TruncatedTail>, LogError> {
+    let (file, salt, cut) = (&newest.batches.file, newest.batches.salt, newest.tail.offset);
+    let torn = frame::frame_header_at(bytes, salt, cut)
         .filter(|torn| torn.sequence == newest.tail.next_sequence && torn.previous == newest.tail.checksum);
     let last_block = torn.map_or(cut, |torn| cut + torn.frame_bytes() - BLOCK_BYTES);
-    if let Some(offset) = successor(&newest.bytes, newest.salt, last_block, Some(newest.tail.next_sequence)) {
+    if let Some(offset) = successor(bytes, salt, last_block, Some(newest.tail.next_sequence)) {
         let why = format!(
             "batch {} is invalid, but another batch follows at byte {offset}",
             newest.tail.next_sequence
@@ -259,7 +287,7 @@ fn repair_tail(disk: &mut dyn Disk, newest: &ScannedSegment) -> Result<Option<Tr
         let end = (cut + torn.frame_bytes()).min(newest.tail.len_bytes);
         disk.write(file, cut, &vec![0; (end - cut) as usize])?;
     }
-    disk.write(file, newest.newest_offset, &newest.bytes[newest.newest_offset as usize..cut as usize])?;
+    disk.write(file, newest.newest_offset, &bytes[newest.newest_offset as usize..cut as usize])?;
     if newest.header.version < frame::VERSION {
         // This build appends to the segment. An older build cannot read the new records, and must
         // report a version error instead of damage. The header fits in one sector, so this write is

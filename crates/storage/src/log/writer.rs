@@ -14,7 +14,8 @@ use super::frame::{self, BLOCK_BYTES, FRAME_HEADER_BYTES, FrameKind};
 use super::ledger::{Effect, Ledger, SegmentState};
 use super::recover::{self, Tail};
 use super::{
-    BatchNumber, LogError, LogOwner, LogStatistics, Record, Recovered, SegmentSizes, record, segments,
+    BatchNumber, DeferredEntries, EntryBudget, LogError, LogOwner, LogStatistics, Record, Recovered,
+    SegmentSizes, record, segments,
 };
 use crate::disk::{Disk, DiskOp};
 use bytes::Bytes;
@@ -94,7 +95,7 @@ impl Log {
         Log::open_sized(disk, owner, SegmentSizes::default())
     }
 
-    /// [`Log::open`] with segments of other sizes, for simulations.
+    /// [`Log::open`] with segments of other sizes.
     ///
     /// # Errors
     /// [`LogError`].
@@ -106,13 +107,30 @@ impl Log {
         owner: &LogOwner,
         sizes: SegmentSizes,
     ) -> Result<(Log, Recovered), LogError> {
+        let unlimited = EntryBudget { bytes: usize::MAX, exempt: &[] };
+        Log::open_within(disk, owner, sizes, unlimited).map(|(log, recovered, _)| (log, recovered))
+    }
+
+    /// [`Log::open_sized`] with bounded memory: the entries within `budget`, and one segment.
+    ///
+    /// # Errors
+    /// [`LogError`].
+    ///
+    /// # Panics
+    /// As [`Log::open_sized`] does.
+    pub fn open_within(
+        disk: &mut dyn Disk,
+        owner: &LogOwner,
+        sizes: SegmentSizes,
+        budget: EntryBudget<'_>,
+    ) -> Result<(Log, Recovered, DeferredEntries), LogError> {
         let multiples =
             sizes.first_bytes.is_multiple_of(BLOCK_BYTES) && sizes.largest_bytes.is_multiple_of(BLOCK_BYTES);
         assert!(
             multiples && sizes.first_bytes >= 2 * BLOCK_BYTES && sizes.largest_bytes >= sizes.first_bytes,
             "{sizes:?}"
         );
-        let opened = recover::open(disk, owner, &sizes)?;
+        let opened = recover::open(disk, owner, &sizes, budget)?;
         let heads = opened.ledger.groups.iter().map(|(group, entry)| {
             let (mark, last) = (entry.mark_index(), entry.last);
             (*group, GroupHead { mark, last, replica: entry.replica, gone: entry.gone })
@@ -134,7 +152,7 @@ impl Log {
             maintenance: None,
             statistics: LogStatistics::default(),
         };
-        Ok((log, opened.recovered))
+        Ok((log, opened.recovered, opened.deferred))
     }
 
     /// Queues a record for the next batch.

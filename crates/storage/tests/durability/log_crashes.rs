@@ -5,13 +5,16 @@
 //! in flight.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
+use crate::log_deferred::complete;
 use crate::rng::Rng;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{self, Disk, DiskOp};
-use storage::log::{BatchNumber, HardState, Log, LogError, LogOwner, Record, RecoveredGroup, SegmentSizes};
+use storage::log::{
+    BatchNumber, EntryBudget, HardState, Log, LogError, LogOwner, Record, RecoveredGroup, SegmentSizes,
+};
 
 pub(crate) const SIZES: SegmentSizes = SegmentSizes { first_bytes: 16 << 10, largest_bytes: 64 << 10 };
 const GROUPS: u64 = 4;
@@ -281,9 +284,12 @@ impl World {
 
     fn reopen(&mut self, coverage: &mut Coverage) -> Model {
         self.incarnation += 1;
-        let opened = Log::open_sized(&mut self.disk, &owner(self.incarnation), SIZES);
-        let (log, recovered) =
+        let bytes = [0, 3_000, 50_000, usize::MAX][self.incarnation as usize % 4];
+        let budget = EntryBudget { bytes, exempt: &[GroupId(0)] };
+        let opened = Log::open_within(&mut self.disk, &owner(self.incarnation), SIZES, budget);
+        let (log, mut recovered, deferred) =
             opened.unwrap_or_else(|error| panic!("a crash was reported as damage: {error}"));
+        complete(&mut self.disk, &mut recovered, deferred);
         self.log = log;
         coverage.tails_cut += u64::from(recovered.truncated_tail.is_some());
         Model(recovered.groups)

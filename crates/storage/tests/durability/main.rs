@@ -9,5 +9,6 @@ mod formats;
 mod identity;
 mod log_crashes;
 mod log_damage;
+mod log_deferred;
 mod rng;
 mod snapshots;
