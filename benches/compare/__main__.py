@@ -23,14 +23,18 @@ from applications import applications
 from bigset import bigset
 from cache import cache
 from costs import background, idle, size
+from cpu import cpu
 from encryption import encryption
 from failover import failover
 from levels import levels
+from limit import limit
 from measuring import bench, sync_us, table
+from memory import memory
 from overload import overload
 from partitions import SHAPES, partitions
 from profiling import profile
 from recovery import recovery
+from shapes import add_shape_arguments
 from transactions import add_arguments, transactions
 from watches import watches
 
@@ -111,7 +115,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, memory, cpu, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
@@ -125,6 +129,7 @@ def main():
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     add_arguments(parser)
+    add_shape_arguments(parser)
     options = parser.parse_args()
     if options.quick:
         options.runs, options.keys, options.span = 1, 1000, "200ms"

@@ -138,12 +138,12 @@ def redis_version() -> tuple[int, ...]:
 
 
 @contextmanager
-def redis(replicas=0, flags=(), more=""):
+def redis(replicas=0, flags=(), more="", program="redis-server"):
     """One node that fsyncs before each reply, with optional replicas on the following ports."""
     ports = range(FIRST_PORT, FIRST_PORT + 1 + replicas)
     durable = "--bind 127.0.0.1 --appendonly yes --appendfsync always --maxclients 11000 --repl-diskless-sync-delay 0"
     follows = f" --replicaof 127.0.0.1 {ports[0]}"
-    nodes = [("redis-server", f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable} {more}" + follows * (port > ports[0])) for port in ports]
+    nodes = [(program, f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable} {more}" + follows * (port > ports[0])) for port in ports]
     with running("redis", ports[:1], nodes) as store:
         until("Redis", lambda: "role:" in (info := says("redis-cli", "-p", ports[0], "info", "replication")) and info.count("online") == replicas)
         store.flags = flags
