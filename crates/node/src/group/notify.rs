@@ -2,7 +2,7 @@
 
 use super::{Group, GroupContext, reading};
 use crate::state_machine::{Applied, StateMachine};
-use proto::ids::NodeId;
+use proto::ids::{CoordinatorId, NodeId};
 use proto::outcome::{Certificate, Lookups, Outcome};
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::two_phase::TwoPhaseStep;
@@ -11,9 +11,13 @@ impl Group {
     /// Sends the result of an applied entry.
     pub(super) fn notify(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
         let me = ctx.outbox.me();
+        // After a restart, the log is full of requests for which no coordinator waits.
+        let is_awaited_here = |coordinator: CoordinatorId, incarnation| {
+            coordinator.node() == me && incarnation == ctx.incarnation
+        };
         match applied {
             Applied::Write { position, outcome, dots, .. }
-                if self.led.is_some() || position.coordinator.node() == me =>
+                if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
             {
                 let answer = Message::WriteReply {
                     group: self.id,
@@ -36,7 +40,9 @@ impl Group {
                     ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
                 }
             }
-            Applied::Read { position, read } if self.led.is_some() || position.coordinator.node() == me => {
+            Applied::Read { position, read }
+                if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
+            {
                 let StateMachine::Shard(shard) = &self.machine else { return };
                 if let Some(answer) = reading::serve_at_entry(self.id, shard, position, &read, me) {
                     ctx.outbox.answer(position.coordinator, answer);
