@@ -182,3 +182,16 @@ fn object_reports_the_accesses_of_all_nodes() {
         assert_eq!(cluster.call(at, "OBJECT IDLETIME k"), Reply::Int(1));
     }
 }
+
+#[test]
+fn the_access_table_counts_toward_the_limit_while_it_has_keys() {
+    let mut cluster = cache("noeviction");
+    let used = |cluster: &Cluster| cluster.cores[2].as_ref().expect("the node is running").data_bytes();
+    write(&mut cluster, 0..1_000, |key| format!("SET cache:{key} v"));
+    cluster.pass(2_000);
+    let without_table = used(&cluster);
+    configure(&mut cluster, &[(POLICY, "allkeys-lru")]);
+    assert_eq!(used(&cluster) - without_table, 1_000 * 24);
+    cluster.call(0, "FLUSHALL");
+    cluster.until("nothing is counted", |cluster| used(cluster) == 0);
+}

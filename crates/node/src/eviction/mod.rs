@@ -114,7 +114,11 @@ impl Eviction {
         for group in ctx.groups.values_mut() {
             let StateMachine::Shard(shard) = &mut group.machine else { continue };
             match (&mut shard.accesses, order) {
-                (Some(table), Some(order)) => table.set_order(order),
+                (Some(table), Some(order)) => {
+                    table.set_order(order);
+                    // Keys also expire and are evicted in a shard that no client uses.
+                    table.fit(shard.state.len());
+                }
                 (table, order) => *table = order.map(AccessTable::new),
             }
         }

@@ -18,6 +18,10 @@ pub(crate) fn access_hash(key: &[u8]) -> u32 {
     xxhash_rust::xxh3::xxh3_64(key) as u32
 }
 
+fn sets_for(keys: usize) -> usize {
+    keys / KEYS_PER_SET + 4
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 struct Cell {
     hash: u32,
@@ -74,17 +78,29 @@ impl AccessTable {
         set.iter_mut().min_by_key(value).expect("a set has cells")
     }
 
-    /// Records an access in a shard with this many keys.
-    pub(crate) fn record(&mut self, hash: u32, now_ms: u64, keys: usize) {
-        let wanted = keys / KEYS_PER_SET + 4;
+    /// The memory that counts toward the limit for a table of this many keys. The allocation is
+    /// between two thirds of that and twice as much. It changes in steps, and counting those would
+    /// evict many keys at once.
+    pub(crate) fn counted_bytes(keys: usize) -> u64 {
+        (keys * size_of::<[Cell; CELLS_PER_SET]>() / KEYS_PER_SET) as u64
+    }
+
+    /// Resizes the table if it is far too small or too large for this many keys.
+    pub(crate) fn fit(&mut self, keys: usize) {
+        let wanted = sets_for(keys);
         if wanted > self.sets.len() * 3 / 2 || wanted < self.sets.len() / 2 {
             let old = std::mem::replace(&mut self.sets, vec![Default::default(); wanted]);
             for cell in old.into_iter().flatten().filter(|cell| cell.count > 0) {
                 *self.cell_for(cell.hash) = cell;
             }
         }
+    }
+
+    /// Records an access in a shard with this many keys.
+    pub(crate) fn record(&mut self, hash: u32, now_ms: u64, keys: usize) {
+        self.fit(keys);
         self.accesses_in_epoch += 1;
-        if self.accesses_in_epoch > ACCESSES_PER_KEY * KEYS_PER_SET * wanted {
+        if self.accesses_in_epoch > ACCESSES_PER_KEY * KEYS_PER_SET * sets_for(keys) {
             (self.epoch, self.accesses_in_epoch) = (self.epoch.wrapping_add(1), 0);
         }
         let epoch = self.epoch;
@@ -116,6 +132,16 @@ impl AccessTable {
 mod tests {
     use super::*;
     use proto::hlc::Timestamp;
+
+    #[test]
+    fn the_counted_bytes_follow_the_allocation_in_both_directions() {
+        let mut table = AccessTable::new(Order::Lru);
+        for keys in (1..100).chain((1..100).rev()).map(|thousands| thousands * 1_000) {
+            table.fit(keys);
+            let percent = 100 * size_of_val(table.sets.as_slice()) as u64 / AccessTable::counted_bytes(keys);
+            assert!((66..=204).contains(&percent), "{percent} % for {keys} keys");
+        }
+    }
 
     #[test]
     fn a_count_survives_growth_and_a_scan_and_then_decays() {

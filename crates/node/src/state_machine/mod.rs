@@ -374,9 +374,12 @@ impl StateMachine {
         self.bytes_with(ShardState::bytes)
     }
 
-    /// About how many bytes the state occupies in this node's memory.
+    /// About how many bytes the state occupies in this node's memory. Replicas may differ in this,
+    /// so applying an entry must not depend on it.
     pub fn allocated_bytes(&self) -> u64 {
+        let with_accesses = self.as_shard().filter(|shard| shard.accesses.is_some());
         self.bytes_with(ShardState::allocated_bytes)
+            + with_accesses.map_or(0, |shard| AccessTable::counted_bytes(shard.state.len()))
     }
 
     fn bytes_with(&self, of_data: impl Fn(&ShardState) -> u64) -> u64 {
