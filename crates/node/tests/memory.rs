@@ -83,3 +83,21 @@ fn replicas_keep_entries_only_while_another_lacks_them() {
     cluster.until("no replica keeps it", |cluster| kept(cluster) == [0, 0, 0]);
     assert_eq!(cluster.cores[2].as_ref().expect("the node is running").snapshot_bytes_received(), 0);
 }
+
+#[test]
+fn request_ids_are_counted_and_never_fill_the_store() {
+    let limit_bytes = 256 * KIB;
+    let mut cluster = Cluster::with_memory(1, 1, Some(limit_bytes)).upgraded();
+    cluster.pass(2_000);
+    // Without a quota, these clients would need four times the limit.
+    for client in 0..2_000 {
+        assert_eq!(
+            cluster.call(0, &format!("WITH k linearizable ID client-{client}:1 DO DEL k")),
+            Reply::Int(0)
+        );
+    }
+    cluster.pass(2_000);
+    let used_bytes = cluster.cores[0].as_ref().expect("the node is running").data_bytes();
+    assert!((limit_bytes / 64..=limit_bytes / 8).contains(&used_bytes), "{used_bytes}");
+    assert_eq!(cluster.call(0, &format!("SET k {}", "v".repeat(100_000))), Reply::OK);
+}
