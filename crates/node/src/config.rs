@@ -71,6 +71,9 @@ pub struct Config {
     /// Bytes of entries that each group keeps in memory for followers. A follower that needs older
     /// ones gets a snapshot.
     pub tail_bytes: usize,
+    /// Bytes of the newest entries, of all shards together, that startup keeps in memory. It reads
+    /// older ones a second time, applies them and drops them.
+    pub startup_entry_bytes: usize,
     /// If more keys than this expire together in a shard, each entry removes only some of them.
     pub expired_at_once: u32,
     /// The memory for the bookkeeping of all shards, in place of a share of the memory limit. For
@@ -128,6 +131,7 @@ impl Config {
             segment_sizes: SegmentSizes::default(),
             snapshot_min_log_bytes: 1024 * 1024,
             tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
+            startup_entry_bytes: SegmentSizes::default().largest_bytes as usize / 2,
             expired_at_once: 64,
             bookkeeping_bytes: None,
             value_chunk_bytes: VALUE_CHUNK_BYTES,

@@ -28,7 +28,17 @@ impl Cluster {
 
 #[test]
 fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
+    continue_alone(None);
+}
+
+#[test]
+fn a_forced_recovery_keeps_the_entries_that_startup_leaves_on_disk() {
+    continue_alone(Some(0));
+}
+
+fn continue_alone(startup_entry_bytes: Option<usize>) {
     let mut cluster = Cluster::new(3, 4);
+    cluster.startup_entry_bytes = startup_entry_bytes;
     cluster.ready();
     for key in 0..40 {
         cluster.call(key % 3, &format!("SET key{key} value{key}"));

@@ -28,6 +28,7 @@ mod keyspace_notifications;
 mod large;
 mod leaving;
 mod listed_origins;
+mod long_logs;
 mod lost_shards;
 mod memory;
 mod model;

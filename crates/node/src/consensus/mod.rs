@@ -19,6 +19,7 @@ mod differential;
 mod election;
 mod forced_recovery;
 mod replication;
+mod startup;
 mod tail;
 mod timeouts;
 mod translate;

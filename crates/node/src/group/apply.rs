@@ -12,7 +12,7 @@ use proto::changed_keys::Cause;
 use proto::entry_run;
 use proto::ids::{LogIndex, Term};
 use proto::log_entry::LogEntry;
-use proto::peer::EntryKind;
+use proto::peer::{ConsensusEntry, EntryKind};
 use std::ops::Range;
 
 /// Where an entry is in the log.
@@ -68,6 +68,22 @@ impl Group {
         self.growing.count(self.machine.allocated_bytes(), ctx.memory);
         ctx.clock.merge_committed(self.machine.last());
         self.replica.0.applied(last.0, last.1);
+    }
+
+    /// At startup, takes the next entries from the WAL, and applies and drops the committed ones.
+    pub(crate) fn replay(&mut self, entries: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
+        if let Some(recorded) = self.recorded.as_mut().filter(|recorded| recorded.is_empty()) {
+            recorded.push(AppliedEntry::restored(self.id, self.applied.0, self.applied.1));
+        }
+        let committed = self.replica.0.replay(entries);
+        self.apply(committed, ctx);
+        self.replica.0.compact(self.view().applied);
+    }
+
+    /// Ends the replay. `rest` are the remaining entries in the WAL.
+    pub(crate) fn finish_replay(&mut self, rest: Vec<ConsensusEntry>) {
+        self.replica.0.finish_replay(self.applied, rest);
+        assert_eq!(self.view().last, self.durable_last, "a replica must start with its whole log");
     }
 
     /// Applies one entry of a run, which is used up.

@@ -123,6 +123,8 @@ pub(crate) struct Cluster {
     /// Selects the messages that are lost on the way.
     pub(crate) lost: Option<Lost>,
     pub(crate) memory_limit_bytes: Option<u64>,
+    /// The memory for entries at each node's next start, in place of the default.
+    pub(crate) startup_entry_bytes: Option<usize>,
     /// The largest job that was no log batch.
     pub(crate) largest_job_bytes: usize,
     /// The newest version of the protocol that each node speaks from its next start on.
@@ -219,6 +221,7 @@ impl Cluster {
             hung: Vec::new(),
             lost: None,
             memory_limit_bytes,
+            startup_entry_bytes: None,
             largest_job_bytes: 0,
             speaks: vec![Versions::OURS.newest; count],
             fast_paths: FastPaths::default(),
@@ -266,6 +269,7 @@ impl Cluster {
         member.incarnation = identity.incarnation;
         let mut config = Config::new(identity, self.set.clone(), member, 42);
         config.memory_limit_bytes = self.memory_limit_bytes;
+        config.startup_entry_bytes = self.startup_entry_bytes.unwrap_or(config.startup_entry_bytes);
         config.fast_paths = self.fast_paths;
         config.planted = self.planted;
         config.speaks = self.speaks[at];

@@ -3,7 +3,7 @@
 //! * `batching`, `sealing`: when to write the next WAL batch, and what it contains.
 //! * `jobs`: disk jobs in flight and their completion.
 //! * `snapshot_files`: writing, installing and deleting snapshots.
-//! * `recovery`, `start_error`: startup from the data directory.
+//! * `recovery`, `replay`, `start_error`: startup from the data directory.
 //! * `point_in_time`, `restore`: snapshots for backups, and a new cluster from a backup.
 //! * `reload`: tests the snapshot encoding on the live state.
 
@@ -12,6 +12,7 @@ pub(super) mod jobs;
 pub(super) mod point_in_time;
 pub mod recovery;
 mod reload;
+mod replay;
 pub mod restore;
 pub(super) mod sealing;
 mod snapshot_files;

@@ -1,10 +1,10 @@
 //! Startup: opens the WAL, reads each group's snapshot, and starts the replicas from their durable
 //! state.
 //!
-//! Recovery reads the disk synchronously and in order (`RecoveredCore`), then assembles the core.
-//! The node serves nothing meanwhile. If anything is corrupt, startup fails with the reason: a node
-//! that has lost acknowledged state must not vote. The replicas of an emptied data directory must
-//! be rebuilt first (`group::rebuild`).
+//! Recovery reads the disk synchronously and in order (`RecoveredCore`), assembles the core, and
+//! applies the older part of a long WAL (`replay`). The node serves nothing meanwhile. If anything
+//! is corrupt, startup fails with the reason: a node that has lost acknowledged state must not
+//! vote. The replicas of an emptied data directory must be rebuilt first (`group::rebuild`).
 //!
 //! The node's own WAL determines which replicas it has. The bootstrap set is used only at the first
 //! start, and for data directories of earlier versions, whose WAL has no replica records.
@@ -17,6 +17,7 @@ use crate::consensus::{InitialState, Replica, bootstrap_point};
 use crate::coordinator::Coordinator;
 use crate::core::Core;
 use crate::core::disk::batching::Batching;
+use crate::core::disk::replay::PendingEntries;
 use crate::core::disk::sealing::Handovers;
 use crate::core::members::forced_recovery::{self, force_recover};
 use crate::core::members::local_metadata::{key_events, outdated};
@@ -61,11 +62,14 @@ use proto::peer::SnapshotPoint;
 use proto::session::TokenKey;
 use proto::time::Now;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
-use storage::log::{Log, LogError, LogOwner, Record, Recovered, RecoveredGroup};
+use storage::log::{
+    DeferredEntries, EntryBudget, Log, LogError, LogOwner, Record, Recovered, RecoveredGroup,
+};
 use storage::snapshot::{self, Partial};
 use storage::state::{LazyFree, SlotState};
 
@@ -112,7 +116,10 @@ impl Core {
             core.events.extend(core.rebuilding.begun(&core.routing));
             core
         };
-        Ok(RecoveredCore::read(config, disk, now)?.into_iter().map(begin).collect())
+        let (found, pending) = RecoveredCore::read(config, disk, now)?;
+        let mut cores: Vec<Core> = found.into_iter().map(begin).collect();
+        pending.replay(&mut cores, disk)?;
+        Ok(cores)
     }
 
     fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
@@ -220,16 +227,29 @@ impl Core {
 
 impl RecoveredCore {
     /// Reads the data directory in order: the log, then the snapshot of each group.
-    fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<RecoveredCore>, StartError> {
+    fn read(
+        config: &Config,
+        disk: &mut dyn Disk,
+        now: Now,
+    ) -> Result<(Vec<RecoveredCore>, PendingEntries), StartError> {
         let me = config.identity.node;
         let data_dir = load_data_dir(disk)?;
-        let (mut log, mut recovered) = open_log(config, disk, data_dir)?;
+        let (mut log, mut recovered, deferred) = open_log(config, disk, data_dir)?;
         let genesis = MetadataState::genesis(&config.bootstrap_set);
         let copy = newest_copy(disk)?;
         let used = copy.as_ref().map_or(0, |(_, copy)| copy.protocol());
         if used > config.speaks {
             return Err(StartError::Outdated(outdated(used, config.speaks)));
         }
+        let mut pending = PendingEntries { deferred, newest: BTreeMap::new() };
+        let needs_whole_log = |id| {
+            let replicas = (log.replica(id), log.gone(id));
+            config.planted.is(Planted::AppliedAtRecovery)
+                || copy
+                    .as_ref()
+                    .is_some_and(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas).is_some())
+        };
+        load_deferred(pending.deferred.split_off(needs_whole_log), disk, &mut recovered)?;
         let journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));
         let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
@@ -297,7 +317,11 @@ impl RecoveredCore {
                 // One batch for each group: together their logs may be large.
                 sync_new_replicas(&mut log, disk)?;
             }
-            let group = recover_group(config, (id, replica), point, machine, found)?;
+            let indexes = stored_indexes(pending.deferred.indexes(id), &found);
+            if pending.deferred.indexes(id).is_some() {
+                pending.newest.insert(id, std::mem::take(&mut found.entries));
+            }
+            let group = recover_group(config, (id, replica), point, machine, (found, indexes))?;
             clock.merge_committed(group.machine.last());
             groups.insert(id, group);
         }
@@ -324,7 +348,7 @@ impl RecoveredCore {
                 let (metadata, marks, cut) = (metadata.clone(), marks.clone(), cut.clone());
                 RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, cut, clock }
             });
-        Ok(found.collect())
+        Ok((found.collect(), pending))
     }
 }
 
@@ -343,15 +367,41 @@ fn open_log(
     config: &Config,
     disk: &mut dyn Disk,
     data_dir: DataDirState,
-) -> Result<(Log, Recovered), StartError> {
+) -> Result<(Log, Recovered, DeferredEntries), StartError> {
     let Identity { cluster, node, incarnation, .. } = config.identity;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
-    let opened = Log::open_sized(disk, &owner, config.segment_sizes)?;
+    let budget = EntryBudget { bytes: config.startup_entry_bytes, exempt: &[JOURNAL, GroupId::METADATA] };
+    let opened = Log::open_within(disk, &owner, config.segment_sizes, budget)?;
     if data_dir.phase != Phase::Begun {
         // The node has acknowledged nothing before this point.
         data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..data_dir })?;
     }
     Ok(opened)
+}
+
+/// Reads these entries into memory.
+fn load_deferred(
+    deferred: DeferredEntries,
+    disk: &mut dyn Disk,
+    recovered: &mut Recovered,
+) -> Result<(), LogError> {
+    let mut older: BTreeMap<GroupId, Vec<_>> = BTreeMap::new();
+    deferred.read(disk, |id, entries| older.entry(id).or_default().extend(entries))?;
+    for (id, entries) in older {
+        recovered.groups.entry(id).or_default().entries.splice(..0, entries);
+    }
+    Ok(())
+}
+
+/// The indexes of all entries of a group in the WAL, if it has any.
+fn stored_indexes(
+    deferred: Option<RangeInclusive<LogIndex>>,
+    found: &RecoveredGroup,
+) -> Option<RangeInclusive<LogIndex>> {
+    let first =
+        deferred.as_ref().map(|indexes| *indexes.start()).or(found.entries.first().map(|entry| entry.index));
+    let last = found.entries.last().map(|entry| entry.index).or(deferred.map(|indexes| *indexes.end()));
+    Some(first?..=last?)
 }
 
 /// The cluster metadata stored in the data directory, if any.
@@ -438,25 +488,27 @@ fn newest_point(
     restore(machine, id, snapshot)
 }
 
+/// Creates a group whose WAL has entries with these `indexes`. `found` has all of them, or none if
+/// `replay` follows.
 fn recover_group(
     config: &Config,
     (id, replica): (GroupId, ReplicaId),
     point: SnapshotPoint,
     mut machine: StateMachine,
-    found: RecoveredGroup,
+    (found, indexes): (RecoveredGroup, Option<RangeInclusive<LogIndex>>),
 ) -> Result<Group, StartError> {
     // A replica created after bootstrap starts from a snapshot, or from the whole log of a
     // force-recovered group.
-    if found.mark.is_none() && found.entries.is_empty() && replica.number() != ReplicaNumber::INITIAL {
+    if found.mark.is_none() && indexes.is_none() && replica.number() != ReplicaNumber::INITIAL {
         return Err(StartError::Inconsistent(format!("replica {replica} of group {id} has no snapshot")));
     }
-    let last = found.entries.last().map_or(point.index, |entry| entry.index);
-    if let Some(first) = found.entries.first()
-        && first.index.0 != point.index.0 + 1
+    let last = indexes.as_ref().map_or(point.index, |indexes| *indexes.end());
+    if let Some(first) = indexes.map(|indexes| *indexes.start())
+        && first.0 != point.index.0 + 1
     {
         return Err(StartError::Inconsistent(format!(
-            "the log of group {id} starts at index {}, but its snapshot ends at index {}",
-            first.index, point.index
+            "the log of group {id} starts at index {first}, but its snapshot ends at index {}",
+            point.index
         )));
     }
     if config.planted.is(Planted::AppliedAtRecovery) {
