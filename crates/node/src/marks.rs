@@ -186,6 +186,7 @@ marks! {
     TransferSilent: "a sender gave a transfer up after silence",
     ReceivedNotNeeded: "a received snapshot was not needed any more",
     SnapshotReadAtStart: "a start read a snapshot",
+    DeferredEntriesReplayed: "a start read entries a second time",
     PartialFoundAtStart: "startup found a partial snapshot from an interrupted transfer",
     CopyOfMetadataTaken: "a node without a metadata replica fetched the cluster metadata",
     // stable reads

@@ -89,6 +89,7 @@ impl World {
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
         config.segment_sizes.first_bytes = self.params.segment_bytes;
         config.segment_sizes.largest_bytes = 4 * self.params.segment_bytes;
+        config.startup_entry_bytes = self.params.segment_bytes as usize / 16;
         config.disk_reserve_bytes = 4 * config.segment_sizes.largest_bytes;
         config.snapshot_min_log_bytes = self.params.snapshot_log_bytes;
         // With 0, every expiry takes the bulk path.

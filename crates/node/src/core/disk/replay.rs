@@ -9,6 +9,7 @@
 //! because `recovery` needs all their entries at once.
 
 use crate::core::Core;
+use crate::marks::{Mark, reached};
 use crate::state_machine::StateMachine;
 use proto::ids::GroupId;
 use proto::peer::ConsensusEntry;
@@ -47,6 +48,7 @@ impl Core {
     }
 
     fn finish_replay(&mut self, id: GroupId, newest: Vec<ConsensusEntry>) {
+        reached(Mark::DeferredEntriesReplayed);
         self.with_group(id, |group, _| group.finish_replay(newest));
         // A weak request can arrive before the first flush, and must not find resolved writes.
         if self.tentative.is_busy_with(id) {
