@@ -186,7 +186,7 @@ fn object_reports_the_accesses_of_all_nodes() {
 #[test]
 fn the_access_table_counts_toward_the_limit_while_it_has_keys() {
     let mut cluster = cache("noeviction");
-    let used = |cluster: &Cluster| cluster.cores[2].as_ref().expect("the node is running").data_bytes();
+    let used = |cluster: &Cluster| cluster.cores[2].as_ref().expect("the node is running").allocated_bytes();
     write(&mut cluster, 0..1_000, |key| format!("SET cache:{key} v"));
     cluster.pass(2_000);
     let without_table = used(&cluster);

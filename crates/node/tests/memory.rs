@@ -97,7 +97,7 @@ fn request_ids_are_counted_and_never_fill_the_store() {
         );
     }
     cluster.pass(2_000);
-    let used_bytes = cluster.cores[0].as_ref().expect("the node is running").data_bytes();
+    let used_bytes = cluster.cores[0].as_ref().expect("the node is running").allocated_bytes();
     assert!((limit_bytes / 64..=limit_bytes / 8).contains(&used_bytes), "{used_bytes}");
     assert_eq!(cluster.call(0, &format!("SET k {}", "v".repeat(100_000))), Reply::OK);
 }

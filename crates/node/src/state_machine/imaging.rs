@@ -15,11 +15,11 @@ use proto::log_entry::LogEntry;
 use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Origin};
 use smallvec::SmallVec;
-use storage::state::{Item, Value};
+use storage::state::Item;
 
 /// The memory of an image without its key, value and write.
 const IMAGE_BYTES: usize = 256;
-/// The memory of the nodes or the packed bytes that a change of a collection copies.
+/// The memory of the nodes and the leaf that a change of a large collection copies.
 const PATH_BYTES: usize = 4_096;
 /// The memory of a write beyond its weight.
 const WRITE_BYTES: usize = 384;
@@ -39,10 +39,11 @@ fn own_bytes(earlier: &Item, current: Option<&Item>) -> usize {
         current.past.born_ms() == earlier.past.born_ms()
             && current.value.elements() >= earlier.value.elements() / 2
     };
-    match earlier.value {
-        Value::String(_) => earlier.heap_bytes(),
-        _ if current.is_some_and(is_edited) => earlier.heap_bytes().min(PATH_BYTES),
-        _ => earlier.heap_bytes(),
+    let bytes = earlier.value.allocated_bytes() as usize;
+    if earlier.value.is_in_one_piece() || !current.is_some_and(is_edited) {
+        bytes
+    } else {
+        bytes.min(PATH_BYTES)
     }
 }
 

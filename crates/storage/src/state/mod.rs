@@ -264,7 +264,7 @@ impl ShardState {
 
     /// The memory that the data occupies on this node. Applying an entry must not depend on it.
     pub fn allocated_bytes(&self) -> u64 {
-        self.sizes.allocated + self.shared_names.allocated_bytes() + self.expiry.bytes()
+        self.sizes.allocated + self.expiry.bytes()
     }
 
     /// Memory that the state no longer needs and that is not yet freed.

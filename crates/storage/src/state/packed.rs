@@ -46,11 +46,6 @@ pub(super) fn has_shrunk(len: usize, weight: u64) -> bool {
 /// The names of a packed hash, apart from its values. The header is a hash of them.
 pub(super) type Names = ThinArc<u64, u8>;
 
-/// The memory that shared names occupy.
-pub(super) fn allocated_bytes_of(names: &Names) -> u64 {
-    block_bytes(THIN_ARC_BYTES + names.slice.len()) as u64
-}
-
 /// One element. The value of a set's member is empty text.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row<'a> {
@@ -250,21 +245,24 @@ impl<E: Element> Packed<E> {
         self.stored_totals().map_or_else(|| self.rows().map(Self::weight_of).sum(), |totals| totals.weight)
     }
 
-    /// The memory that it occupies, without shared names.
+    /// The memory that it would occupy with its own names. Removing a row copies shared ones, and
+    /// no memory limit rejects a removal.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        self.string.as_ref().map_or(0, |string| block_bytes(THIN_ARC_BYTES + string.slice.len()) as u64)
+        let names_bytes = self.shared_names().map_or(0, |names| size_of::<u16>() + names.slice.len());
+        let block = |string: &ThinArc<_, u8>| block_bytes(THIN_ARC_BYTES + string.slice.len() + names_bytes);
+        self.string.as_ref().map_or(0, block) as u64
     }
 
-    /// The most memory that adding these rows and bytes allocates beyond their own size. The names
-    /// may be copied, or the collection unpacked. Other writes may be applied first, so it counts
-    /// as unpacked from half of a limit on.
+    /// The most memory that adding these rows and bytes allocates beyond their own size. The
+    /// collection may be unpacked. Other writes may be applied first, so it counts as unpacked from
+    /// half of a limit on.
     pub(super) fn unpacking_bytes(&self, rows: usize, bytes: usize) -> u64 {
         let Rows { names, values } = self.rows();
         if self.len() + rows > MAX_ROWS / 2 || names.0.len() + values.0.len() + bytes > MAX_BYTES / 2 {
             return self.weight();
         }
         // It may also move to the next size class.
-        self.shared_names().map_or(0, allocated_bytes_of) + self.allocated_bytes() / 4
+        self.allocated_bytes() / 4
     }
 
     /// The index of the row with this name.

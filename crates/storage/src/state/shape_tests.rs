@@ -52,12 +52,9 @@ fn small_hashes_are_compact() {
             if index % 2 == 1 { text(unique, 12) } else { (mix(unique) % 100_000).to_string().into_bytes() };
         hash.insert(name.as_bytes(), &value);
     };
-    for (size, shared, own) in [(5, 66.0, 128.0), (20, 230.0, 448.0), (100, 930.0, 2_048.0)] {
-        check(&format!("hash of {size}"), (200, size), shared, |hash, index, unique| {
+    for (size, most) in [(5, 128.0), (20, 448.0), (100, 2_048.0)] {
+        check(&format!("hash of {size}"), (50, size), most, |hash, index, unique| {
             add(hash, format!("field_{index:02}"), index, unique);
-        });
-        check(&format!("hash of {size}, own names"), (50, size), own, |hash, index, unique| {
-            add(hash, format!("f{unique:07}"), index, unique);
         });
     }
 }

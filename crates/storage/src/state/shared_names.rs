@@ -4,21 +4,18 @@
 //! shared once two different keys have had it within a short time, so names that never recur cost
 //! nothing. It is dropped with its last holder.
 //!
-//! Sharing changes only the allocated size. It depends on the order of the writes, and on nothing
-//! else.
+//! Sharing saves memory, but changes neither size of a hash: any removal may end it. It depends on
+//! the order of the writes, and on nothing else.
 //!
 //! Invariant: each stored hash with shared names is a holder of the list that has their
 //! fingerprint.
 
-use super::packed::{Names, allocated_bytes_of};
+use super::packed::Names;
 use super::pairs::Pairs;
 use super::value::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use xxhash_rust::xxh3::xxh3_64;
-
-/// The memory of a list's entry in the map.
-const LIST_BYTES: u64 = 48;
 
 #[derive(Clone)]
 struct SharedList {
@@ -40,7 +37,6 @@ pub(super) struct SharedNames {
     lists: BTreeMap<u64, SharedList>,
     /// The latest names that were not shared, by the last byte of their fingerprint.
     sightings: BTreeMap<u8, Sighting>,
-    allocated_bytes: u64,
     /// A temporary copy of a shard leaves its hashes as they are.
     is_off: bool,
 }
@@ -68,11 +64,6 @@ impl SharedNames {
     /// For a temporary copy of a shard.
     pub(super) fn off() -> SharedNames {
         SharedNames { is_off: true, ..SharedNames::default() }
-    }
-
-    /// The memory that the lists occupy.
-    pub(super) fn allocated_bytes(&self) -> u64 {
-        self.allocated_bytes
     }
 
     /// Forgets all lists, after all keys were deleted.
@@ -107,7 +98,6 @@ impl SharedNames {
         }
         // A hash from another shard brings its list along.
         if let Some(names) = packed.shared_names() {
-            self.allocated_bytes += LIST_BYTES + allocated_bytes_of(names);
             self.lists.insert(fingerprint, SharedList { names: names.clone(), holders: 1 });
         }
     }
@@ -127,7 +117,6 @@ impl SharedNames {
         let Some(list) = self.lists.get_mut(&fingerprint) else { return };
         list.holders -= 1;
         if list.holders == 0 {
-            self.allocated_bytes -= LIST_BYTES + allocated_bytes_of(&list.names);
             self.lists.remove(&fingerprint);
         }
     }
@@ -148,8 +137,6 @@ impl SharedNames {
         held.filter(|_| !self.is_off).for_each(|fingerprint| *holders.entry(fingerprint).or_insert(0) += 1);
         let counted = self.lists.iter().map(|(fingerprint, list)| (*fingerprint, list.holders));
         assert!(counted.eq(holders), "a shard has miscounted the holders of shared names");
-        let bytes = self.lists.values().map(|list| LIST_BYTES + allocated_bytes_of(&list.names));
-        assert_eq!(self.allocated_bytes, bytes.sum::<u64>(), "a shard has miscounted its shared names");
     }
 }
 
@@ -213,6 +200,16 @@ mod tests {
         let mut state = records(10);
         state.flush(AT);
         assert_eq!((holders(&state), state.allocated_bytes()), (vec![], 0));
+    }
+
+    #[test]
+    fn a_removal_that_ends_the_sharing_does_not_raise_the_allocated_size() {
+        let mut state = records(10);
+        let before = state.allocated_bytes();
+        let remove = |value: &mut Value| (Hash::of_mut(value).expect("a hash").remove(b"name"), true);
+        state.edit(&key(5), AT, remove);
+        assert!(holders(&state).contains(&8), "the hash has left its list");
+        assert!(state.allocated_bytes() <= before);
     }
 
     #[test]

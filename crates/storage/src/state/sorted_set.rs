@@ -279,6 +279,10 @@ impl SortedSet {
         }
     }
 
+    pub(super) fn is_packed(&self) -> bool {
+        matches!(self.0, Form::Packed(_))
+    }
+
     /// The memory that the members occupy.
     pub(super) fn allocated_bytes(&self) -> u64 {
         match &self.0 {

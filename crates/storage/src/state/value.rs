@@ -91,7 +91,7 @@ impl Value {
 
     /// The memory that the value occupies outside of its item.
     #[inline]
-    pub(super) fn allocated_bytes(&self) -> u64 {
+    pub fn allocated_bytes(&self) -> u64 {
         match self {
             Value::String(content) => content.allocated_bytes(),
             Value::Set(set) => set.0.allocated_bytes(),
@@ -99,6 +99,17 @@ impl Value {
             Value::List(list) => allocation::of_arc::<List>() + list.allocated_bytes(),
             Value::SortedSet(sorted) => sorted.allocated_bytes(),
             Value::Stream(stream) => allocation::of_arc::<Stream>() + stream.allocated_bytes(),
+        }
+    }
+
+    /// Whether every change copies the whole value, and not only a path in a tree.
+    pub fn is_in_one_piece(&self) -> bool {
+        match self {
+            Value::String(_) => true,
+            Value::Set(set) => set.0.packed().is_some(),
+            Value::Hash(hash) => hash.fields().packed().is_some(),
+            Value::SortedSet(sorted) => sorted.is_packed(),
+            Value::List(_) | Value::Stream(_) => false,
         }
     }
 
