@@ -251,6 +251,7 @@ impl StateMachine {
                 let mut state = ShardState::new(shard.first, shard.count);
                 if quota.is_some() {
                     state.record_births();
+                    state.order_fields();
                 }
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);

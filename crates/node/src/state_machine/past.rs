@@ -105,6 +105,7 @@ impl ShardMachine {
             (ShardState::sparse(Timestamp::ZERO), self.arbitration.without_keys());
         if self.state.records_births() {
             state.record_births();
+            state.order_fields();
         }
         let mut is_locked = false;
         for key in keys {

@@ -173,11 +173,9 @@ impl ShardState {
         }
     }
 
-    /// Gives all values that are created from now on a time of birth, and hashes an insertion
-    /// order.
+    /// Gives all values that are created from now on a time of birth.
     pub fn record_births(&mut self) {
         self.records_births = true;
-        self.order_fields();
     }
 
     /// Makes all hashes that are created from now on keep the insertion order of their fields.

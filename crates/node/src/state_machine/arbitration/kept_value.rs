@@ -133,6 +133,7 @@ impl KeptValue {
     ) -> Vec<Item> {
         let mut state = ShardState::sparse(STANDSTILL);
         state.record_births();
+        state.order_fields();
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }

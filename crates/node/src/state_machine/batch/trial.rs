@@ -38,6 +38,7 @@ impl<'a> Trial<'a> {
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
         if shard.state.records_births() {
             copies.record_births();
+            copies.order_fields();
         }
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {

@@ -14,6 +14,6 @@ equal
 ---
 3: HSET@causal h name old colour red → 2 (tentative)
 1: HSET@causal h name new size 7 → 2 (tentative)
-h at 1 2 3: {"name": "new", "colour": "red", "size": "7"}
+h at 1 2 3: {"name": "new", "size": "7", "colour": "red"}
 at 1 2 3: n3:1 HSET "name" "old" lost to the newer n1:1
 all replicas are equal
