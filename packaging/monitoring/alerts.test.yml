@@ -251,6 +251,9 @@ tests:
       - {series: 'quartet_state_bytes{job="quartet", instance="b"}', values: 1e9x30}
       - {series: 'quartet_state_bytes{job="quartet", instance="c"}', values: 1e9x30}
       - {series: 'quartet_disk_state{job="quartet", instance="c", state="out"}', values: 1x30}
+      - {series: 'quartet_disk_free_bytes{job="quartet", instance="d"}', values: 3e9x30}
+      - {series: 'quartet_state_bytes{job="quartet", instance="d"}', values: 2e9x30}
+      - {series: 'quartet_state_weight_bytes{job="quartet", instance="d"}', values: 8e9x30}
     promql_expr_test:
       - {eval_time: 4m, expr: *firing, exp_samples: []}
       - eval_time: 5m
@@ -258,6 +261,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuartetDiskSpaceLow", instance="a"}', value: 1}
           - {labels: '{alertname="QuartetDiskSpaceLow", instance="c"}', value: 1}
+          - {labels: '{alertname="QuartetDiskSpaceLow", instance="d"}', value: 1}
 
   - name: Memory is high only on a node with a limit that cannot evict
     interval: 1m

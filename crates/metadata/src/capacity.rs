@@ -26,8 +26,10 @@ pub struct Capacity {
 pub struct Capacities {
     /// The limits of each node.
     pub nodes: BTreeMap<NodeId, Capacity>,
-    /// The size of each shard, as its leader has reported it.
+    /// The memory of each shard, as its leader has reported it.
     pub shard_bytes: BTreeMap<GroupId, u64>,
+    /// The weight of the shards for which that is greater. It bounds the size of their snapshots.
+    pub shard_weights: BTreeMap<GroupId, u64>,
     /// Whether a node gets no replica before it has reported. Otherwise it counts as unlimited.
     pub needs_reports: bool,
 }
@@ -37,7 +39,7 @@ pub(crate) struct Budget<'a> {
     capacities: &'a Capacities,
     /// Total size of the shards that each node has or will get.
     memory_bytes: BTreeMap<NodeId, u128>,
-    /// Total size of the shards that each node will get.
+    /// Total disk space of the shards that each node will get.
     incoming_bytes: BTreeMap<NodeId, u128>,
 }
 
@@ -57,9 +59,8 @@ impl<'a> Budget<'a> {
 
     /// Counts a new replica of a group on a node.
     pub(crate) fn add(&mut self, group: GroupId, node: NodeId) {
-        let bytes = self.size(group);
-        *self.memory_bytes.entry(node).or_default() += bytes;
-        *self.incoming_bytes.entry(node).or_default() += bytes;
+        *self.memory_bytes.entry(node).or_default() += self.size(group);
+        *self.incoming_bytes.entry(node).or_default() += self.disk_size(group);
     }
 
     /// Whether the node's limits are known, as far as the plan needs them.
@@ -104,11 +105,15 @@ impl<'a> Budget<'a> {
     fn has_disk_for(&self, group: GroupId, node: NodeId) -> bool {
         let incoming = self.incoming_bytes.get(&node).copied().unwrap_or_default();
         let spare = self.capacities.nodes.get(&node).and_then(|capacity| capacity.spare_disk_bytes);
-        spare.is_none_or(|spare| incoming + self.size(group) < u128::from(spare))
+        spare.is_none_or(|spare| incoming + self.disk_size(group) < u128::from(spare))
     }
 
     fn size(&self, group: GroupId) -> u128 {
         self.capacities.shard_bytes.get(&group).copied().unwrap_or_default().into()
+    }
+
+    fn disk_size(&self, group: GroupId) -> u128 {
+        self.capacities.shard_weights.get(&group).map_or_else(|| self.size(group), |bytes| (*bytes).into())
     }
 
     fn memory(&self, node: NodeId) -> u128 {

@@ -94,6 +94,10 @@ fn a_drain_is_rejected_if_the_data_does_not_fit() {
     assert_rejected(&assess(&state, &tight, &drain(4)), "no room");
     let full_disk = sized(&state, 100, &[(1, None, Some(150)), (2, None, None), (3, None, None)]);
     assert_rejected(&assess(&state, &full_disk, &drain(4)), "no room");
+    let mut heavy = sized(&state, 100, &[(1, None, Some(1_000)), (2, None, None), (3, None, None)]);
+    assert_eq!(assess(&state, &heavy, &drain(4)), Impact::default());
+    heavy.capacities.shard_weights = heavy.capacities.shard_bytes.keys().map(|id| (*id, 700)).collect();
+    assert_rejected(&assess(&state, &heavy, &drain(4)), "no room");
 
     // If it is forced, the replicas that do not fit stay.
     state.apply(&drain(4));

@@ -314,6 +314,7 @@ pub(crate) fn sized(
         nodes: nodes.iter().map(capacity).collect(),
         shard_bytes: state.map.shards.iter().map(|shard| (shard.shard.group(), bytes)).collect(),
         needs_reports: true,
+        ..Capacities::default()
     };
     Situation { capacities, ..Situation::default() }
 }

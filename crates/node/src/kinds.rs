@@ -152,5 +152,6 @@ kinds! {
         Unlocked "unlocked" = Message::Unlocked { .. },
         Resent "resent" = Message::Resent { .. },
         SlowPeers "slow-peers" = Message::SlowPeers { .. },
+        ShardWeights "shard-weights" = Message::ShardWeights { .. },
     }
 }

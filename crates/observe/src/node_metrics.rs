@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 25] = [
+const GAUGES: [Reading; 26] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -45,6 +45,11 @@ const GAUGES: [Reading; 25] = [
     ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
         status.memory_limit_bytes.unwrap_or(0)
     }),
+    (
+        "state_weight_bytes",
+        "Weight of this node's replicas, by which it plans its disk space",
+        |status, _| status.weight_bytes,
+    ),
     (
         "unresolved_write_bytes",
         "Memory of this node's unresolved writes and hints, and of the values that they renew; part of `quartet_state_bytes`",

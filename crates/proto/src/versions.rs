@@ -50,6 +50,8 @@ impl Versions {
     pub const COMPACT_READS: u8 = 14;
     /// A small hash can keep the insertion order of its fields.
     pub const ORDERED_FIELDS: u8 = 14;
+    /// Leaders report both the memory and the weight of their shards. Before, only the weight.
+    pub const SHARD_WEIGHTS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

@@ -193,6 +193,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::QuotaReport
             | MessageKind::CausalUse
             | MessageKind::SlowPeers
+            | MessageKind::ShardWeights
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

@@ -187,6 +187,7 @@ stories! {
         the_number_of_replicas_changes_on_a_running_cluster
         a_late_origin_leaving_message_does_not_end_a_new_listing
         a_late_write_of_a_removed_node_counts_once
+        a_leader_reports_a_weight_above_the_memory
         a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks
         a_hint_is_resolved_when_its_shard_has_moved_to_its_holder
         a_node_that_still_holds_a_write_stays_listed

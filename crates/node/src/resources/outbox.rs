@@ -539,6 +539,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Copies { copies, .. } => copies.iter().map(|(_, copy)| copy.weight_bytes()).sum(),
             Message::QuotaReport { shards, .. } => shards.len() * 40,
             Message::SlowPeers { nodes } => nodes.len() * 2,
+            Message::ShardWeights { weights } => weights.len() * 12,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
             | Message::Ping { .. }

@@ -47,7 +47,9 @@ pub struct Status {
     pub outdated_users_on: Vec<NodeId>,
     /// Bytes of data, as the node counts them for its memory limit.
     pub data_bytes: u64,
-    /// The part of unresolved tentative writes, hints, and the values that they renew.
+    /// The weight of the local replicas, by which the node plans its disk space.
+    pub weight_bytes: u64,
+    /// The part of `data_bytes` for unresolved writes, hints, and the values that they renew.
     pub unresolved_bytes: u64,
     /// The memory that this node allows for the bookkeeping of all shards. The smallest budget of
     /// all members applies.
@@ -209,8 +211,10 @@ pub struct GroupStatus {
     pub snapshot: LogIndex,
     /// Keys.
     pub keys: u64,
-    /// Bytes of data.
+    /// The memory of its data.
     pub data_bytes: u64,
+    /// Their weight, which bounds the size of a snapshot.
+    pub weight_bytes: u64,
     /// The shard's request IDs, if it has any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_ids: Option<RequestIdStatus>,

@@ -169,8 +169,10 @@ pub(crate) struct Report {
     pub(crate) metadata: LogIndex,
     /// The groups that it leads.
     pub(crate) leads: Vec<(GroupId, Term)>,
-    /// The sizes of the shards among them.
+    /// The memory of the shards among them.
     pub(crate) shard_bytes: Vec<(GroupId, u64)>,
+    /// Their weights, in the same order.
+    pub(crate) shard_weights: Vec<(GroupId, u64)>,
     /// How many of its groups wait for the node's vote (`core/members/takeover.rs`).
     pub(crate) taking_over: usize,
     /// In how many of its groups it has yet to catch up (`core/members/catch_up.rs`).

@@ -93,6 +93,7 @@ impl Layout {
             | Message::QuotaReport { .. }
             | Message::CausalUse { .. }
             | Message::SlowPeers { .. }
+            | Message::ShardWeights { .. }
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }

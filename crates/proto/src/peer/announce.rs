@@ -12,7 +12,7 @@ pub struct Usage {
     pub memory_limit_bytes: Option<u64>,
     /// Its free disk space above the reserve, if that is known.
     pub spare_disk_bytes: Option<u64>,
-    /// The data size of each shard that it leads.
+    /// The memory of each shard that it leads.
     pub shard_bytes: Vec<(GroupId, u64)>,
 }
 

@@ -552,4 +552,9 @@ pub enum Message {
         /// At most a minority of the members.
         nodes: Vec<NodeId>,
     },
+    /// Follows `Usage`, for the disk space that new replicas need (`Versions::SHARD_WEIGHTS`).
+    ShardWeights {
+        /// The shards in that report whose weight is greater than their memory.
+        weights: Vec<(GroupId, u64)>,
+    },
 }

@@ -2,7 +2,7 @@
 //! will fit.
 
 use super::finding::{Finding, Kind};
-use super::status::{GroupId, Status};
+use super::status::{GroupId, Replica, Status};
 use super::survey::Survey;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
 
@@ -12,19 +12,22 @@ const RESOLVE: &str = "reconnect it to a majority of the nodes, which resolves t
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     let first = survey.first();
-    let size_of = |shard| {
-        let replicas = survey.statuses.values().filter_map(|status| status.replica(GroupId::Shard(shard)));
-        replicas.map(|replica| replica.data_bytes).max().unwrap_or(0)
+    let sizes = |size: fn(&Replica) -> u64| -> Vec<u64> {
+        let replicas =
+            |shard| survey.statuses.values().filter_map(move |status| status.replica(GroupId::Shard(shard)));
+        (0..first.shards.len()).map(|shard| replicas(shard).map(size).max().unwrap_or(0)).collect()
     };
-    let sizes: Vec<u64> = (0..first.shards.len()).map(size_of).collect();
+    let in_memory = sizes(|replica| replica.data_bytes);
+    let on_disk = sizes(|replica| replica.data_bytes.max(replica.weight_bytes));
     let has_no_spare_node = first.hosts().count() <= first.replication_factor;
     for status in survey.statuses.values() {
         let gets_all = has_no_spare_node && first.hosts().any(|host| host.id == status.node);
         let is_due = |shard: &usize| gets_all || first.shards[*shard].is_placed_on(status.node);
-        let absent = (0..sizes.len()).filter(|shard| status.replica(GroupId::Shard(*shard)).is_none());
-        let incoming = absent.filter(is_due).fold(0_u64, |sum, shard| sum.saturating_add(sizes[shard]));
-        found.extend(memory(status, incoming));
-        found.extend(disk(status, incoming));
+        let absent = (0..first.shards.len()).filter(|shard| status.replica(GroupId::Shard(*shard)).is_none());
+        let due: Vec<usize> = absent.filter(is_due).collect();
+        let incoming = |sizes: &[u64]| due.iter().fold(0_u64, |sum, shard| sum.saturating_add(sizes[*shard]));
+        found.extend(memory(status, incoming(&in_memory)));
+        found.extend(disk(status, incoming(&on_disk)));
     }
 }
 

@@ -143,6 +143,9 @@ pub(super) struct Replica {
     pub applied: u64,
     #[serde(default)]
     pub data_bytes: u64,
+    /// Earlier releases have only `data_bytes`, which is the weight there.
+    #[serde(default)]
+    pub weight_bytes: u64,
     pub request_ids: Option<RequestIds>,
 }
 

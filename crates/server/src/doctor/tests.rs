@@ -326,6 +326,8 @@ fn a_new_node_is_too_small_before_it_is_filled() {
     let next = |shard: usize| move |status: &mut Value| status["shards"][shard]["next"] = json!([1, 2, 4]);
     let one_move = spare.all(next(0));
     one_move.finds(&[]);
+    let heavy = |status: &mut Value| status["shards"][0]["local"]["weight_bytes"] = json!(30 * MIB);
+    Cluster::of(4).at(4, small).all(next(0)).at(1, heavy).finds(&["disk_too_small"]);
     let text = one_move.all(next(1)).finds(&["memory_too_small", "disk_too_small"]);
     assert_contains(&text, "node 4 needs 20.0 MiB for its replicas, but its memory limit is 15.0 MiB");
     // The third node of three must hold everything, even if no move has begun.

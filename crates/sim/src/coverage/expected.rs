@@ -180,6 +180,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     ),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
+    (Family::Messages, "shard-weights", "as usage"),
     (Family::Replies, "Invalid", "the workload sends no invalid request"),
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),

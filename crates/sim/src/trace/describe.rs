@@ -122,6 +122,7 @@ fn message(message: &Message) -> String {
         | Message::QuotaReport { .. }
         | Message::CausalUse { .. }
         | Message::SlowPeers { .. }
+        | Message::ShardWeights { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

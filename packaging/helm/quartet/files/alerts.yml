@@ -116,16 +116,18 @@ groups:
           runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetdiskslow
 
       - alert: QuartetDiskSpaceLow
-        # The write-ahead log can grow by a quarter of the data. A quota shows only in the state.
+        # The write-ahead log can grow by a quarter of the data's weight, for which earlier releases
+        # have no metric of its own. A quota shows only in the state.
         expr: |
-          quartet_disk_free_bytes{job="quartet"} < 2 ^ 30 + quartet_state_bytes{job="quartet"} / 4
+          quartet_disk_free_bytes{job="quartet"} < 2 ^ 30
+            + (quartet_state_weight_bytes{job="quartet"} or quartet_state_bytes{job="quartet"}) / 4
           or max without (state) (quartet_disk_state{job="quartet", state=~"low|out"}) == 1
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
-          description: "Free space is below 1 GiB plus a quarter of the node's data, or the node cannot create files."
+          description: "Free space is below 1 GiB plus a quarter of the weight of the node's data, or the node cannot create files."
           runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetdiskspacelow
 
       - alert: QuartetMemoryHigh

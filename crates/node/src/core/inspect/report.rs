@@ -280,6 +280,7 @@ impl Core {
             catching_up: self.catching_up(),
             outdated_users_on: self.members_with_outdated_users(),
             data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
+            weight_bytes: self.data_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&self.config, self.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
@@ -445,6 +446,7 @@ impl Core {
             snapshot: self.snapshots.durable(group.id()),
             keys: group_keys(group),
             data_bytes: group.machine.allocated_bytes(),
+            weight_bytes: group.machine.bytes(),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),

@@ -94,6 +94,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
             all.ready &= core.are_replicas_ready();
             all.rebuilding += core.rebuilding.len();
             all.data_bytes += core.allocated_bytes() + core.unresolved_bytes();
+            all.weight_bytes += core.data_bytes();
             all.unresolved_bytes += core.unresolved_bytes();
             all.bookkeeping = all.bookkeeping.join(core.bookkeeping());
             all.keys += core.keys();

@@ -5,8 +5,9 @@
 
 use crate::core::Core;
 use metadata::capacity::{Capacities, Capacity};
-use proto::ids::NodeId;
+use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, Usage};
+use proto::versions::Versions;
 
 impl Core {
     /// Sends this node's report to every peer.
@@ -15,18 +16,32 @@ impl Core {
             return;
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
+        let reports = || self.cores.iter().map(|core| &core.report);
+        let memory = reports().flat_map(|report| &report.shard_bytes).copied();
+        let weights = reports().flat_map(|report| &report.shard_weights).copied();
+        // The memory limit of an earlier release counts the weight.
+        let (shard_bytes, weights) = if self.routing.protocol() >= Versions::SHARD_WEIGHTS {
+            let greater = weights.zip(memory.clone()).filter(|(weight, memory)| weight.1 > memory.1);
+            (memory.collect(), greater.map(|(weight, _)| weight).collect())
+        } else {
+            (weights.collect(), Vec::new())
+        };
         let usage = Usage {
             memory_limit_bytes: self.memory.capacity_bytes(),
             spare_disk_bytes: match self.disk_health.is_low() {
                 true => Some(0),
                 false => self.disk_health.free_bytes().map(above_reserve),
             },
-            shard_bytes: self.cores.iter().flat_map(|core| &core.report.shard_bytes).copied().collect(),
+            shard_bytes,
         };
         for node in self.outbox.reachable().collect::<Vec<_>>() {
             self.outbox.send(node, Message::Usage(usage.clone()));
+            if !weights.is_empty() {
+                self.outbox.send(node, Message::ShardWeights { weights: weights.clone() });
+            }
         }
         self.usage_reported(self.me, usage);
+        self.weights_reported(weights);
     }
 
     /// Keeps a member's report.
@@ -36,7 +51,16 @@ impl Core {
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
-        known.shard_bytes.extend(shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)));
+        for (id, bytes) in shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)) {
+            known.shard_bytes.insert(id, bytes);
+            known.shard_weights.remove(&id);
+        }
+    }
+
+    /// Keeps the weights that follow a report.
+    pub(in crate::core) fn weights_reported(&mut self, weights: Vec<(GroupId, u64)>) {
+        let known = &mut self.replica_changes.capacities;
+        known.shard_weights.extend(weights.into_iter().filter(|(id, _)| known.shard_bytes.contains_key(id)));
     }
 
     /// This node's memory limit: the lower of its own and the cluster's.

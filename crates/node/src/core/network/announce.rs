@@ -62,6 +62,7 @@ impl Core {
         let report = Report {
             metadata: self.metadata_index,
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
+            shard_weights: led_shards.clone().map(|(id, group)| (*id, group.machine.bytes())).collect(),
             shard_bytes: led_shards.map(|(id, group)| (*id, group.machine.allocated_bytes())).collect(),
             taking_over: self.replica_changes.takeover.missing_votes(),
             catching_up: self.replica_changes.catch_up.awaited(),

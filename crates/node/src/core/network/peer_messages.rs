@@ -125,6 +125,7 @@ impl Core {
             Message::Ping { sent_ns } => self.outbox.answer(sender, Message::Pong { sent_ns }),
             Message::Pong { sent_ns } => self.outbox.ponged(from, Mono(sent_ns), now),
             Message::Usage(usage) => self.usage_reported(from, usage),
+            Message::ShardWeights { weights } => self.weights_reported(weights),
             Message::SlowPeers { nodes } => self.slow_nodes.record(from, nodes, now),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
