@@ -193,7 +193,7 @@ impl StableReads {
             is_due: false,
             hurry: None,
             has_new_target: false,
-            is_isolated: true,
+            is_isolated: recorded.is_some(),
             is_local: false,
             is_busy: false,
             changes: 0,
@@ -381,8 +381,10 @@ impl StableReads {
                 changes.saturating_sub(std::mem::replace(&mut self.changes, changes)) >= BUSY_CHANGES;
             self.hurry.iter_mut().for_each(|hurry| hurry.asked = Timestamp::ZERO);
             self.is_due = true;
+        } else {
+            self.is_isolated = false;
         }
-        let is_isolated = self.is_isolated && self.is_on();
+        let is_isolated = self.is_isolated;
         self.change(ctx, |publisher, ctx, state| publisher.tick(ctx, state, is_isolated));
     }
 
