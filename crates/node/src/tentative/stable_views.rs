@@ -135,7 +135,12 @@ impl<'a> StableSource<'a> {
         }
         value.add(key, &machine.filters, &writes, &held);
         let is_resolved = operation.dot.number <= machine.arbitration.mark(operation.dot.origin);
-        match (value.into_copy(operation), attached_copy(operation)) {
+        // The log's copy was made from all that its maker had, and may depend on hidden writes.
+        let attached = match attached_copy(operation) {
+            Supply::Value(copy) if !self.lens.allows(copy.folded, &copy.dots) => Supply::Missing,
+            attached => attached,
+        };
+        match (value.into_copy(operation), attached) {
             (Some(copy), _) => Supply::Value(copy),
             (None, Supply::Missing) if is_resolved || operation.dot.origin == own => Supply::Nothing,
             (None, attached) => attached,

@@ -666,3 +666,25 @@ fn a_cached_view_does_not_count_a_duplicate_that_the_log_has_dropped() {
     assert_eq!([cluster.call(A, "GET a"), cluster.call(A, "GET {a}other")], [text("0"), text("1")]);
     assert_eq!(cluster.call(AWAY, "GET@eventual a"), text("300"));
 }
+
+#[test]
+fn a_copy_in_the_log_does_not_show_a_write_beyond_the_cut() {
+    let cluster = &mut settled(Planted::Nothing);
+    // The writer's first write never arrives, so its second stays beyond the cut.
+    cluster.lost = Some(Box::new(|message| {
+        brings(message, B, AWAY)
+            || matches!(message, Message::ReplicateTentative { group: id, .. } if *id == group(B))
+    }));
+    let writer = Client::new(cluster, B);
+    writer.ask(cluster, "SET@causal b 2");
+    writer.ask(cluster, "SET@causal {a}cart hidden PX 500");
+    cluster.pass(30);
+    // The renewal reaches the log after the expiry, so it gets a copy of the value.
+    cluster.part(&[AWAY]);
+    assert_eq!(Client::new(cluster, AWAY).ask(cluster, "PEXPIRE@eventual {a}cart 9000"), Some(Reply::Int(1)));
+    cluster.pass(700);
+    cluster.part(&[]);
+    cluster.pass(1_000);
+    assert_eq!(cluster.call(A, "GET {a}cart"), text("hidden"));
+    assert!(new_session_reads(cluster, &[("{a}cart", ""), ("b", "1")]));
+}
