@@ -172,6 +172,7 @@ fn add(
     let last = stream.map_or(StreamId::ZERO, |stream| stream.counters().last);
     let id = new_id(id, last, ts.wall_ms())?;
     if let (Some(stream), Some(trim)) = (stream, trim)
+        && exact_excess(stream, trim) > FREED_AT_ONCE
         && excess(stream, trim) > FREED_AT_ONCE
     {
         state.keep_until_freed(key);
@@ -188,14 +189,19 @@ fn add(
     Ok(id_reply(id))
 }
 
-/// How many entries a trim cuts off.
-fn excess(stream: &Stream, trim: Trim) -> usize {
-    let all = match trim.kept {
+/// How many entries a trim cuts off if it is exact.
+fn exact_excess(stream: &Stream, trim: Trim) -> usize {
+    match trim.kept {
         TrimStrategy::Newest(kept) => {
             stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX))
         }
         TrimStrategy::From(id) => stream.place(id),
-    };
+    }
+}
+
+/// How many entries a trim cuts off. For an approximate one this reads up to a node of entries.
+fn excess(stream: &Stream, trim: Trim) -> usize {
+    let all = exact_excess(stream, trim);
     if !trim.roughly.is_on() {
         return all;
     }

@@ -96,48 +96,58 @@ impl<'a> Cell<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cells<'a>(pub(super) &'a [u8]);
 
-impl Cells<'_> {
-    /// The size of the next cell, which must exist.
-    #[inline]
-    fn next_bytes(self) -> usize {
-        match self.0[0] {
-            tag @ ..SMALL => 1 + usize::from(tag),
-            SMALL..POSITIVE => 1,
-            tag @ POSITIVE..LONG_TEXT => 2 + usize::from((tag - POSITIVE) % 8),
-            LONG_TEXT.. => 3 + usize::from(u16::from_le_bytes([self.0[1], self.0[2]])),
-        }
+/// The size of the cell at this offset.
+#[inline(always)]
+fn size_at(bytes: &[u8], at: usize) -> usize {
+    match bytes[at] {
+        tag @ ..SMALL => 1 + tag as usize,
+        SMALL..POSITIVE => 1,
+        tag @ POSITIVE..LONG_TEXT => 2 + ((tag - POSITIVE) % 8) as usize,
+        LONG_TEXT.. => 3 + bytes[at + 1] as usize + ((bytes[at + 2] as usize) << 8),
     }
+}
 
+impl Cells<'_> {
     /// The cells that follow the first `count`.
     #[inline]
-    pub(super) fn after(mut self, count: usize) -> Self {
-        for _ in 0..count {
-            if self.0.is_empty() {
-                break;
-            }
-            self.0 = &self.0[self.next_bytes()..];
+    pub(super) fn after(self, mut count: usize) -> Self {
+        let (bytes, mut at) = (self.0, 0);
+        while count > 0 && at < bytes.len() {
+            at += size_at(bytes, at);
+            count -= 1;
         }
-        self
+        Cells(&bytes[at..])
     }
 
     /// The index of the first cell that equals this one. It compares encodings, and decodes
     /// nothing.
-    pub(super) fn index_of(mut self, wanted: Cell<'_>) -> Option<usize> {
+    pub(super) fn index_of(self, wanted: Cell<'_>) -> Option<usize> {
         let ((head, head_bytes), text) = (wanted.head(), wanted.text());
         // Names often differ only at their end.
         let (size, last) = (head_bytes + text.len(), *text.last().unwrap_or(&head[head_bytes - 1]));
-        let mut index = 0;
-        while !self.0.is_empty() {
-            let (cell, rest) = self.0.split_at(self.next_bytes());
-            if cell.len() == size
-                && cell[size - 1] == last
-                && cell.split_at(head_bytes) == (&head[..head_bytes], text)
+        let (bytes, mut at, mut index) = (self.0, 0, 0);
+        while at < bytes.len() {
+            let end = at + size_at(bytes, at);
+            if bytes[end - 1] == last
+                && end - at == size
+                && bytes[at..end].split_at(head_bytes) == (&head[..head_bytes], text)
             {
                 return Some(index);
             }
-            (self.0, index) = (rest, index + 1);
+            (at, index) = (end, index + 1);
         }
         None
+    }
+
+    /// Takes the next cell, which must be an integer.
+    #[inline(always)]
+    pub(super) fn take_integer(&mut self) -> i64 {
+        if let [tag @ SMALL..POSITIVE, rest @ ..] = self.0 {
+            self.0 = rest;
+            return (*tag - SMALL) as i64;
+        }
+        let Some(Cell::Integer(number)) = self.next() else { unreachable!("the cell is an integer") };
+        number
     }
 }
 
@@ -146,16 +156,20 @@ impl<'a> Iterator for Cells<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Cell<'a>> {
-        let tag = *self.0.first()?;
-        let (cell, rest) = self.0.split_at(self.next_bytes());
-        self.0 = rest;
-        let number = || cell[1..].iter().rev().fold(0, |number, byte| number << 8 | i64::from(*byte));
-        Some(match tag {
-            ..SMALL => Cell::Text(&cell[1..]),
-            SMALL..POSITIVE => Cell::Integer(i64::from(tag - SMALL)),
-            POSITIVE..NEGATIVE => Cell::Integer(number()),
-            NEGATIVE..LONG_TEXT => Cell::Integer(!number()),
-            LONG_TEXT.. => Cell::Text(&cell[3..]),
+        let bytes @ [tag, ..] = self.0 else { return None };
+        let size = size_at(bytes, 0);
+        self.0 = &bytes[size..];
+        Some(match *tag {
+            ..SMALL => Cell::Text(&bytes[1..size]),
+            SMALL..POSITIVE => Cell::Integer((tag - SMALL) as i64),
+            POSITIVE..LONG_TEXT => {
+                let (mut number, mut at) = (0, size - 1);
+                while at > 0 {
+                    (number, at) = (number << 8 | bytes[at] as i64, at - 1);
+                }
+                Cell::Integer(if *tag < NEGATIVE { number } else { !number })
+            }
+            LONG_TEXT.. => Cell::Text(&bytes[3..size]),
         })
     }
 }

@@ -8,7 +8,7 @@
 
 use super::blob::Blob;
 use super::lazy_free::IncrementalFree;
-use super::rope::{Leaf, Rope};
+use super::rope::Rope;
 use super::stream_entry::{Entry, EntryView};
 use super::stream_group::{Consumer, Group};
 use super::stream_leaf::StreamLeaf;
@@ -103,7 +103,7 @@ impl Stream {
     fn seek(&self, id: StreamId) -> Option<(usize, EntryView<'_>)> {
         self.last_id().filter(|last| id <= *last)?;
         let (leaf, start) = self.entries.find(|run, _| run.digest.last < id);
-        (start..).zip(leaf.items_from(0)).find(|(_, entry)| entry.id >= id)
+        leaf.seek(id).map(|(index, entry)| (start + index, entry))
     }
 
     /// The number of entries before this id, whether or not there is one with it.

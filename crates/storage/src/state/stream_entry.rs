@@ -54,6 +54,7 @@ enum Form<'a> {
 }
 
 impl<'a> EntryView<'a> {
+    #[inline(always)]
     pub(super) fn packed(id: StreamId, content_bytes: usize, names: Cells<'a>, values: Cells<'a>) -> Self {
         EntryView { id, content_bytes, form: Form::Packed { names, values } }
     }

@@ -54,13 +54,7 @@ impl Default for Content {
     }
 }
 
-#[inline]
-fn take_number(cells: &mut Cells<'_>) -> i64 {
-    let Some(Cell::Integer(number)) = cells.next() else { unreachable!("a leaf has a number here") };
-    number
-}
-
-#[inline]
+#[inline(always)]
 fn take_cells<'a>(cells: &mut Cells<'a>, bytes: i64) -> Cells<'a> {
     let (taken, rest) = cells.0.split_at(bytes as usize);
     cells.0 = rest;
@@ -68,7 +62,7 @@ fn take_cells<'a>(cells: &mut Cells<'a>, bytes: i64) -> Cells<'a> {
 }
 
 fn take_names<'a>(cells: &mut Cells<'a>) -> Cells<'a> {
-    let bytes = take_number(cells);
+    let bytes = cells.take_integer();
     take_cells(cells, bytes)
 }
 
@@ -77,9 +71,9 @@ fn put_names(out: &mut Vec<u8>, names: &[u8]) {
     out.extend_from_slice(names);
 }
 
-#[inline]
+#[inline(always)]
 fn take_id(cells: &mut Cells<'_>, previous: StreamId) -> StreamId {
-    match (take_number(cells) as u64, take_number(cells) as u64) {
+    match (cells.take_integer() as u64, cells.take_integer() as u64) {
         (0, more) => StreamId { ms: previous.ms, number: previous.number + more },
         (more_ms, number) => StreamId { ms: previous.ms + more_ms, number },
     }
@@ -119,8 +113,10 @@ impl Entries<'_> {
     }
 
     /// The entries that follow the first `count`.
-    fn after(mut self, count: usize) -> Self {
-        self.by_ref().take(count).for_each(drop);
+    fn after(mut self, mut count: usize) -> Self {
+        while count > 0 && self.next().is_some() {
+            count -= 1;
+        }
         self
     }
 
@@ -137,17 +133,35 @@ impl Entries<'_> {
 impl<'a> Iterator for Entries<'a> {
     type Item = EntryView<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<EntryView<'a>> {
-        let rest = Some(&mut self.rest).filter(|rest| !rest.0.is_empty())?;
+        let rest = &mut self.rest;
+        if rest.0.is_empty() {
+            return None;
+        }
         self.previous = take_id(rest, self.previous);
-        let (more_bytes, size) = (take_number(rest), take_number(rest));
+        let (more_bytes, size) = (rest.take_integer(), rest.take_integer());
         let (names, size) = if size < 0 { (take_names(rest), !size) } else { (self.names, size) };
         Some(EntryView::packed(self.previous, (size + more_bytes) as usize, names, take_cells(rest, size)))
     }
 }
 
 impl StreamLeaf {
+    /// The first entry with this ID or a greater one, and its index.
+    pub(super) fn seek(&self, id: StreamId) -> Option<(usize, EntryView<'_>)> {
+        let (mut entries, mut index) = match &self.content {
+            Content::Packed(bytes) => (Entries::of(bytes), 0),
+            Content::Whole(entry) => return (entry.id >= id).then(|| (0, entry.view())),
+        };
+        loop {
+            let entry = entries.next()?;
+            if entry.id >= id {
+                return Some((index, entry));
+            }
+            index += 1;
+        }
+    }
+
     /// Appends an entry with a greater ID than all others. If it does not fit, returns a new leaf
     /// with it.
     pub(super) fn push(&mut self, entry: Entry) -> Option<StreamLeaf> {
