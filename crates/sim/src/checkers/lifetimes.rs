@@ -186,6 +186,13 @@ impl Key {
         Change { at, before, after, old, new }
     }
 
+    /// Records that an expiry was over when the log got it, so that no stored value has shown it.
+    fn note_late_expiry(&mut self, change: &Change, end_ms: u64) {
+        for element in change.old.difference(&change.new) {
+            self.last_present.entry(*element).and_modify(|(_, end)| *end = Some(end_ms));
+        }
+    }
+
     /// Records the removals of writes of this `time`, which had seen the log up to `seen`.
     fn note_removals(&mut self, writes: &[&Write], change: &Change, time: Timestamp, seen: Timestamp) {
         let is_older = |element: &Element| self.added.get(element).is_some_and(|it| it.time < time);
@@ -312,6 +319,11 @@ impl Key {
                     self.added.get(*it).is_some_and(|it| lifetime.is_over_at(it.time.wall_ms()))
                 };
                 lost.extend(change.old.difference(&change.new).filter(is_later));
+            }
+            if let Some(end_ms) = lifetime.until_ms.filter(|_| is_over)
+                && writes.last().is_some_and(|write| write.changes_only_expiry())
+            {
+                self.note_late_expiry(change, end_ms);
             }
             self.note_removals(&writes, change, operation.time, operation.seen);
             if change.before.is_none() || operation.replaces_value() {
