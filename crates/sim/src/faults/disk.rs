@@ -19,6 +19,9 @@ use crate::world::{Ending, Event, World};
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::Disk;
 
+/// The metadata group has at most this many voters, also if the shards have more.
+const MAX_METADATA_VOTERS: usize = 5;
+
 impl World {
     /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many
     /// machines are already damaged, or if this node is being rebuilt or holds unresolved tentative
@@ -50,10 +53,11 @@ impl World {
     /// this fault, because tentative writes accepted until then would be lost.
     pub(crate) fn misdirect(&mut self, node: usize, length_ns: u64) {
         self.clear_rebuilt();
-        let (damaged, is_fully_replicated) = (self.damaged(), self.is_fully_replicated());
+        let (tolerates_more, is_fully_replicated) =
+            (self.tolerates_more_damage(), self.is_fully_replicated());
         let machine = &mut self.machines[node];
         let may = is_fully_replicated
-            && damaged < (self.params.replicas - 1) / 2
+            && tolerates_more
             && !machine.is_damaged
             && !self.params.workload.weak.is_on()
             && machine.core().is_some_and(|core| core.rebuilding().next().is_none());
@@ -69,7 +73,7 @@ impl World {
     pub(crate) fn may_damage(&mut self, node: usize) -> bool {
         self.clear_rebuilt();
         let machine = &self.machines[node];
-        self.damaged() < (self.params.replicas - 1) / 2
+        self.tolerates_more_damage()
             && !machine.is_damaged
             && machine
                 .core()
@@ -77,8 +81,9 @@ impl World {
             && self.is_fully_replicated()
     }
 
-    fn damaged(&self) -> usize {
-        self.machines.iter().filter(|machine| machine.is_damaged).count()
+    fn tolerates_more_damage(&self) -> bool {
+        let damaged = self.machines.iter().filter(|machine| machine.is_damaged).count();
+        damaged < (self.params.replicas.min(MAX_METADATA_VOTERS) - 1) / 2
     }
 
     /// Clears the *damaged* flag of each machine whose replicas are all rebuilt.
