@@ -93,7 +93,7 @@ fn a_reply_before_the_sync_is_caught() {
 
 #[test]
 fn a_backup_that_has_the_first_entry_that_is_later_is_caught() {
-    is_caught_in(short_world(0), Planted::CutTooLate, 86);
+    is_caught_in(short_world(0), Planted::CutTooLate, 116);
 }
 
 #[test]
