@@ -140,7 +140,10 @@ impl<'a> StableSource<'a> {
             Supply::Value(copy) if !self.lens.allows(copy.folded, &copy.dots) => Supply::Missing,
             attached => attached,
         };
+        // Without the value that the write found, the earlier writes alone have made another one.
+        let is_whole = is_found(&value);
         match (value.into_copy(operation), attached) {
+            (_, attached @ Supply::Value(_)) if !is_whole => attached,
             (Some(copy), _) => Supply::Value(copy),
             (None, Supply::Missing) if is_resolved || operation.dot.origin == own => Supply::Nothing,
             (None, attached) => attached,

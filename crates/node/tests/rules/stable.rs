@@ -688,3 +688,33 @@ fn a_copy_in_the_log_does_not_show_a_write_beyond_the_cut() {
     assert_eq!(cluster.call(A, "GET {a}cart"), text("hidden"));
     assert!(new_session_reads(cluster, &[("{a}cart", ""), ("b", "1")]));
 }
+
+#[test]
+fn a_value_that_the_log_restored_after_the_cut_is_shown_whole() {
+    let cluster = &mut settled(Planted::Nothing);
+    let is_write = |message: &Message| matches!(message, Message::ReplicateTentative { .. });
+    cluster.call(A, "RPUSH {a}cart old");
+    cluster.call(A, "PEXPIRE {a}cart 400");
+    cluster.pass(200);
+    cluster.lost = Some(Box::new(is_write));
+    let client = Client::new(cluster, AWAY);
+    client.ask(cluster, "PEXPIRE@causal {a}cart 1500");
+    client.ask(cluster, "RPUSH@causal {a}cart new");
+    cluster.pass(400);
+    // The leader gets these two writes after the expiry, and waits for a copy until they have expired.
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::Copies { .. })));
+    assert_eq!(cluster.call(A, "EXISTS {a}cart"), Reply::Int(0));
+    cluster.pass(700);
+    // The cut stays here, where the log has no value. The leader learns late of the second renewal.
+    cluster.lost = Some(Box::new(move |message| {
+        brings(message, B, AWAY) || is_write(message) || matches!(message, Message::Copies { .. })
+    }));
+    assert_eq!(client.ask(cluster, "PEXPIRE@causal {a}cart 90000"), Some(Reply::Int(1)));
+    cluster.pass(1_500);
+    assert_eq!(cluster.call(A, "EXISTS {a}cart"), Reply::Int(0));
+    cluster.lost = Some(Box::new(|message| brings(message, B, AWAY)));
+    cluster.pass(3_000);
+    let whole = Reply::Array(vec![text("old"), text("new")]);
+    assert_eq!(cluster.call(A, "LRANGE {a}cart 0 -1"), whole);
+    assert_eq!(client.ask(cluster, "LRANGE@causal {a}cart 0 -1"), Some(whole));
+}
