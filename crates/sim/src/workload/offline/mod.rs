@@ -104,6 +104,9 @@ enum Purpose {
     Nothing,
 }
 
+/// A node whose time is this far behind its wall clock has taken that clock for wrong.
+const IGNORED_LEAD_MS: u64 = 100;
+
 struct Pending {
     node: usize,
     process: u64,
@@ -427,8 +430,10 @@ impl World {
         for pending in all.pending.values_mut().filter(|pending| pending.node == node) {
             pending.earliest_ms = readings_ms.into_iter().fold(pending.earliest_ms, u64::min);
         }
-        // The log then does not show the time at which a write ran.
-        if core.cores().any(|core| core.operation_lead_ms() > 0) {
+        // The log then does not show the time at which a write ran, or the wall clock that of a read.
+        let ignores_clock =
+            core.cores().all(|core| core.latest_time().wall_ms + IGNORED_LEAD_MS < readings_ms[0]);
+        if ignores_clock || core.cores().any(|core| core.operation_lead_ms() > 0) {
             all.clients[node].private_key = None;
         }
         let is_resolved = |(group, Renewal { dot, .. }): &mut (GroupId, Renewal)| {
