@@ -33,7 +33,7 @@ pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
 pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, report: &mut Report) -> Applied {
     state.advance(ts);
     if let Some((key, value)) = write.as_plain_set().filter(|_| !report.lists_events()) {
-        state.put_string(key, value, ts);
+        state.put_string(key, value, ts, None);
         return Applied { reply: Reply::OK, version: ts };
     }
     apply_by_type(&mut Writer::new(state, report), write)

@@ -13,17 +13,30 @@ use proto::glob::Pattern;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
-use storage::state::{Collection, Item, Piece, ShardState};
+use std::borrow::Cow;
+use storage::state::{Collection, Item, ItemRef, List, Piece, ShardState, Stream};
 
 /// The collection of a key; `None` if the key is absent, and an error if it holds something else.
 pub(crate) fn look<'a, C: Collection + 'a>(
     state: &'a ShardState,
     key: &[u8],
-) -> Result<Option<&'a C>, Reply> {
+) -> Result<Option<Cow<'a, C>>, Reply> {
     match state.get(key) {
         None => Ok(None),
-        Some(item) => C::of(&item.value).map(Some).ok_or_else(Reply::wrong_type),
+        Some(item) => item.value.collection().map(Some).ok_or_else(Reply::wrong_type),
     }
+}
+
+/// A type of collection that is never copied out of a page, so that it can be borrowed.
+pub(crate) trait Rope: Collection {}
+
+impl Rope for List {}
+impl Rope for Stream {}
+
+/// Like [`look`], for a list or a stream.
+pub(crate) fn borrow<'a, C: Rope>(state: &'a ShardState, key: &[u8]) -> Result<Option<&'a C>, Reply> {
+    let collection = |item: ItemRef<'a>| item.value.outside_page().and_then(C::of);
+    state.get(key).map(|item| collection(item).ok_or_else(Reply::wrong_type)).transpose()
 }
 
 /// The approximate memory use of a key; 0 if it is absent.
@@ -31,11 +44,22 @@ pub(crate) fn bytes_of(state: &ShardState, key: &[u8]) -> u64 {
     state.bytes_of(key).unwrap_or(0)
 }
 
+/// The same, but a string counts with its chunks of zeros.
+pub(crate) fn expanded_bytes_of(state: &ShardState, key: &[u8]) -> u64 {
+    let len = state.get(key).and_then(|item| item.value.text()).map_or(0, |text| text.len());
+    bytes_of(state, key).max(len as u64)
+}
+
+/// References to the result of [`look_all`].
+pub(crate) fn references<'a, C: Collection>(all: &'a [Option<Cow<'_, C>>]) -> Vec<Option<&'a C>> {
+    all.iter().map(Option::as_deref).collect()
+}
+
 /// The collections of several keys; `None` for those that are absent.
 pub(crate) fn look_all<'a, C: Collection + 'a>(
     state: &'a ShardState,
     keys: &[bytes::Bytes],
-) -> Result<Vec<Option<&'a C>>, Reply> {
+) -> Result<Vec<Option<Cow<'a, C>>>, Reply> {
     keys.iter().map(|key| look(state, key)).collect()
 }
 
@@ -64,7 +88,7 @@ pub(crate) fn bulk<'a>(content: impl Into<Piece<'a>>) -> Reply {
     Reply::Bulk(content.into().to_bytes())
 }
 
-fn too_large(max_bytes: usize) -> Reply {
+pub(crate) fn too_large(max_bytes: usize) -> Reply {
     Reply::error(format!(
         "ERR the answer would be larger than {max_bytes} bytes; ask for a part, with a range, a count or a scan"
     ))

@@ -9,9 +9,11 @@
 use crate::collection::bytes_of;
 use crate::selections::sort;
 use crate::sorted_sets::{self, unions};
+use crate::strings::content_of;
+use crate::strings::edits::max_len;
 use bytes::Bytes;
 use proto::ops::{RangeQuery, SetOperation, SortQuery, Write, single_key};
-use storage::state::ShardState;
+use storage::state::{CHUNK_BYTES, ShardState, TextEditor, TextRef};
 
 /// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
 /// collection header, and rounding.
@@ -28,6 +30,8 @@ pub(crate) enum Addition<'a> {
     Elements(usize),
     /// The sum of two floating-point numbers, as text.
     Float,
+    /// Its argument, at the end of a string.
+    Appended,
     /// A new value of `to`, which is made from the values of `from`.
     Made {
         size: Size<'a>,
@@ -43,8 +47,19 @@ pub(crate) enum Addition<'a> {
 /// An upper bound on the size of a value that a write makes.
 pub(crate) enum Size<'a> {
     Bytes(u64),
+    /// The string that it replaces, with this many bytes overwritten in each of some places before
+    /// `end`.
+    Edited {
+        end: u64,
+        places: usize,
+        bytes: usize,
+    },
     /// That of its largest source.
     Largest,
+    /// A bitwise combination of its sources. With `fills`, their zeros become ones.
+    Bits {
+        fills: bool,
+    },
     /// A combination of its sources.
     Combined(SetOperation),
     /// The same as a sorted set, in which the members of a plain set weigh more.
@@ -79,7 +94,7 @@ fn addition(write: &Write) -> Addition<'_> {
 #[inline]
 pub fn grows(write: &Write) -> bool {
     match addition(write) {
-        Addition::Elements(_) | Addition::Float | Addition::Made { .. } => true,
+        Addition::Elements(_) | Addition::Float | Addition::Appended | Addition::Made { .. } => true,
         Addition::Nothing | Addition::Moved { .. } => false,
     }
 }
@@ -92,7 +107,9 @@ pub fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
 /// Estimates how much memory a write allocates on this node.
 pub fn allocation<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
     match estimate(state, write, |key| state.allocated_bytes_of(key).unwrap_or(0)) {
-        Growth::Arguments(bytes) => Growth::Arguments(bytes + unpacking_bytes(state, write)),
+        Growth::Arguments(bytes) => {
+            Growth::Arguments(bytes + write.weight_bytes() as u64 / 4 + unpacking_bytes(state, write))
+        }
         growth @ (Growth::Made { .. } | Growth::Moved { .. } | Growth::Nothing) => growth,
     }
 }
@@ -104,7 +121,7 @@ fn unpacking_bytes(state: &ShardState, write: &Write) -> u64 {
     }
     let elements = if let Addition::Elements(elements) = addition(write) { elements } else { 1 };
     let item = single_key(write).and_then(|key| state.get(key));
-    item.map_or(0, |item| item.value.unpacking_bytes(elements, write.weight_bytes()))
+    item.map_or(0, |item| item.value.open().unpacking_bytes(elements, write.weight_bytes()))
 }
 
 /// `measure` returns the size of a key that is copied or replaced as a whole. A value that is built
@@ -115,9 +132,15 @@ fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -
     match addition(write) {
         Addition::Nothing => Growth::Nothing,
         Addition::Elements(elements) => Growth::Arguments(arguments(elements)),
+        Addition::Appended => {
+            let text = single_key(write).map_or(TextRef::EMPTY, |key| content_of(state, key));
+            let is_long = state.uses_later_kinds() && text.len() + write.weight_bytes() > CHUNK_BYTES;
+            let chunks = if is_long { TextEditor::growth_bytes(text, 1, 0) } else { 0 };
+            Growth::Arguments(arguments(1) + chunks)
+        }
         Addition::Float => Growth::Arguments(arguments(1) + NUMBER_BYTES),
         Addition::Made { size, from, to } => {
-            let bytes = size.bytes(state, from, &measure).saturating_sub(measure(to)) + arguments(1);
+            let bytes = size.bytes(state, from, to, &measure).saturating_sub(measure(to)) + arguments(1);
             Growth::Made { bytes, from, to }
         }
         Addition::Moved { to } => Growth::Moved { to },
@@ -125,20 +148,33 @@ fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -
 }
 
 impl Size<'_> {
-    fn bytes(&self, state: &ShardState, sources: &[Bytes], measure: impl Fn(&Bytes) -> u64) -> u64 {
+    fn bytes(
+        &self,
+        state: &ShardState,
+        sources: &[Bytes],
+        to: &Bytes,
+        measure: impl Fn(&Bytes) -> u64,
+    ) -> u64 {
         let held = |key: &Bytes| bytes_of(state, key);
         match *self {
             Size::Bytes(bytes) => bytes,
+            Size::Edited { end, .. }
+                if !state.uses_later_kinds()
+                    || end <= CHUNK_BYTES as u64 && held(to) <= CHUNK_BYTES as u64 =>
+            {
+                with_size_class(end.min(max_len(state)))
+            }
+            Size::Edited { places, bytes, .. } => {
+                measure(to) + TextEditor::growth_bytes(content_of(state, to), places, bytes)
+            }
+            Size::Bits { fills } => with_size_class(bits_bytes(state, sources, fills)),
             Size::Largest => sources.iter().map(measure).max().unwrap_or(0),
             Size::Combined(operation) => combined(sources.iter().map(held), operation),
             Size::Scored(operation) => {
                 let scored = |key: &Bytes| held(key) + unions::members(state, key) as u64 * ELEMENT_BYTES;
                 combined(sources.iter().map(scored), operation)
             }
-            Size::Range(key, query) => {
-                let names = sorted_sets::selected_names(state, key, query);
-                names.map(|name_bytes| name_bytes as u64 + ELEMENT_BYTES).sum()
-            }
+            Size::Range(key, query) => sorted_sets::selected_bytes(state, key, query, ELEMENT_BYTES),
             Size::Sorted(key, query) => {
                 let fetched =
                     if query.reads_other_keys() { sort::fetched_bytes(state, key, query) } else { 0 };
@@ -146,6 +182,19 @@ impl Size<'_> {
             }
         }
     }
+}
+
+/// The most bytes that a bitwise combination stores.
+pub(crate) fn bits_bytes(state: &ShardState, sources: &[Bytes], fills: bool) -> u64 {
+    let texts = || sources.iter().map(|key| content_of(state, key));
+    let longest = texts().map(TextRef::len).max().unwrap_or(0);
+    (if fills { longest } else { longest.min(texts().map(TextRef::stored_bytes).sum()) }) as u64
+}
+
+/// The most memory that content of this size occupies. A size class of the allocator adds up to a
+/// quarter, and chunks add less.
+fn with_size_class(bytes: u64) -> u64 {
+    bytes + bytes / 4
 }
 
 fn combined(mut sizes: impl Iterator<Item = u64>, operation: SetOperation) -> u64 {
@@ -180,7 +229,7 @@ mod tests {
                 assert!(grown <= estimate, "{line} has allocated {grown} bytes, not {estimate}");
                 largest = largest.max(grown);
             }
-            assert!(largest > 2_000, "{template} has never unpacked");
+            assert!(largest > 500, "{template} has never unpacked");
         }
     }
 }

@@ -98,7 +98,7 @@ fn hash_of_results(templates: &Templates) -> u64 {
             if let Some(item) = state.get(key).filter(|_| step % 16 == 0) {
                 let encoded = encode_item(key, item);
                 let decoded = decode_item(&encoded).expect("an item was encoded");
-                assert!(decoded == *item && decoded.digest(key) == item.digest(key), "step {step}");
+                assert!(decoded.view() == item && decoded.digest(key) == item.digest(key), "step {step}");
                 hasher.update(&encoded);
             }
         }

@@ -7,17 +7,17 @@
 //! Where the work depends on data that cannot be inspected cheaply, the estimate is low: a high
 //! one would reject scripts that are fast. The limit on CPU time covers the difference.
 
-use crate::collection::bytes_of;
+use crate::collection::{bytes_of, expanded_bytes_of};
 use crate::compact::scan_effort;
 use crate::growth::{Growth, weigh};
 use crate::lists;
 use crate::sorted_sets::unions::members;
-use crate::work::{Combined, Task, Until, read_task, write_task};
+use crate::work::{Combined, Task, Until, copied_by_edit, read_task, write_task};
 use bytes::Bytes;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_COUNT};
 use proto::ops::{BitRange, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
-use storage::state::{ShardState, Value};
+use storage::state::ShardState;
 
 /// Any write: the leader and every replica apply it once more.
 const WRITE_UNITS: u64 = 200;
@@ -96,19 +96,23 @@ fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) -> Cost {
     Cost::of(match *task {
         Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..) => 0,
         Task::ReturnsStrings(keys) => {
-            let is_string =
-                |key: &&Bytes| state.get(key).is_some_and(|item| matches!(item.value, Value::String(_)));
-            return Cost { reply_bytes: bytes(state, keys.iter().filter(is_string)), ..Cost::default() };
+            let is_string = |key: &&Bytes| state.get(key).is_some_and(|item| item.value.is_string());
+            let reply_bytes = keys.iter().filter(is_string).map(|key| expanded_bytes_of(state, key)).sum();
+            return Cost { reply_bytes, ..Cost::default() };
         }
         Task::AddsFloat => WRITE_UNITS,
         Task::Hashes(_) | Task::ChecksGroups(..) => task.work(state) / NS_PER_UNIT,
-        Task::Rewrites(key) | Task::Copies(key) => copying(bytes_of(state, key)),
-        Task::CombinesBits(keys) => copying(bytes(state, keys)),
+        Task::Rewrites(key) => copying(copied_by_edit(state, key)),
+        Task::Copies(key) => copying(bytes_of(state, key)),
+        Task::CombinesBits(keys, _) => copying(bytes(state, keys)),
         // Counting bits is slower than copying them.
         Task::CountsBits(key, range) => span(state, key, range) / 8,
         Task::FindsBit(key, range) => span(state, key, Some(range)) / BYTES_PER_UNIT,
         Task::Compares(first, second) => {
-            bytes_of(state, first).saturating_mul(bytes_of(state, second)).min(MAX_LCS_CELLS as u64) / 2
+            expanded_bytes_of(state, first)
+                .saturating_mul(expanded_bytes_of(state, second))
+                .min(MAX_LCS_CELLS as u64)
+                / 2
         }
         Task::ListsKeys(database) => {
             database.map_or(state.len(), |database| state.len_in(database)) as u64 * ELEMENT_UNITS / 2

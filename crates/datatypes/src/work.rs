@@ -7,17 +7,22 @@
 //! The leader rejects a write before it enters the log, and a replica rejects a read. Applying an
 //! entry never looks at this limit, so it can change between versions.
 
-use crate::collection::{bytes_of, look};
+use crate::collection::{bytes_of, expanded_bytes_of, look};
+use crate::growth::bits_bytes;
 use crate::lists;
 use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
+use crate::strings::content_of;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_VALUE_BYTES};
-use proto::ops::{BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
+use proto::limits::{
+    MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_POPPED_BYTES, MAX_STRING_BYTES,
+    MAX_VALUE_BYTES,
+};
+use proto::ops::{BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
-use storage::state::{Hash, ShardState, Stream};
+use storage::state::{CHUNK_BYTES, Hash, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.
 const VISITED: u64 = 400;
@@ -42,7 +47,7 @@ pub(crate) enum Task<'a> {
     AddsFloat,
     /// It hashes a string.
     Hashes(&'a Bytes),
-    /// It replaces a string by an edited copy.
+    /// It edits a string, which it copies unless that is chunked.
     Rewrites(&'a Bytes),
     /// It copies a value that is small, or whose copy shares most of its memory.
     Copies(&'a Bytes),
@@ -67,7 +72,7 @@ pub(crate) enum Task<'a> {
     /// It combines sets, sorted or not.
     Combines(&'a [Bytes], SetOperation, Combined),
     /// It combines strings bit by bit.
-    CombinesBits(&'a [Bytes]),
+    CombinesBits(&'a [Bytes], BitOperation),
     /// It merges this many HyperLogLogs.
     MergesSketches(usize),
     /// It copies a range of a sorted set.
@@ -198,7 +203,7 @@ impl Task<'_> {
     }
 
     pub(crate) fn work(&self, state: &ShardState) -> u64 {
-        let bytes = |key: &Bytes| bytes_of(state, key);
+        let expanded = |key: &Bytes| expanded_bytes_of(state, key);
         match *self {
             Task::Bounded
             | Task::AddsFloat
@@ -208,11 +213,11 @@ impl Task<'_> {
             | Task::ScansKeys(_)
             | Task::ScansElements(..)
             | Task::ReturnsStrings(_) => 0,
-            Task::Hashes(key) | Task::Rewrites(key) | Task::CountsBits(key, None) => {
-                bytes(key) / BYTES_AT_ONCE
-            }
+            Task::Hashes(key) => expanded(key) / BYTES_AT_ONCE,
+            Task::Rewrites(key) => copied_by_edit(state, key) / BYTES_AT_ONCE,
+            Task::CountsBits(key, None) => bytes_of(state, key) / BYTES_AT_ONCE,
             Task::Compares(first, second) => {
-                4 * (bytes(first).saturating_mul(bytes(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
+                4 * (expanded(first).saturating_mul(expanded(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
             }
             Task::ListsKeys(database) => {
                 database.map_or(state.len(), |database| state.len_in(database)) as u64 * VISITED / 8
@@ -220,8 +225,8 @@ impl Task<'_> {
             // A search usually ends early, so this is a fraction of the worst case.
             Task::Searches { key, .. } => lists::len(state, key) as u64,
             Task::Combines(keys, operation, _) => combined(state, keys, operation),
-            Task::CombinesBits(keys) => {
-                keys.iter().map(bytes).max().unwrap_or(0).saturating_mul(keys.len() as u64)
+            Task::CombinesBits(keys, operation) => {
+                bits_bytes(state, keys, operation == BitOperation::Not).saturating_mul(keys.len() as u64)
             }
             Task::MergesSketches(sketches) => sketches as u64 * SKETCH,
             Task::StoresRange(key, query) => selected_len(state, key, query) as u64 * BUILT,
@@ -233,10 +238,10 @@ impl Task<'_> {
             Task::Locates { key, query, stores } => located(state, key, query, stores),
             Task::Sorts { key, query, stores } => sorted(state, key, query, stores),
             // Such a reply is kept with the shard's state, and travels with snapshots.
-            Task::ReturnsString(key) => bytes(key) * DUPLICATED_BYTE,
+            Task::ReturnsString(key) => expanded(key).min(MAX_POPPED_BYTES as u64) * DUPLICATED_BYTE,
             Task::ReturnsFields(key, fields) => {
                 let hash = look::<Hash>(state, key).ok().flatten();
-                let found = fields.iter().filter_map(|field| hash?.get(field));
+                let found = fields.iter().filter_map(|field| hash.as_ref()?.get(field));
                 found.map(|value| value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
             }
         }
@@ -254,17 +259,23 @@ impl Task<'_> {
             | Task::MergesSketches(_)
             | Task::ChecksGroups(..)
             | Task::ReturnsStrings(_) => 0,
-            Task::Hashes(_) | Task::Rewrites(_) | Task::CountsBits(..) => LARGE_STRING / BYTES_AT_ONCE,
+            Task::Rewrites(_) => LARGE_STRING / BYTES_AT_ONCE,
+            Task::Hashes(_) | Task::CountsBits(..) => MAX_STRING_BYTES as u64 / BYTES_AT_ONCE,
             Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
             Task::Searches { .. } => LARGE_COLLECTION,
             Task::Combines(keys, ..) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
-            Task::CombinesBits(keys) => keys.len() as u64 * LARGE_STRING,
+            Task::CombinesBits(keys, _) => keys.len() as u64 * MAX_STRING_BYTES as u64,
             // With patterns, every element can name the same large value.
             Task::Sorts { query, .. } if query.by.is_some() || !query.get.is_empty() => u64::MAX,
             Task::Sorts { .. } => LARGE_COLLECTION * BUILT,
             Task::ReturnsString(_) | Task::ReturnsFields(..) => LARGE_STRING * DUPLICATED_BYTE,
         }
     }
+}
+
+/// The bytes that an edit of a string copies.
+pub(crate) fn copied_by_edit(state: &ShardState, key: &[u8]) -> u64 {
+    content_of(state, key).as_slice().map_or(CHUNK_BYTES, <[u8]>::len) as u64
 }
 
 fn combined(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 {

@@ -10,7 +10,7 @@
 use crate::report::{Event, Report, Role, Transfer};
 use proto::hlc::Timestamp;
 use std::ops::Deref;
-use storage::state::{Collection, Edited, Item, ShardState};
+use storage::state::{Collection, Edited, Item, ShardState, Text, TextEditor, Value};
 
 /// A shard's values during one write.
 pub(crate) struct Writer<'a> {
@@ -67,10 +67,16 @@ impl<'a> Writer<'a> {
         self.state.put(key, item);
     }
 
-    /// Stores a string without expiry.
-    pub(crate) fn put_string(&mut self, key: &[u8], value: &[u8], events: &[Event]) {
+    /// Stores a new string.
+    pub(crate) fn put_string(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        expires_at_ms: Option<u64>,
+        events: &[Event],
+    ) {
         self.record_stored(key, events);
-        self.state.put_string(key, value, self.state.last());
+        self.state.put_string(key, value, self.state.last(), expires_at_ms);
     }
 
     /// Stores the next version of a key's value.
@@ -114,7 +120,7 @@ impl<'a> Writer<'a> {
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
         if self.get(key).is_none() {
-            let mut collection = C::created(self.orders_fields());
+            let mut collection = C::created(self.uses_later_kinds());
             let (result, edited) = change(&mut collection);
             if edited.into() != Edited::No {
                 self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
@@ -151,16 +157,42 @@ impl<'a> Writer<'a> {
         self.record(key, &[event]);
     }
 
-    /// Stores a string that a write has left as it was, and that Redis does not count as changed.
-    /// Only its encoding may differ.
-    pub(crate) fn put_unchanged(&mut self, key: &[u8], mut item: Item) {
-        if !self.is_revised() {
-            return self.state.put_changed(key, item);
+    /// Changes a key's string in place, or makes one. Zeros first extend it to `min_len`. `change`
+    /// also returns whether Redis counts it as a change. The string is marked as edited in any case.
+    ///
+    /// # Panics
+    /// If the key holds something else.
+    pub(crate) fn edit_string<R>(
+        &mut self,
+        key: &[u8],
+        min_len: usize,
+        event: Event,
+        change: impl FnOnce(&mut TextEditor) -> (R, bool),
+    ) -> R {
+        let (may_be_long, is_revised) = (self.uses_later_kinds(), self.is_revised());
+        let edit = |text: &mut Text| {
+            let grows = text.view().len() < min_len;
+            let mut editor = TextEditor::new(std::mem::take(text), min_len, may_be_long);
+            let (result, is_changed) = change(&mut editor);
+            *text = editor.finish();
+            (result, is_changed || grows)
+        };
+        if self.get(key).is_none() {
+            let mut text = Text::default();
+            let (result, _) = edit(&mut text);
+            self.put(key, Item::new(Value::String(text), self.ts(), None), &[event]);
+            return result;
         }
-        if let Some(old) = self.get(key).filter(|old| old.is_edited() != item.is_edited()) {
-            (item.version, item.past) = (old.version, old.past);
-            self.state.put_with_past(key, item);
+        let edited = self.state.edit(key, self.state.last(), |value| {
+            let Value::String(text) = value else { unreachable!("the caller checked the type") };
+            let (result, is_changed) = edit(text);
+            ((result, is_changed), is_changed || !is_revised)
+        });
+        let (result, is_changed) = edited.expect("the key exists");
+        if is_changed {
+            self.record(key, &[event]);
         }
+        result
     }
 
     /// Reports a value that was written to an absent key and has expired at once.

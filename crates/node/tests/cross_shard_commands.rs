@@ -110,7 +110,7 @@ fn large_values_are_transferred_whole() {
     assert_eq!(cluster.call(1, "SCARD b"), Reply::Int(4_000));
     assert_eq!(cluster.call(1, &format!("SISMEMBER b {}", members[3_999])), Reply::Int(1));
     for key in ["c1", "c2", "c3", "c4", "c5"] {
-        assert_eq!(cluster.call(0, &format!("SETRANGE {key} 8000000 v")), Reply::Int(8_000_001));
+        assert_eq!(cluster.call(0, &format!("APPEND {key} <8000001B>")), Reply::Int(8_000_001));
     }
     // The sequencer shares the values with its replicas, and transfers only the result.
     assert_eq!(cluster.call(0, "BITOP OR to c1 c2 c3 c4 c5"), Reply::Int(8_000_001));

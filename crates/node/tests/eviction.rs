@@ -111,9 +111,9 @@ fn a_large_write_gets_room_unless_it_would_displace_most_of_the_cache() {
     let mut cluster = cache("allkeys-lru");
     fill(&mut cluster, 0..500);
     cluster.pass(1_000);
-    assert_eq!(cluster.fails(0, "SETRANGE cache:large 400000 x"), ErrorKind::OutOfMemory);
+    assert_eq!(cluster.fails(0, "APPEND cache:large <400001B>"), ErrorKind::OutOfMemory);
     assert!(percent_used(&cluster, 0) > 80);
-    assert_eq!(cluster.call(0, "SETRANGE cache:large 150000 x"), Reply::Int(150_001));
+    assert_eq!(cluster.call(0, "APPEND cache:large <150001B>"), Reply::Int(150_001));
 }
 
 #[test]

@@ -37,15 +37,15 @@ fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
     let mut cluster = Cluster::with_memory(3, 4, Some(LIMIT));
     cluster.ready();
     // These writes only name the bytes that they add, in many shards at once.
-    let (done, refused) =
-        pipeline(&mut cluster, (0..200).map(|n| format!("SETRANGE far{n} {} x", 256 * KIB - 1)));
+    (0..200).for_each(|n| _ = cluster.call(0, &format!("SETBIT {{far{n}}}0 {} 0", 8 * 250 * KIB - 1)));
+    let (done, refused) = pipeline(&mut cluster, (0..200).map(|n| format!("BITOP NOT far{n} {{far{n}}}0")));
     assert!(done >= 28 && refused >= 160, "{done} were done and {refused} refused");
     assert_eq!(cluster.fails(1, "SET small x"), ErrorKind::OutOfMemory);
     let all: Vec<String> = (0..200).map(|n| format!("far{n}")).collect();
     cluster.call(0, &format!("DEL {}", all.join(" ")));
 
     // These are copies of copies that are not there yet when the commands are sent.
-    cluster.call(0, &format!("SETRANGE {{t}}0 {} x", 256 * KIB - 1));
+    cluster.call(0, &format!("SET {{t}}0 <{}B>", 250 * KIB));
     let (done, refused) = pipeline(&mut cluster, (0..200).map(|n| format!("COPY {{t}}{n} {{t}}{}", n + 1)));
     assert!(done >= 28 && refused + done == 200, "{done} were done and {refused} refused");
     cluster.call(0, "FLUSHALL");
@@ -62,7 +62,7 @@ fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
 fn a_sort_that_stores_one_value_many_times_is_weighed_by_all_copies() {
     let mut cluster = Cluster::with_memory(1, 1, Some(2 * LIMIT));
     cluster.ready();
-    cluster.call(0, &format!("SETRANGE {{t}}value:a {} x", 256 * KIB - 1));
+    cluster.call(0, &format!("SET {{t}}value:a <{}B>", 256 * KIB));
     cluster.call(0, &format!("RPUSH {{t}}list {}", ["a"; 100].join(" ")));
     let sort = "SORT {t}list ALPHA GET {t}value:* STORE {t}copies";
     assert_eq!(cluster.fails(0, sort), ErrorKind::OutOfMemory);

@@ -8,7 +8,7 @@ use proto::reply::Reply;
 /// One string of 8 MiB, and a list whose 10,000 elements all name it.
 fn with_large_value(shards: u32) -> Cluster {
     let mut cluster = Cluster::new(3, shards).upgraded();
-    cluster.call(0, "SETRANGE {a}large 8388607 0");
+    cluster.call(0, "SET {a}large <8388608B>");
     cluster.call(0, &format!("RPUSH {{a}}names{}", " large".repeat(10_000)));
     cluster
 }
@@ -43,7 +43,7 @@ fn values_from_the_same_transaction_or_pipeline_count() {
     let bitop = format!("BITOP OR {{a}}result{}", " {a}large".repeat(1_000));
     for last in ["SORT {a}names BY nosort GET {a}* STORE {a}result", &bitop] {
         let mut cluster = Cluster::new(3, 4).upgraded();
-        let lines = ["SETRANGE {a}large 8388607 0", &push, last];
+        let lines = ["SET {a}large <8388608B>", &push, last];
         let request = cluster.send_request(1, transaction(Vec::new(), &lines));
         assert_rejected(&cluster.reply_to(1, request));
         assert_eq!(cluster.call(1, "EXISTS {a}large {a}names {a}result"), Reply::Int(0));
@@ -69,12 +69,11 @@ fn a_transaction_counts_all_its_commands_and_is_rejected_whole() {
     // The marks are in one shard with the large value, and in shards before and behind it.
     for mark in ["{a}mark", "mark1", "mark2", "mark3", "mark4"] {
         let set = format!("SET {mark} 1");
-        let mut lines = vec!["SETBIT {a}large 7 1"; 20_000];
+        let mut lines = vec!["DIGEST {a}large"; 20_000];
         lines.push(&set);
         let request = cluster.send_request(1, transaction(Vec::new(), &lines));
         assert_rejected(&cluster.reply_to(1, request));
         assert_eq!(cluster.call(1, &format!("GET {mark}")), Reply::Nil);
-        assert_eq!(cluster.call(1, "GETBIT {a}large 7"), Reply::Int(0));
         cluster.call(1, &set);
         assert_eq!(cluster.call(1, &format!("GET {mark}")), text("1"), "the shard is not left locked");
     }

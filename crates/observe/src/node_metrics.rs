@@ -194,6 +194,8 @@ fn is_under_replicated(status: &Status, shard: &ShardStatus) -> bool {
 pub struct Process {
     /// Resident memory.
     pub resident_bytes: u64,
+    /// Completed passes of memory compaction.
+    pub compactions: u64,
     /// CPU time in user and kernel mode.
     pub cpu_s: f64,
     /// Open file descriptors.
@@ -242,6 +244,7 @@ pub struct NodeMetrics {
     start_time_s: Gauge,
     last_backup_s: Gauge,
     resident_bytes: Gauge,
+    compactions: Counter,
     cpu_s: Counter<f64, AtomicU64>,
     open_files: Gauge,
     max_open_files: Gauge,
@@ -281,6 +284,11 @@ impl NodeMetrics {
         let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
         r.register("last_backup_timestamp_seconds", help, self.last_backup_s.clone());
         r.register("resident_memory_bytes", "Resident memory of the process", self.resident_bytes.clone());
+        r.register(
+            "memory_compactions",
+            "Passes in which a worker has moved its data, so that freed memory can be returned",
+            self.compactions.clone(),
+        );
         r.register("cpu_seconds", "CPU time of the process", self.cpu_s.clone());
         r.register("open_files", "Open file descriptors of the process", self.open_files.clone());
         r.register("max_open_files", "The limit for open file descriptors", self.max_open_files.clone());
@@ -332,6 +340,7 @@ impl NodeMetrics {
     /// Takes the values of the process.
     pub fn update_process(&self, process: Process) {
         set(&self.resident_bytes, process.resident_bytes);
+        self.compactions.inc_by(process.compactions.saturating_sub(self.compactions.get()));
         self.cpu_s.inc_by((process.cpu_s - self.cpu_s.get()).max(0.0));
         set(&self.open_files, process.open_files);
         set(&self.max_open_files, process.max_open_files);

@@ -329,12 +329,15 @@ impl Command {
     }
 
     /// The oldest of this build's peer protocol versions that supports the command. Nodes on an
-    /// earlier version could not decode it in a message or a log entry.
+    /// earlier version could not decode it in a message or a log entry, or could not apply it.
     pub fn protocol(&self) -> u8 {
         let oldest = Versions::OURS.oldest;
         match self {
             Command::Transaction { commands, .. } => {
                 commands.iter().map(Command::protocol).fold(oldest, u8::max)
+            }
+            Command::Write { write: Write::Bitmap(write), .. } if write.needs_long_string() => {
+                Versions::LATER_KINDS
             }
             _ => oldest,
         }

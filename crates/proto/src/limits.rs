@@ -8,9 +8,12 @@ pub const SLOT_COUNT: u16 = 16_384;
 
 /// The longest key.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
-/// The longest value of a key (string), and the longest element, member, field, or value of a field
-/// in a collection.
+/// The longest string that one command writes, and the longest element, member, field, or value of
+/// a field in a collection.
 pub const MAX_VALUE_BYTES: usize = 8 * 1024 * 1024;
+/// The longest string that edits can build, as in Redis. The number is part of the semantics of
+/// entries and cannot be changed.
+pub const MAX_STRING_BYTES: usize = 512 * 1024 * 1024;
 /// The longest single argument that a frontend accepts: as long as the longest value.
 pub const MAX_ARGUMENT_BYTES: usize = MAX_VALUE_BYTES;
 /// The longest inline command line.
@@ -44,8 +47,10 @@ pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 /// Bytes of one reply from a collection. Clients read larger collections in parts, with a range, a
 /// scan or a count.
 pub const MAX_COLLECTION_REPLY_BYTES: usize = 64 * 1024 * 1024;
-/// Bytes that one command pops from a collection. Replies to writes are replicated state. The
-/// largest element fits.
+/// Bytes of a string that one read returns. Clients read longer strings in ranges.
+pub const MAX_STRING_REPLY_BYTES: usize = MAX_COMMAND_BYTES;
+/// Bytes that one command pops from a collection, or of a string that a write returns. Replies to
+/// writes are replicated state. The largest element fits.
 pub const MAX_POPPED_BYTES: usize = MAX_VALUE_BYTES + 1024 * 1024;
 /// Elements that one command examines to combine collections (SUNIONSTORE, ZINTER …). Every replica
 /// does this work when it applies the entry, and can do nothing else meanwhile.

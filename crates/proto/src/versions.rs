@@ -48,8 +48,8 @@ impl Versions {
     pub const REVISED_XSETID: u8 = 14;
     /// Reads return small collections in Redis's order, and in one scan call.
     pub const COMPACT_READS: u8 = 14;
-    /// A small hash can keep the insertion order of its fields.
-    pub const ORDERED_FIELDS: u8 = 14;
+    /// A small hash can keep the insertion order of its fields, and long strings have chunks.
+    pub const LATER_KINDS: u8 = 14;
     /// Leaders report both the memory and the weight of their shards. Before, only the weight.
     pub const SHARD_WEIGHTS: u8 = 14;
 

@@ -3,7 +3,7 @@
 use super::item::{ImportItem, Sink, Subject};
 use crate::terminal::exit::Failure;
 use crate::transfer::groups::{self, Group};
-use crate::transfer::{Content, Kind, Part};
+use crate::transfer::{Content, Kind, Part, ranges};
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use quartet_client::Bytes;
@@ -29,6 +29,16 @@ impl KeyInfo {
     pub(super) fn part(&self, number: u64, content: Content) -> ImportItem {
         let KeyInfo { database, key, expires_at_ms } = self.clone();
         ImportItem::Part(Part { database, key, number, expires_at_ms, content, line: None })
+    }
+
+    /// Emits a string that is too long for one part, given its runs of bytes with their offsets.
+    pub(super) fn emit_long<'a>(
+        &self,
+        len: usize,
+        runs: impl Iterator<Item = (usize, &'a [u8])>,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        (1..).zip(ranges::parts(len, runs)).try_for_each(|(number, content)| sink(self.part(number, content)))
     }
 }
 

@@ -32,6 +32,10 @@ pub(super) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u
             return fill("ZADD", key, all.into_iter().map(|(member, score)| (text(score), Some(member))));
         }
         Content::String(value) => vec![vec![command("SET", key, [value])]],
+        Content::Ranges(ranges) => {
+            let step = |(offset, bytes)| vec![command("SETRANGE", key, [text(offset), bytes])];
+            ranges.into_iter().map(step).collect()
+        }
         Content::Stream(entries) => entries
             .into_iter()
             .map(|(id, pieces)| vec![command("XADD", key, [id].into_iter().chain(pieces))])

@@ -13,7 +13,7 @@ use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
-use proto::limits::{MAX_IMPORT_DATABASES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_IMPORT_DATABASES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use quartet_client::{Bytes, Reply};
 use std::time::Duration;
 
@@ -187,10 +187,14 @@ impl LiveSource {
                 (None, _) => sink(subject.unsupported_type(&name))?,
                 (Some(Kind::String), Reply::Int(length)) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
-                    if bytes > MAX_VALUE_BYTES {
+                    if bytes > MAX_STRING_BYTES {
                         let why =
-                            format!("skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})");
+                            format!("skipped: its value has {bytes} bytes (the limit is {MAX_STRING_BYTES})");
                         sink(subject.skipped(&why))?;
+                        continue;
+                    }
+                    if bytes > MAX_VALUE_BYTES {
+                        self.collection(key, Kind::Ranges, expires_at_ms, sink)?;
                         continue;
                     }
                     strings.push(PendingString { key: key.clone(), expires_at_ms, bytes });
@@ -218,6 +222,10 @@ impl LiveSource {
             let PendingString { key, expires_at_ms, .. } = string;
             let owner = KeyInfo { database: self.server.database(), key, expires_at_ms };
             match pages.process_reply(reply) {
+                // The string has become long meanwhile.
+                Ok(None) if pages.request().is_some() => {
+                    self.collection(&owner.key, Kind::Ranges, expires_at_ms, sink)?
+                }
                 Ok(None) => {}
                 Ok(Some(content)) => sink(owner.part(1, content))?,
                 Err(why) => sink(read_error(&owner, "its value", &why))?,

@@ -8,7 +8,7 @@
 //! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its consumer groups, in
 //! a separate line of type `groups` (`super::groups` describes the lists). A line of type
 //! `counters` ends a stream. A line of type `expiries` has the field expiries of the preceding
-//! hash. A line of type `library` has no key: its value is a function library. `db` is omitted for
+//! hash. A line of type `ranges` has offsets of the preceding string with their bytes. A line of type `library` has no key: its value is a function library. `db` is omitted for
 //! database 0. `"more":true` marks each line of a key but its last.
 //!
 //! A key that is not UTF-8 is written as base64 in `key_base64`. Likewise for `value_base64`, in
@@ -88,6 +88,7 @@ impl Serialize for OutputLine<'_> {
         let is_text = match content {
             Content::String(value) => is_text(value),
             Content::Counters(_) => true,
+            Content::Ranges(ranges) => ranges.iter().all(|(_, bytes)| is_text(bytes) && !bytes.contains(&0)),
             Content::Expiries(pairs) => pairs.iter().all(|(field, _)| is_text(field)),
             Content::List(elements) | Content::Set(elements) => elements.iter().all(is_text),
             Content::Hash(pairs) => pairs.iter().all(|(field, value)| is_text(field) && is_text(value)),
@@ -126,6 +127,9 @@ impl Serialize for OutputValue<'_> {
             }
             Content::Expiries(pairs) => {
                 serializer.collect_map(pairs.iter().map(|(field, at_ms)| (shown(field), at_ms)))
+            }
+            Content::Ranges(ranges) => {
+                serializer.collect_map(ranges.iter().map(|(offset, bytes)| (offset, shown(bytes))))
             }
             Content::Groups(groups) => serializer.collect_map(
                 groups.iter().map(|(name, flat)| (shown(name), flat.iter().map(shown).collect::<Vec<_>>())),
@@ -194,15 +198,18 @@ pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
         _ => return Err("expected exactly one of key and key_base64".to_owned()),
     };
     let kind = Kind::named(&read.kind).ok_or_else(|| {
-        let types = "string, list, set, hash, zset, stream, groups, counters, expiries or library";
+        let types = "string, list, set, hash, zset, stream, groups, counters, expiries, ranges or library";
         format!("unknown type {:?}; expected {types}", read.kind)
     })?;
     let number = read.part.unwrap_or(1);
     if number == 0 || number > 1 && kind == Kind::String {
-        return Err("part numbers start from 1, and a string has only one part".to_owned());
+        return Err("part numbers start from 1, and a string continues with ranges".to_owned());
     }
     if number == 1 && kind == Kind::Expiries {
         return Err("expiries must follow their hash, with a part number above 1".to_owned());
+    }
+    if number == 1 && kind == Kind::Ranges {
+        return Err("ranges must follow their string, with a part number above 1".to_owned());
     }
     if read.expires_at_ms.is_some_and(|at| i64::try_from(at).is_err()) {
         return Err("expires_at_ms is out of range; expected milliseconds since 1970".to_owned());
@@ -300,6 +307,13 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             };
             Content::Hash(pairs.into_iter().map(pair).collect::<Result<_, _>>()?)
         }
+        (Kind::Ranges, Value::Pairs(pairs)) => {
+            let range = |(offset, value): (String, Scalar)| match (offset.parse(), value) {
+                (Ok(offset), Scalar::Text(value)) => Ok((offset, bytes(value)?)),
+                _ => Err(format!("the range {offset:?} must be an offset with a string")),
+            };
+            Content::Ranges(pairs.into_iter().map(range).collect::<Result<_, _>>()?)
+        }
         (Kind::SortedSet, Value::Pairs(pairs)) => {
             let pair = |(member, score)| {
                 let score = match &score {
@@ -353,7 +367,16 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
         (Kind::List | Kind::Set, _) => {
             return Err(format!("the value of a {} must be an array of strings", kind.name()));
         }
-        (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups | Kind::Counters | Kind::Expiries, _) => {
+        (
+            Kind::Hash
+            | Kind::SortedSet
+            | Kind::Stream
+            | Kind::Groups
+            | Kind::Counters
+            | Kind::Expiries
+            | Kind::Ranges,
+            _,
+        ) => {
             return Err(format!("the value of a {} must be an object", kind.name()));
         }
     })

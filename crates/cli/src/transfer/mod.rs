@@ -2,7 +2,7 @@
 //!
 //! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that uses
 //!   the Redis protocol. `groups` has the consumer groups and counters of a stream, and `libraries`
-//!   the function libraries.
+//!   the function libraries. `ranges` divides a string that is too long for one command.
 //!
 //! A large collection is transferred in several parts, so it is never in memory as a whole. The
 //! first part replaces the key's value, and the others add to it.
@@ -11,6 +11,7 @@ pub(crate) mod groups;
 pub(crate) mod libraries;
 pub(crate) mod line;
 pub(crate) mod pages;
+pub(crate) mod ranges;
 
 use crate::terminal::exit::Failure;
 use proto::score::Score;
@@ -66,10 +67,12 @@ pub(crate) enum Kind {
     Counters,
     /// A pseudo-type: the field expiries of a hash, after the part with those fields.
     Expiries,
+    /// A pseudo-type: bytes at offsets of a string, after its first part.
+    Ranges,
 }
 
 impl Kind {
-    const ALL: [Kind; 9] = [
+    const ALL: [Kind; 10] = [
         Kind::String,
         Kind::List,
         Kind::Set,
@@ -79,6 +82,7 @@ impl Kind {
         Kind::Groups,
         Kind::Counters,
         Kind::Expiries,
+        Kind::Ranges,
     ];
 
     /// The name that `TYPE` returns and that export lines use.
@@ -93,6 +97,7 @@ impl Kind {
             Kind::Groups => "groups",
             Kind::Counters => "counters",
             Kind::Expiries => "expiries",
+            Kind::Ranges => "ranges",
         }
     }
 
@@ -106,6 +111,7 @@ impl Kind {
         match self {
             Kind::Groups | Kind::Counters => Kind::Stream,
             Kind::Expiries => Kind::Hash,
+            Kind::Ranges => Kind::String,
             other => other,
         }
     }
@@ -131,6 +137,8 @@ pub(crate) enum Content {
     Counters(rdb::Counters),
     /// Fields with milliseconds since the Unix epoch.
     Expiries(Vec<(Bytes, u64)>),
+    /// Offsets with the bytes that begin there.
+    Ranges(Vec<(usize, Bytes)>),
 }
 
 impl Content {
@@ -154,7 +162,7 @@ impl Content {
                 let scored = |(member, score): (Bytes, Bytes)| Some((member, Score::parse(&score)?));
                 Content::SortedSet(pairs(&mut flat).into_iter().map(scored).collect::<Option<_>>()?)
             }
-            Kind::Expiries | Kind::Counters => return None,
+            Kind::Expiries | Kind::Counters | Kind::Ranges => return None,
             Kind::Stream | Kind::Groups => {
                 let mut entries = Vec::new();
                 while let Some(id) = flat.next() {
@@ -178,6 +186,7 @@ impl Content {
             Content::Groups(_) => Kind::Groups,
             Content::Counters(_) => Kind::Counters,
             Content::Expiries(_) => Kind::Expiries,
+            Content::Ranges(_) => Kind::Ranges,
         }
     }
 
@@ -188,6 +197,7 @@ impl Content {
             Content::List(elements) | Content::Set(elements) => elements.len(),
             Content::Hash(pairs) => pairs.len(),
             Content::Expiries(pairs) => pairs.len(),
+            Content::Ranges(ranges) => ranges.len(),
             Content::SortedSet(pairs) => pairs.len(),
             Content::Stream(entries) | Content::Groups(entries) => entries.len(),
         }
@@ -198,6 +208,7 @@ impl Content {
         const PER_ELEMENT: usize = 64;
         let content: usize = match self {
             Content::String(value) => value.len(),
+            Content::Ranges(ranges) => ranges.iter().map(|(_, bytes)| bytes.len()).sum(),
             Content::Counters(_) => 0,
             Content::Expiries(pairs) => pairs.iter().map(|(field, _)| field.len()).sum(),
             Content::List(elements) | Content::Set(elements) => elements.iter().map(Bytes::len).sum(),

@@ -2,12 +2,13 @@
 //! requests and parses the replies. The caller sends them, so it chooses the connection, level and
 //! pipelining.
 //!
-//! A collection that changes during the read is not a snapshot. An element that stays in a set,
+//! A collection or a long string that changes during the read is not a snapshot. An element that stays in a set,
 //! hash or sorted set throughout is returned at least once. List elements may be duplicated or
 //! missed.
 
-use super::{Content, Kind, ReadError, is_unknown_command};
+use super::{Content, Kind, ReadError, is_unknown_command, ranges};
 use crate::terminal::exit::Failure;
+use proto::limits::MAX_VALUE_BYTES;
 use proto::stream_id::StreamId;
 use quartet_client::{Bytes, Reply};
 
@@ -29,8 +30,16 @@ pub(crate) struct Pages {
 
 #[derive(Debug)]
 enum Position {
-    /// A string, which is one part.
+    /// A string, which is one part unless it turns out to be long.
     Whole,
+    /// The length of a long string, before and after its first part.
+    Length {
+        has_begun: bool,
+    },
+    /// The next byte of a long string from this offset on that is not zero.
+    Search(usize),
+    /// A window of a long string.
+    Window(usize),
     /// An index of a list.
     Index(usize),
     /// The cursor of a scan.
@@ -41,12 +50,14 @@ enum Position {
 }
 
 impl Pages {
+    /// `Kind::Ranges` stands for a string that is known to be long.
     pub(crate) fn of(key: Bytes, kind: Kind) -> Pages {
         let position = match kind {
             Kind::String => Position::Whole,
             Kind::List => Position::Index(0),
             Kind::Stream | Kind::Groups => Position::Entry(StreamId::ZERO),
             Kind::Expiries | Kind::Counters => Position::End,
+            Kind::Ranges => Position::Length { has_begun: false },
             Kind::Set | Kind::Hash | Kind::SortedSet => Position::Cursor(Bytes::from_static(b"0")),
         };
         Pages { key, kind, position, elements: FIRST_ELEMENTS }
@@ -60,6 +71,11 @@ impl Pages {
         Some(match &self.position {
             Position::End => return None,
             Position::Whole => vec![word("GET"), key],
+            Position::Length { .. } => vec![word("STRLEN"), key],
+            Position::Search(from) => vec![word("BITPOS"), key, word("1"), number(*from)],
+            Position::Window(from) => {
+                vec![word("GETRANGE"), key, number(*from), number(from + ranges::WINDOW_BYTES - 1)]
+            }
             Position::Index(from) => {
                 vec![word("LRANGE"), key, number(*from), number(from + self.elements - 1)]
             }
@@ -91,7 +107,32 @@ impl Pages {
                 self.elements = self.elements.div_ceil(8);
                 return Ok(None);
             }
+            (Position::Whole, reply) if is_long(&reply) => {
+                self.position = Position::Length { has_begun: false };
+                return Ok(None);
+            }
             (_, Reply::Error(text)) => return Err(text),
+            (Position::Length { .. } | Position::Search(_), Reply::Int(..0))
+            | (Position::Length { .. }, Reply::Int(0)) => {
+                self.position = Position::End;
+                return Ok(None);
+            }
+            (Position::Length { has_begun: has_begun @ false }, Reply::Int(_)) => {
+                *has_begun = true;
+                return Ok(Some(Content::String(Bytes::new())));
+            }
+            (Position::Length { .. }, Reply::Int(len)) => {
+                self.position = Position::Search(0);
+                return Ok(Some(ranges::length(len as usize)));
+            }
+            (Position::Search(_), Reply::Int(bit)) => {
+                self.position = Position::Window(bit as usize / 8);
+                return Ok(None);
+            }
+            (&mut Position::Window(from), Reply::Bulk(bytes)) => {
+                self.position = Position::Search(from + ranges::WINDOW_BYTES);
+                return Ok(ranges::within(from, &bytes));
+            }
             (Position::Whole, reply) => {
                 self.position = Position::End;
                 return match reply {
@@ -168,6 +209,12 @@ pub(crate) fn expiries(
 
 /// Part of a node's error for a reply that exceeds its size limit.
 const TOO_LARGE: &str = "the answer would be larger than";
+
+/// Whether the reply to GET shows a string that one command cannot write.
+fn is_long(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.contains(TOO_LARGE))
+        || matches!(reply, Reply::Bulk(bytes) if bytes.len() > MAX_VALUE_BYTES)
+}
 
 /// An entry of a stream: `[id, [name, value, …]]`.
 fn entry(reply: Reply) -> Option<(Bytes, Vec<Bytes>)> {

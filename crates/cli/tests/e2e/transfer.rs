@@ -15,6 +15,9 @@ use tempfile::TempDir;
 const FILL: &[&str] = &[
     "SET text grüße",
     "SET number 42",
+    "SETBIT far 70000003 1",
+    "SETRANGE far 8400000 text",
+    "SETBIT far 72000000 0",
     "SET late x PXAT 4102444800000",
     "SET gone x PX 1",
     "RPUSH list b a b",
@@ -48,6 +51,10 @@ const ASK: &[&str] = &[
     "KEYS *",
     "GET text",
     "GET number",
+    "STRLEN far",
+    "BITCOUNT far",
+    "BITPOS far 1 8400004",
+    "GETRANGE far 8399999 8400005",
     "GET repeated",
     "PEXPIRETIME late",
     "PEXPIRETIME list",
@@ -154,7 +161,7 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
 
     let exported = from.quartet(&["export"]);
     expect_exit(&exported, 0);
-    assert!(stderr(&exported).contains("20 keys exported, and 1 function library"), "{}", stderr(&exported));
+    assert!(stderr(&exported).contains("21 keys exported, and 1 function library"), "{}", stderr(&exported));
     let lines = stdout(&exported);
     assert!(lines.lines().count() > 19, "a large collection has several lines");
     assert!(lines.contains(r#""key":"text","type":"string","expires_at_ms":null,"value":"grüße""#));
@@ -164,7 +171,7 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
     new.execute(&["RPUSH", "list", "before"]).expect("written");
     let imported = to.quartet_with_input(&["import"], &exported.stdout);
     expect_exit(&imported, 0);
-    assert!(stderr(&imported).contains("20 keys imported, and 1 function library"), "{}", stderr(&imported));
+    assert!(stderr(&imported).contains("21 keys imported, and 1 function library"), "{}", stderr(&imported));
     answer_alike(asks(&old), asks(&new));
     assert_eq!(ask(&new.in_database(3), "LPOP text"), Reply::bulk("in-3"));
     let expiries =
@@ -328,7 +335,7 @@ fn redis_data_is_imported_from_an_rdb_file_and_from_a_running_server() {
 
     // Users with few permissions. Each run has the URL's database, the exit code, and a message.
     for (permissions, database, code, message) in [
-        ("+@read", "/0", 0, "19 already existed"),
+        ("+@read", "/0", 0, "20 already existed"),
         ("+@read", "", 3, "databases above 0 could not be checked"),
         ("+@read +info +function|list", "", 3, "database 1: skipped 1 keys"),
         ("+@read +select", "", 3, "function libraries, if there are any, were not imported"),

@@ -3,11 +3,11 @@
 use crate::collection::bytes_of;
 use crate::growth::{Addition, Size};
 use crate::work::Task;
-use proto::ops::{BitStep, BitmapRead, BitmapWrite};
+use proto::ops::{BitOperation, BitStep, BitmapRead, BitmapWrite};
 use storage::state::ShardState;
 
-/// The largest HyperLogLog that PFADD writes.
-const HYPERLOGLOG_BYTES: u64 = 13 * 1024;
+/// The memory of the largest HyperLogLog that PFADD writes.
+const HYPERLOGLOG_BYTES: u64 = 14 * 1024;
 
 /// Where a field of a bitmap ends, in bytes.
 fn end_of(step: &BitStep) -> u64 {
@@ -36,7 +36,7 @@ pub(crate) fn read_task(read: &BitmapRead) -> Task<'_> {
 pub(crate) fn write_task(write: &BitmapWrite) -> Task<'_> {
     match write {
         BitmapWrite::Set { key, .. } | BitmapWrite::Fields { key, .. } => Task::Rewrites(key),
-        BitmapWrite::Combine { keys, .. } => Task::CombinesBits(keys),
+        BitmapWrite::Combine { keys, operation, .. } => Task::CombinesBits(keys, *operation),
         BitmapWrite::HyperLogLogMerge { keys, .. } => Task::MergesSketches(1 + keys.len()),
         BitmapWrite::HyperLogLogAdd { key, .. } => Task::Copies(key),
     }
@@ -45,9 +45,11 @@ pub(crate) fn write_task(write: &BitmapWrite) -> Task<'_> {
 pub(crate) fn addition(write: &BitmapWrite) -> Addition<'_> {
     let (to, from) = write.keys();
     let size = match write {
-        BitmapWrite::Set { offset, .. } => Size::Bytes(offset / 8 + 1),
-        BitmapWrite::Fields { steps, .. } => Size::Bytes(steps.iter().map(end_of).max().unwrap_or(0)),
-        BitmapWrite::Combine { .. } => Size::Largest,
+        BitmapWrite::Set { offset, .. } => Size::Edited { end: offset / 8 + 1, places: 1, bytes: 0 },
+        BitmapWrite::Fields { steps, .. } => {
+            Size::Edited { end: steps.iter().map(end_of).max().unwrap_or(0), places: steps.len(), bytes: 1 }
+        }
+        BitmapWrite::Combine { operation, .. } => Size::Bits { fills: *operation == BitOperation::Not },
         BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => {
             Size::Bytes(HYPERLOGLOG_BYTES)
         }

@@ -1,5 +1,6 @@
 //! Bitmap commands. The first bit of a byte is its most significant one, as in Redis.
 
+mod combining;
 pub(crate) mod cost;
 pub(crate) mod footprint;
 mod hyperloglog;
@@ -7,13 +8,16 @@ mod words;
 
 use crate::collection::either;
 use crate::report::{Event, Transfer};
-use crate::strings::{SET, content, replace};
+use crate::strings::edits::max_len;
+use crate::strings::{SET, replace};
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
 use proto::reply::Reply;
-use storage::state::{Blob, Item, ShardState, Value};
+use std::ops::Range;
+use storage::state::{Item, ShardState, TextEditor, TextRef, Value};
 
+const SETBIT: Event = Event::string("setbit");
 const PFADD: Event = Event::string("pfadd");
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &BitmapWrite) -> Reply {
@@ -66,55 +70,47 @@ pub(crate) fn read(state: &ShardState, read: &BitmapRead) -> Reply {
 }
 
 /// The bytes of a key; none if it is absent, and an error if it holds something else.
-pub(crate) fn string<'a>(state: &'a ShardState, key: &[u8]) -> Result<&'a [u8], Reply> {
-    match state.get(key) {
-        None => Ok(&[]),
-        Some(item) if matches!(item.value, Value::String(_)) => Ok(content(item)),
-        Some(_) => Err(Reply::wrong_type()),
+pub(crate) fn string<'a>(state: &'a ShardState, key: &[u8]) -> Result<TextRef<'a>, Reply> {
+    state.get(key).map_or(Ok(TextRef::EMPTY), |item| item.value.text().ok_or_else(Reply::wrong_type))
+}
+
+/// The byte with this bit. It is zero beyond the end.
+fn byte_at(bytes: TextRef<'_>, offset: u64) -> u8 {
+    let mut byte = [0];
+    bytes.copy_to(usize::try_from(offset / 8).unwrap_or(usize::MAX), &mut byte);
+    byte[0]
+}
+
+fn bit_at(bytes: TextRef<'_>, offset: u64) -> bool {
+    byte_at(bytes, offset) >> (7 - offset % 8) & 1 == 1
+}
+
+/// Changes the bits of a key, which has at least `bits` afterwards.
+fn edit(
+    state: &mut Writer<'_>,
+    key: &[u8],
+    bits: u64,
+    change: impl FnOnce(&mut TextEditor) -> (Reply, bool),
+) -> Result<Reply, Reply> {
+    string(state, key)?;
+    // The last field of a BITFIELD may begin within the limit and end beyond it.
+    if bits.div_ceil(8) > max_len(state) + if state.uses_later_kinds() { 0 } else { 8 } {
+        return Err(Reply::error("ERR bit offset is not an integer or out of range"));
     }
-}
-
-fn bit_at(bytes: &[u8], offset: u64) -> bool {
-    let byte = usize::try_from(offset / 8).ok().and_then(|at| bytes.get(at)).copied().unwrap_or(0);
-    byte >> (7 - offset % 8) & 1 == 1
-}
-
-fn put_bit(bytes: &mut [u8], offset: u64, bit: bool) {
-    let (byte, mask) = (&mut bytes[(offset / 8) as usize], 0x80 >> (offset % 8));
-    *byte = if bit { *byte | mask } else { *byte & !mask };
-}
-
-/// A copy with room for this many bits.
-fn copy(bytes: &[u8], bits: u64) -> Vec<u8> {
-    let mut copy = Vec::with_capacity(bytes.len().max(bits.div_ceil(8) as usize));
-    copy.extend_from_slice(bytes);
-    copy.resize(copy.capacity(), 0);
-    copy
-}
-
-fn put(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>, has_changed_bits: bool) {
-    let old = state.get(key);
-    let is_changed = has_changed_bits || old.is_none_or(|old| content(old).len() < bytes.len());
-    let item =
-        Item::new(Value::String(Blob::from(bytes)), state.ts(), old.and_then(Item::expires_at_ms)).edited();
-    if is_changed {
-        state.put_changed(key, item, Event::string("setbit"));
-    } else {
-        state.put_unchanged(key, item);
-    }
+    Ok(state.edit_string(key, bits.div_ceil(8) as usize, SETBIT, change))
 }
 
 fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {
-    let old = string(state, key)?;
-    let before = bit_at(old, offset);
-    let mut bytes = copy(old, offset + 1);
-    put_bit(&mut bytes, offset, bit);
-    put(state, key, bytes, before != bit);
-    Ok(Reply::Int(before.into()))
+    edit(state, key, offset.saturating_add(1), |bytes| {
+        let (byte, mask) = (byte_at(bytes.view(), offset), 0x80 >> (offset % 8));
+        bytes.write((offset / 8) as usize, &[if bit { byte | mask } else { byte & !mask }]);
+        let before = byte & mask != 0;
+        (Reply::Int(before.into()), before != bit)
+    })
 }
 
 /// The bit offsets that a range selects.
-fn selected(bytes: &[u8], range: BitRange) -> std::ops::Range<u64> {
+fn selected(bytes: TextRef<'_>, range: BitRange) -> Range<u64> {
     let unit = if range.in_bits { 1 } else { 8 };
     let len = bytes.len() as i64 * if range.in_bits { 8 } else { 1 };
     let (start, end) = (range.start, range.end.unwrap_or(-1));
@@ -124,40 +120,59 @@ fn selected(bytes: &[u8], range: BitRange) -> std::ops::Range<u64> {
 }
 
 /// BITCOUNT treats reversed negative indexes as an empty range. BITPOS clamps them first.
-fn count_ones(bytes: &[u8], range: BitRange) -> u64 {
+fn count_ones(bytes: TextRef<'_>, range: BitRange) -> u64 {
     let is_reversed = range.start < 0 && range.start > range.end.unwrap_or(-1);
     if is_reversed { 0 } else { ones(bytes, selected(bytes, range)) }
 }
 
-fn ones(bytes: &[u8], range: std::ops::Range<u64>) -> u64 {
+/// The bytes that have some of these bits.
+fn bytes_with(bits: &Range<u64>) -> Range<usize> {
+    (bits.start / 8) as usize..bits.end.div_ceil(8) as usize
+}
+
+fn ones(bytes: TextRef<'_>, range: Range<u64>) -> u64 {
     if range.is_empty() {
         return 0;
     }
-    let (first, last) = ((range.start / 8) as usize, ((range.end - 1) / 8) as usize);
-    let all = words::count_ones(&bytes[first..=last]);
-    let before = u64::from((u16::from(bytes[first]) >> (8 - range.start % 8)).count_ones());
+    let all: u64 = bytes.runs(bytes_with(&range)).map(|(_, run)| words::count_ones(run)).sum();
+    let before = u64::from((u16::from(byte_at(bytes, range.start)) >> (8 - range.start % 8)).count_ones());
     let behind = range.end.next_multiple_of(8) - range.end;
-    let after = (bytes[last] & ((1_u16 << behind) - 1) as u8).count_ones();
+    let after = (byte_at(bytes, range.end - 1) & ((1_u16 << behind) - 1) as u8).count_ones();
     all - before - u64::from(after)
 }
 
-fn position(bytes: &[u8], bit: bool, range: BitRange) -> Option<u64> {
+fn position(bytes: TextRef<'_>, bit: bool, range: BitRange) -> Option<u64> {
     let within = selected(bytes, range);
-    let whole = if bit { 0 } else { 0xFF };
     let mut at = within.start;
+    for (offset, run) in bytes.runs(bytes_with(&within)) {
+        let first = 8 * offset as u64;
+        if !bit && at < first {
+            break;
+        }
+        let end = within.end.min(first + 8 * run.len() as u64);
+        if let Some(found) = position_in(run, bit, at.max(first) - first..end - first) {
+            return Some(first + found);
+        }
+        at = end;
+    }
+    // The bits between runs are zero. So are those after the last byte, unless the client gave an
+    // end.
+    (!bit && (at < within.end || range.end.is_none() && !within.is_empty())).then_some(at)
+}
+
+fn position_in(bytes: &[u8], bit: bool, within: Range<u64>) -> Option<u64> {
+    let (whole, mut at) = (if bit { 0 } else { 0xFF }, within.start);
     while at < within.end {
-        if at.is_multiple_of(8) && bytes[(at / 8) as usize] == whole {
-            let rest = &bytes[(at / 8) as usize..within.end.div_ceil(8) as usize];
-            at += 8 * words::count_leading(rest, whole) as u64;
-        } else if bit_at(bytes, at) == bit {
+        let byte = bytes[(at / 8) as usize];
+        if at.is_multiple_of(8) && byte == whole {
+            at += 8 * words::count_leading(&bytes[bytes_with(&(at..within.end))], whole) as u64;
+        } else if (byte >> (7 - at % 8) & 1 == 1) == bit {
             return Some(at);
         } else {
             at += 1;
         }
     }
-    // Bits after the last byte are zero, unless the client gave an end.
-    let is_open = !bit && range.end.is_none() && !within.is_empty();
-    is_open.then_some(bytes.len() as u64 * 8)
+    None
 }
 
 fn combine(
@@ -168,29 +183,36 @@ fn combine(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let sources = keys.iter().map(|key| string(state, key)).collect::<Result<Vec<_>, _>>()?;
-    let result = words::combine(operation, &sources);
-    let len = result.len();
+    let result = combining::combine(operation, &sources);
+    let len = result.view().len();
     if len == 0 {
         state.remove(to, Event::DEL);
     } else {
-        state.put(to, Item::new(Value::String(Blob::from(result)), ts, None), &[SET]);
+        state.put(to, Item::new(Value::String(result), ts, None), &[SET]);
     }
     Ok(Reply::Int(len as i64))
 }
 
+/// The bytes from that of a field's first bit on, as one number, and the number of its bits that
+/// follow the field.
+fn window_of(bytes: TextRef<'_>, field: BitField) -> (u128, u32) {
+    let mut window = [0; 16];
+    bytes.copy_to((field.offset_bits / 8) as usize, &mut window);
+    (u128::from_be_bytes(window), 128 - (field.offset_bits % 8) as u32 - u32::from(field.width_bits))
+}
+
 /// The value of a field. An unsigned field has at most 63 bits.
-fn number_at(bytes: &[u8], field: BitField) -> i128 {
-    let width = u64::from(field.width_bits);
-    let bits = (field.offset_bits..field.offset_bits + width)
-        .fold(0_i128, |number, at| number << 1 | i128::from(bit_at(bytes, at)));
+fn number_at(bytes: TextRef<'_>, field: BitField) -> i128 {
+    let (width, (window, after)) = (u32::from(field.width_bits), window_of(bytes, field));
+    let bits = (window >> after) as i128 & ((1 << width) - 1);
     if field.is_signed && bits >> (width - 1) == 1 { bits - (1 << width) } else { bits }
 }
 
-fn put_number(bytes: &mut [u8], field: BitField, number: i128) {
-    for nth in 0..u64::from(field.width_bits) {
-        let bit = number >> (u64::from(field.width_bits) - 1 - nth) & 1 == 1;
-        put_bit(bytes, field.offset_bits + nth, bit);
-    }
+fn put_number(bytes: &mut TextEditor, field: BitField, number: i128) {
+    let (window, after) = window_of(bytes.view(), field);
+    let mask = ((1_u128 << field.width_bits) - 1) << after;
+    let window = window & !mask | (number as u128) << after & mask;
+    bytes.write((field.offset_bits / 8) as usize, &window.to_be_bytes()[..16 - after as usize / 8]);
 }
 
 /// Applies the overflow mode to a number; `None` if the field must stay unchanged.
@@ -216,12 +238,16 @@ fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply
         BitStep::Set(field, ..) | BitStep::IncrBy(field, ..) => Some(end(field)),
         BitStep::Get(_) => None,
     });
-    let mut bytes = copy(string(state, key)?, written.max().unwrap_or(0));
+    edit(state, key, written.max().unwrap_or(0), |bytes| run_steps(bytes, steps))
+}
+
+/// Returns the reply, and whether a bit has changed.
+fn run_steps(bytes: &mut TextEditor, steps: &[BitStep]) -> (Reply, bool) {
     let (mut replies, mut has_changed_bits) = (Vec::with_capacity(steps.len()), false);
     for step in steps {
         let (field, wanted, answers_old, overflow) = match *step {
             BitStep::Get(field) => {
-                replies.push(Reply::Int(number_at(&bytes, field) as i64));
+                replies.push(Reply::Int(number_at(bytes.view(), field) as i64));
                 continue;
             }
             // A negative value overflows an unsigned field upwards.
@@ -230,25 +256,24 @@ fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply
             }
             BitStep::Set(field, value, overflow) => (field, value.into(), true, overflow),
             BitStep::IncrBy(field, by, overflow) => {
-                (field, number_at(&bytes, field) + i128::from(by), false, overflow)
+                (field, number_at(bytes.view(), field) + i128::from(by), false, overflow)
             }
         };
-        let old = number_at(&bytes, field);
+        let old = number_at(bytes.view(), field);
         let new = fitted(field, wanted, overflow);
         if let Some(new) = new {
-            put_number(&mut bytes, field, new);
+            put_number(bytes, field, new);
             has_changed_bits |= new != old;
         }
         let shown = if answers_old { new.map(|_| old) } else { new };
         replies.push(shown.map_or(Reply::Nil, |number| Reply::Int(number as i64)));
     }
-    put(state, key, bytes, has_changed_bits);
-    Ok(Reply::Array(replies))
+    (Reply::Array(replies), has_changed_bits)
 }
 
 /// Replaces the value of a HyperLogLog and keeps its expiry.
 pub(crate) fn put_hyperloglog(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>) {
-    replace(state, key, Blob::from(bytes), PFADD);
+    replace(state, key, &bytes, PFADD);
 }
 
 #[cfg(test)]
@@ -256,13 +281,21 @@ mod tests {
     use super::*;
     use crate::random::SeededRandom;
 
+    /// A string that is chunked if it is long.
+    fn text(bytes: &[u8]) -> TextEditor {
+        let mut text = TextEditor::new(Default::default(), bytes.len(), true);
+        text.write(0, bytes);
+        text
+    }
+
     fn range(start: i64, end: i64, in_bits: bool) -> BitRange {
         BitRange { start, end: Some(end), in_bits }
     }
 
     #[test]
     fn bits_are_counted_and_found_in_every_range() {
-        let bytes = b"foobar";
+        let foobar = text(b"foobar");
+        let bytes = foobar.view();
         for start in -50..50 {
             for end in -50..50 {
                 let range = range(start, end, true);
@@ -278,40 +311,46 @@ mod tests {
         assert_eq!(ones(bytes, selected(bytes, range(0, -1, false))), 26);
         assert_eq!(ones(bytes, selected(bytes, range(1, 1, false))), 6);
         let open = BitRange { start: 0, end: None, in_bits: false };
-        assert_eq!(position(&[0xFF; 3], false, open), Some(24));
-        assert_eq!(position(&[0xFF; 3], false, range(0, -1, false)), None);
+        assert_eq!(position(text(&[0xFF; 3]).view(), false, open), Some(24));
+        assert_eq!(position(text(&[0xFF; 3]).view(), false, range(0, -1, false)), None);
     }
 
     #[test]
     fn long_runs_are_counted_and_searched_as_by_single_bits() {
-        for seed in 0..2_000 {
+        for seed in 0..1_000 {
             let mut random = SeededRandom::new(seed);
-            let mut bytes = vec![[0, 0xFF][random.below(2)]; 1 + random.below(400)];
+            let mut bytes =
+                vec![[0, 0xFF][random.below(2)]; 1 + random.below([400, 5_000][seed as usize % 2])];
             for _ in 0..[0, 1, 3, 200][random.below(4)] {
                 let at = random.below(bytes.len());
                 bytes[at] ^= 1 << random.below(8);
             }
-            let in_bits = random.below(2) == 0;
+            if seed % 4 == 1 {
+                bytes.iter_mut().skip(1_024).take(2_048).for_each(|byte| *byte = 0);
+            }
+            let (stored, in_bits) = (text(&bytes), random.below(2) == 0);
+            let bit_at =
+                |at: u64| bytes.get(at as usize / 8).is_some_and(|byte| byte >> (7 - at % 8) & 1 == 1);
             let span = bytes.len() * if in_bits { 8 } else { 1 } + 2;
             let mut index = || random.below(2 * span) as i64 - span as i64;
             let range = BitRange { start: index(), end: Some(index()).filter(|_| seed % 3 > 0), in_bits };
-            let within = selected(&bytes, range);
-            let slow = within.clone().filter(|at| bit_at(&bytes, *at)).count() as u64;
-            assert_eq!(ones(&bytes, within.clone()), slow, "seed {seed}");
+            let within = selected(stored.view(), range);
+            let slow = within.clone().filter(|at| bit_at(*at)).count() as u64;
+            assert_eq!(ones(stored.view(), within.clone()), slow, "seed {seed}");
             for bit in [false, true] {
                 // An open range includes the first bit of the padding.
                 let end = within.end + u64::from(range.end.is_none() && !within.is_empty());
-                let slow = (within.start..end).find(|at| bit_at(&bytes, *at) == bit);
-                assert_eq!(position(&bytes, bit, range), slow, "seed {seed}");
+                let slow = (within.start..end).find(|at| bit_at(*at) == bit);
+                assert_eq!(position(stored.view(), bit, range), slow, "seed {seed}");
             }
         }
     }
 
     #[test]
     fn a_reversed_negative_range_is_clamped_by_bitpos_but_not_by_bitcount() {
-        assert_eq!(position(b"a", true, range(-2, -100, false)), Some(1));
-        assert_eq!(count_ones(b"a", range(-2, -100, false)), 0);
-        assert_eq!(count_ones(b"a", range(0, -100, false)), 3);
+        assert_eq!(position(text(b"a").view(), true, range(-2, -100, false)), Some(1));
+        assert_eq!(count_ones(text(b"a").view(), range(-2, -100, false)), 0);
+        assert_eq!(count_ones(text(b"a").view(), range(0, -100, false)), 3);
     }
 
     #[test]
@@ -327,9 +366,9 @@ mod tests {
             assert_eq!(fitted(field, number, Overflow::Wrap), Some(wrapped));
             assert_eq!(fitted(field, number, Overflow::Saturate), Some(saturated));
             assert_eq!(fitted(field, number, Overflow::Fail), None);
-            let mut bytes = vec![0xA5; 10];
+            let mut bytes = text(&[0xA5; 10]);
             put_number(&mut bytes, field, wrapped);
-            assert_eq!(number_at(&bytes, field), wrapped);
+            assert_eq!(number_at(bytes.view(), field), wrapped);
         }
     }
 }

@@ -9,7 +9,7 @@ use proto::ops::{HashRead, HashWrite};
 use storage::state::{Hash, ShardState};
 
 pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
-    let len = |key: &[u8]| look::<Hash>(state, key).ok().flatten().map_or(0, Hash::len);
+    let len = |key: &[u8]| look::<Hash>(state, key).ok().flatten().map_or(0, |hash| hash.len());
     match read {
         HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => len(key),
         HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),

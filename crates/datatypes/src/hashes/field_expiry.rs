@@ -100,7 +100,8 @@ pub(super) fn set(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let old = look::<Hash>(state, key)?;
-    if !fields.iter().all(|(field, _)| presence.allows(old.is_some_and(|hash| hash.contains(field)))) {
+    if !fields.iter().all(|(field, _)| presence.allows(old.as_ref().is_some_and(|hash| hash.contains(field))))
+    {
         return Ok(Reply::Int(0));
     }
     let existed = old.is_some();
@@ -131,7 +132,7 @@ pub(super) fn get(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let old = look::<Hash>(state, key)?;
-    let value = |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
+    let value = |field: &Bytes| old.as_ref().and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
     let mut values = bounded_pops(fields.iter().map(value))?;
     Ok(state.edit(key, &[event_of(ts, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::ops::{ElementScan, HashRead, HashWrite, SetExpiry};
 use proto::reply::Reply;
-use storage::state::{Hash, Pair, Piece, ShardState};
+use storage::state::{Hash, Pair, ShardState};
 
 const SET: Event = Event::hash("hset");
 const DELETE: Event = Event::hash("hdel");
@@ -45,45 +45,33 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &HashRead) -> Reply {
 }
 
 fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Reply> {
-    let all = |key: &Bytes| -> Result<_, Reply> {
-        let hash: Option<&Hash> = look(state, key)?;
-        Ok(hash.into_iter().flat_map(|hash| hash.iter()))
-    };
-    let one = |key: &Bytes, field: &Bytes| -> Result<Option<Piece<'_>>, Reply> {
-        Ok(look::<Hash>(state, key)?.and_then(|hash| hash.get(field)))
-    };
+    let hash = look::<Hash>(state, read.key())?;
+    let hash = hash.as_deref();
+    let all = || hash.into_iter().flat_map(Hash::iter);
+    let one = |field: &Bytes| hash.and_then(|hash| hash.get(field));
     match read {
-        HashRead::Get { key, field } => Ok(one(key, field)?.map_or(Reply::Nil, bulk)),
-        HashRead::MGet { key, fields } => {
-            let hash: Option<&Hash> = look(state, key)?;
-            let value = |field: &Bytes| hash.and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
-            bounded(fields.iter().map(value)).map(Reply::Array)
+        HashRead::Get { field, .. } => Ok(one(field).map_or(Reply::Nil, bulk)),
+        HashRead::MGet { fields, .. } => {
+            bounded(fields.iter().map(|field| one(field).map_or(Reply::Nil, bulk))).map(Reply::Array)
         }
-        HashRead::GetAll { key } => bounded_pairs(all(key)?.map(shown)).map(Reply::Map),
-        HashRead::Keys { key } => bounded(all(key)?.map(|field| bulk(field.name))).map(Reply::Array),
-        HashRead::Values { key } => bounded(all(key)?.map(|field| bulk(field.value))).map(Reply::Array),
-        HashRead::Len { key } => Ok(count(look::<Hash>(state, key)?.map_or(0, |hash| hash.len()))),
-        HashRead::Exists { key, field } => Ok(Reply::Int(i64::from(one(key, field)?.is_some()))),
-        HashRead::StrLen { key, field } => {
-            Ok(count(one(key, field)?.map_or(0, |value| value.as_slice().len())))
+        HashRead::GetAll { .. } => bounded_pairs(all().map(shown)).map(Reply::Map),
+        HashRead::Keys { .. } => bounded(all().map(|field| bulk(field.name))).map(Reply::Array),
+        HashRead::Values { .. } => bounded(all().map(|field| bulk(field.value))).map(Reply::Array),
+        HashRead::Len { .. } => Ok(count(hash.map_or(0, Hash::len))),
+        HashRead::Exists { field, .. } => Ok(Reply::Int(i64::from(one(field).is_some()))),
+        HashRead::StrLen { field, .. } => Ok(count(one(field).map_or(0, |value| value.as_slice().len()))),
+        HashRead::Ttl { fields, unit, .. } => Ok(field_expiry::time_to_live(hash, now_ms, fields, *unit)),
+        HashRead::ScanNames { scan: step, .. } => scan_fields(hash, step, false, Small::InSteps),
+        HashRead::Scan { scan: step, .. } => scan_fields(hash, step, true, Small::InSteps),
+        HashRead::WholeScan { scan: step, with_values, .. } => {
+            scan_fields(hash, step, *with_values, Small::Whole)
         }
-        HashRead::Ttl { key, fields, unit } => {
-            Ok(field_expiry::time_to_live(look(state, key)?, now_ms, fields, *unit))
-        }
-        HashRead::ScanNames { key, scan: step } => {
-            scan_fields(look(state, key)?, step, false, Small::InSteps)
-        }
-        HashRead::Scan { key, scan: step } => scan_fields(look(state, key)?, step, true, Small::InSteps),
-        HashRead::WholeScan { key, scan: step, with_values } => {
-            scan_fields(look(state, key)?, step, *with_values, Small::Whole)
-        }
-        HashRead::RandomField { key, count: None, seed, .. } => {
-            let hash: Option<&Hash> = look(state, key)?;
+        HashRead::RandomField { count: None, seed, .. } => {
             let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
             Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name)))
         }
-        HashRead::RandomField { key, count: Some(count), with_values, seed } => {
-            let Some(hash) = look::<Hash>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
+        HashRead::RandomField { count: Some(count), with_values, seed, .. } => {
+            let Some(hash) = hash else { return Ok(Reply::Array(Vec::new())) };
             let drawn =
                 SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
             if *with_values {
@@ -143,7 +131,7 @@ fn put(state: &mut Writer<'_>, key: &[u8], field: &[u8], value: &[u8], event: Ev
 }
 
 fn delete(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {
-    let known: Option<&Hash> = look(state, key)?;
+    let known = look::<Hash>(state, key)?;
     if !known.is_some_and(|hash| fields.iter().any(|field| hash.contains(field))) {
         return Ok(Reply::Int(0));
     }
@@ -154,7 +142,7 @@ fn delete(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> Result<Reply,
 }
 
 fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Result<Reply, Reply> {
-    let old = match look::<Hash>(state, key)?.and_then(|hash| hash.get(field)) {
+    let old = match look::<Hash>(state, key)?.as_deref().and_then(|hash| hash.get(field)) {
         None => 0,
         Some(value) => {
             parse_i64(value.as_slice()).ok_or_else(|| Reply::error("ERR hash value is not an integer"))?
@@ -167,7 +155,7 @@ fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Res
 }
 
 fn increase_float(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: &[u8]) -> Result<Reply, Reply> {
-    let old = match look::<Hash>(state, key)?.and_then(|hash| hash.get(field)) {
+    let old = match look::<Hash>(state, key)?.as_deref().and_then(|hash| hash.get(field)) {
         None => LongDouble::ZERO,
         Some(value) => LongDouble::parse(value.as_slice())
             .ok_or_else(|| Reply::error("ERR hash value is not a float"))?,

@@ -5,9 +5,8 @@
 //! the compact encoding, because no history is kept.
 
 use crate::compact;
-use crate::strings::content;
-use proto::commands::number::parse_i64;
-use storage::state::{Item, Piece, Value};
+use crate::strings::integer_in;
+use storage::state::{ItemRef, Piece, Value};
 
 /// The longest string that Redis stores in one allocation with its header.
 const EMBEDDED_BYTES: usize = 44;
@@ -15,9 +14,9 @@ const EMBEDDED_BYTES: usize = 44;
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
 /// The name of the encoding in Redis 7.4.
-pub(super) fn revised_name(item: &Item) -> &'static str {
+pub(super) fn revised_name(item: ItemRef<'_>) -> &'static str {
     let subtract = |left: usize, element: Piece<'_>| left.checked_sub(element.as_slice().len() + 2);
-    match (&item.value, name(item)) {
+    match (&*item.value.open(), name(item)) {
         (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
         (Value::Set(set), "hashtable") if compact::fits_set(set) => "listpack",
         (Value::Hash(hash), "listpack") if hash.first_expiry_ms().is_some() => "listpackex",
@@ -26,11 +25,11 @@ pub(super) fn revised_name(item: &Item) -> &'static str {
 }
 
 /// The name of the encoding in Redis 7.0.
-pub(super) fn name(item: &Item) -> &'static str {
-    match &item.value {
+pub(super) fn name(item: ItemRef<'_>) -> &'static str {
+    match &*item.value.open() {
         Value::String(_) if item.is_edited() => "raw",
-        Value::String(_) if parse_i64(content(item)).is_some() => "int",
-        Value::String(content) if content.as_slice().len() > EMBEDDED_BYTES => "raw",
+        Value::String(text) if integer_in(text.view()).is_some() => "int",
+        Value::String(content) if content.view().len() > EMBEDDED_BYTES => "raw",
         Value::String(_) => "embstr",
         Value::Set(set) if compact::intset(set).is_some() => "intset",
         Value::Hash(hash) if compact::fits_hash(hash) => "listpack",

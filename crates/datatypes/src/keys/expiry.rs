@@ -6,7 +6,7 @@ use crate::writer::Writer;
 use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
 use proto::reply::Reply;
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ItemRef, ShardState};
 
 /// An expiry, evaluated at the entry that sets it.
 pub(crate) enum Due {
@@ -23,7 +23,7 @@ pub(crate) fn due(ts: Timestamp, at_ms: u64) -> Due {
 }
 
 /// The expiry that an option gives to a present key.
-pub(crate) fn resolve(expiry: SetExpiry, item: &Item, ts: Timestamp) -> Due {
+pub(crate) fn resolve(expiry: SetExpiry, item: ItemRef<'_>, ts: Timestamp) -> Due {
     match expiry {
         SetExpiry::Never => Due::Never,
         SetExpiry::Keep => item.expires_at_ms().map_or(Due::Never, Due::At),
@@ -46,7 +46,7 @@ pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], due: Due) {
         }
     };
     if item.expires_at_ms() != expires_at_ms {
-        let item = Item::new(item.value.clone(), ts, expires_at_ms);
+        let item = Item::new(item.value.to_value(), ts, expires_at_ms);
         let event = if expires_at_ms.is_some() { Event::EXPIRE } else { Event::generic("persist") };
         state.put_changed(key, item, event);
     } else if expires_at_ms.is_some() {

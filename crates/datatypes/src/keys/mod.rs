@@ -8,10 +8,9 @@ mod scan;
 
 use crate::collection::bounded;
 use crate::report::{Event, Transfer};
-use crate::strings::{content, holds};
+use crate::strings::{content, holds, integer_in};
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::commands::number::parse_i64;
 use proto::database::Database;
 use proto::limits::{MAX_COPIED_BYTES, MAX_WATCH_VALUE_BYTES};
 use proto::ops::{ItemPart, KeyRead, KeyWrite};
@@ -19,9 +18,8 @@ use proto::reply::Reply;
 use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
 use proto::watch::ItemSummary;
-use std::borrow::Cow;
 use storage::state::{
-    Blob, Collection, Item, List, ListEnd, Piece, Set, ShardState, Value, decode_item, encode_item,
+    Collection, Item, ItemRef, List, ListEnd, Piece, Set, ShardState, Value, decode_item, encode_item,
 };
 
 // Redis deletes the destination of these commands, and then creates it.
@@ -65,7 +63,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             if from == to || !replace && state.get(to).is_some() {
                 return Reply::Int(0);
             }
-            let copy = item.clone();
+            let copy = item.to_item();
             state.put_again(to, copy, &COPY);
             Reply::Int(1)
         }
@@ -146,22 +144,14 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
 }
 
 /// What a watch reports about an item.
-pub fn summary_of(item: &Item) -> ItemSummary {
-    let value = match &item.value {
-        Value::String(text) if text.as_slice().len() <= MAX_WATCH_VALUE_BYTES => Some(text.to_bytes()),
-        Value::String(_)
-        | Value::Set(_)
-        | Value::Hash(_)
-        | Value::List(_)
-        | Value::SortedSet(_)
-        | Value::Stream(_) => None,
-    };
+pub fn summary_of(item: ItemRef<'_>) -> ItemSummary {
+    let value = item.value.text().and_then(|text| text.to_bytes(MAX_WATCH_VALUE_BYTES));
     ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
 }
 
 fn describe(state: &ShardState, keys: &[Bytes]) -> Reply {
     let fields =
-        |item: &Item| Reply::Map(ItemSummary::fields(Some(&summary_of(item)), item.version).collect());
+        |item: ItemRef<'_>| Reply::Map(ItemSummary::fields(Some(&summary_of(item)), item.version).collect());
     let items = keys.iter().map(|key| state.get(key).map_or(Reply::Nil, fields));
     bounded(items).map_or_else(|error| error, Reply::Array)
 }
@@ -199,9 +189,9 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
     Reply::Array(all)
 }
 
-fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
+fn part_of(item: ItemRef<'_>, part: &ItemPart) -> Item {
     match part {
-        ItemPart::Whole => Cow::Borrowed(item),
+        ItemPart::Whole => item.to_item(),
         ItemPart::Member(member) => excerpt_of(item, &Excerpt { ends: 1, members: vec![member.clone()] }),
         ItemPart::Ends | ItemPart::Nothing | ItemPart::Summary => {
             excerpt_of(item, &Excerpt { ends: 1, members: Vec::new() })
@@ -211,10 +201,10 @@ fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
 
 /// The item with as much of its value as LMOVE, SMOVE and MSETNX need. An empty string represents
 /// every type but lists and sets, because these commands treat them all alike.
-pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Cow<'a, Item> {
+pub fn excerpt_of(item: ItemRef<'_>, Excerpt { ends, members }: &Excerpt) -> Item {
     let ends = (*ends as usize).max(1);
-    let value = match &item.value {
-        Value::List(list) if list.len() <= 2 * ends => return Cow::Borrowed(item),
+    let value = match &*item.value.open() {
+        Value::List(list) if list.len() <= 2 * ends => return item.to_item(),
         Value::List(list) => {
             let mut both = List::default();
             let elements = list.range(0..ends).chain(list.range(list.len() - ends..list.len()));
@@ -228,20 +218,18 @@ pub fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Co
             named.chain(set.iter().take(members.len() + 1)).for_each(|member| _ = some.insert(member));
             some.into_value()
         }
-        Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) => {
-            Value::String(Blob::from(&b""[..]))
-        }
+        Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) => Value::string(b""),
     };
-    Cow::Owned(Item::new(value, item.version, item.expires_at_ms()))
+    Item::new(value, item.version, item.expires_at_ms())
 }
 
 /// OBJECT. The encodings are those that Redis would choose. Access times and frequencies are not
 /// in the state (`access_table`).
-fn object(item: &Item, subcommand: &[u8]) -> Reply {
+fn object(item: ItemRef<'_>, subcommand: &[u8]) -> Reply {
     /// Redis keeps one copy of each of these integers, and does not count its references.
     const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
     let is_shared = !item.is_edited()
-        && parse_i64(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer));
+        && integer_in(content(item)).is_some_and(|integer| SHARED_INTEGERS.contains(&integer));
     match subcommand {
         b"encoding" => Reply::bulk(encoding::name(item)),
         b"refcount" => Reply::Int(if is_shared { i32::MAX.into() } else { 1 }),

@@ -7,7 +7,7 @@ use proto::ids::Slot;
 use proto::limits::MAX_SCAN_BYTES;
 use proto::ops::{KeySpaceRead, TypeFilter};
 use proto::reply::Reply;
-use storage::state::{Cursor, Item, ShardState};
+use storage::state::{Cursor, ItemRef, ShardState};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A key without its database prefix.
@@ -64,7 +64,7 @@ pub(super) fn scan(state: &ShardState, database: Database, step: &Step<'_>) -> R
     let (found, next) = state.scan(database, cursor, count, max_bytes);
     let ends_inside = next.is_some_and(|next| state.slots().any(|slot| slot == next.slot()));
     let looked = if ends_inside { found.len().max(count) } else { found.len() };
-    let has_type = |item: &Item| {
+    let has_type = |item: &ItemRef<'_>| {
         type_filter
             .as_ref()
             .is_none_or(|TypeFilter(name)| name.eq_ignore_ascii_case(item.value.type_name().as_bytes()))
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
     use proto::hlc::Timestamp;
     use proto::slots::slot_of;
-    use storage::state::{Blob, Value};
+    use storage::state::{Item, Value};
 
     /// Scans a shard of one slot to its end. Each step inside the shard must report as many keys as
     /// it was asked for. Returns the number of keys, and that of the steps.
@@ -124,8 +124,7 @@ mod tests {
 
     #[test]
     fn a_step_that_ends_inside_its_shard_reports_as_many_keys_as_it_was_asked_for() {
-        let item =
-            |expires_at_ms| Item::new(Value::String(Blob::from(&b"v"[..])), Timestamp(1), expires_at_ms);
+        let item = |expires_at_ms| Item::new(Value::string(b"v"), Timestamp(1), expires_at_ms);
         let mut state = ShardState::new(slot_of(b"{t}"), 1);
         for number in 0..100 {
             let expires_at_ms = (number % 10 != 0).then_some(100);

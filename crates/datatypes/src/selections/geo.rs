@@ -65,7 +65,7 @@ pub(crate) fn positions(
 ) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
     let shown = |member: &Bytes| {
-        position(sorted, member).map_or(Reply::NilArray, |at| position_reply(at, is_revised))
+        position(sorted.as_deref(), member).map_or(Reply::NilArray, |at| position_reply(at, is_revised))
     };
     Ok(Reply::Array(members.iter().map(shown).collect()))
 }
@@ -75,7 +75,7 @@ pub(crate) fn hashes(state: &ShardState, key: &[u8], members: &[Bytes]) -> Resul
     const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
     let sorted = look::<SortedSet>(state, key)?;
     let hash = |member: &Bytes| {
-        let (longitude, latitude) = position(sorted, member)?;
+        let (longitude, latitude) = position(sorted.as_deref(), member)?;
         let bits = geo::encode_within(longitude, latitude, (-90.0, 90.0))?;
         // The eleventh letter would need 55 bits.
         let letter = |nth: u32| if nth == 10 { 0 } else { bits >> (52 - (nth + 1) * 5) & 31 };
@@ -91,7 +91,7 @@ pub(crate) fn distance_of(
     unit_m: f64,
 ) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
-    let both = position(sorted, first).zip(position(sorted, second));
+    let both = position(sorted.as_deref(), first).zip(position(sorted.as_deref(), second));
     Ok(both.map_or(Reply::Nil, |(first, second)| distance_reply(distance(first, second), unit_m)))
 }
 
@@ -212,7 +212,7 @@ pub(crate) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> us
     if sorted.len() <= FEW {
         return sorted.len();
     }
-    center_of(sorted, query).map_or(0, |center| ranks(sorted, center, query).map(|ranks| ranks.len()).sum())
+    center_of(&sorted, query).map_or(0, |center| ranks(&sorted, center, query).map(|ranks| ranks.len()).sum())
 }
 
 fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a>>, Reply> {
@@ -254,7 +254,7 @@ pub(crate) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
         parts.extend(query.with_coordinates.then(|| position_reply(found.position, query.any.is_revised())));
         if parts.len() == 1 { parts.remove(0) } else { Reply::Array(parts) }
     };
-    bounded(search(sorted, query)?.into_iter().map(shown)).map(Reply::Array)
+    bounded(search(&sorted, query)?.into_iter().map(shown)).map(Reply::Array)
 }
 
 pub(crate) fn store_places(
@@ -266,7 +266,7 @@ pub(crate) fn store_places(
 ) -> Result<Reply, Reply> {
     let mut result = SortedSet::default();
     if let Some(sorted) = look::<SortedSet>(state, from)? {
-        for found in search(sorted, query)? {
+        for found in search(&sorted, query)? {
             let distance = Score::new(found.distance_m / query.unit_m).expect("a number");
             result.insert(
                 found.ranked.name.as_slice(),

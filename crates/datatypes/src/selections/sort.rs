@@ -3,29 +3,31 @@
 //! BY and GET patterns can refer to other keys, which are looked up in the same state. If they may
 //! be in other shards, the sequencer first copies them there ([`named_keys`]).
 
-use crate::collection::{bounded, check_combination_size, store};
+use crate::collection::{bounded, check_combination_size, store, too_large};
 use crate::report::Event;
-use crate::strings::content;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::MAX_KEY_BYTES;
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{SetOperation, SortQuery};
 use proto::reply::Reply;
 use proto::slots::slot_of;
+use std::borrow::Cow;
 use std::cmp::Ordering;
-use storage::state::{Blob, List, ListEnd, Piece, ShardState, Value};
+use storage::state::{Blob, Hash, List, ListEnd, Piece, ShardState, TextRef, Value};
 
 /// The sort key of an element.
 enum Weight<'a> {
     Number(f64),
-    Text(Option<Piece<'a>>),
+    Text(Option<Named<'a>>),
 }
 
 fn compare(one: &Weight<'_>, other: &Weight<'_>) -> Ordering {
     match (one, other) {
         (Weight::Number(one), Weight::Number(other)) => one.total_cmp(other),
-        (Weight::Text(one), Weight::Text(other)) => one.cmp(other),
+        (Weight::Text(one), Weight::Text(other)) => {
+            one.as_ref().map(Named::as_slice).cmp(&other.as_ref().map(Named::as_slice))
+        }
         _ => Ordering::Equal,
     }
 }
@@ -48,49 +50,100 @@ pub fn named_keys<'a>(
     key: &'a [u8],
     query: &'a SortQuery,
 ) -> impl Iterator<Item = Bytes> + 'a {
-    let mut all = elements(state, key).unwrap_or_default();
+    let value = value_of(state, key);
+    let mut all = elements(value.as_deref()).unwrap_or_default();
     if check_combination_size(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union).is_err()
     {
         all.clear();
     }
-    let of_element = move |element: Piece<'a>| {
+    let of_element = move |element: Blob| {
         query.by.iter().chain(&query.get).filter_map(move |pattern| lookup(key, pattern, element.as_slice()))
     };
     let can_exist =
         move |name: &Bytes| name.len() <= MAX_KEY_BYTES && Database::of(name) == Database::of(key);
+    let all: Vec<Blob> = all.into_iter().map(Piece::to_blob).collect();
     all.into_iter().flat_map(of_element).map(|(name, _)| name).filter(can_exist)
 }
 
-/// The value that a pattern names for an element: a string, or a field of a hash.
-fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: Piece<'a>) -> Option<Piece<'a>> {
-    if pattern == b"#" {
-        return Some(element);
+/// The value that a pattern names for an element.
+enum Named<'a> {
+    Piece(Piece<'a>),
+    /// A field of a hash that was copied out of its page.
+    Copy(Bytes),
+    String(TextRef<'a>),
+}
+
+impl<'a> Named<'a> {
+    /// A string, or a field of a hash.
+    fn by(state: &'a ShardState, of: &[u8], pattern: &[u8], element: Piece<'a>) -> Option<Named<'a>> {
+        if pattern == b"#" {
+            return Some(Named::Piece(element));
+        }
+        let is_here = |key: &Bytes| Database::of(key) == Database::of(of) && state.covers(slot_of(key));
+        let (key, field) = lookup(of, pattern, element.as_slice()).filter(|(key, _)| is_here(key))?;
+        let value = state.get(&key)?.value;
+        let Some(field) = field else { return value.text().map(Named::String) };
+        match value.collection::<Hash>()? {
+            Cow::Borrowed(hash) => hash.get(field).map(Named::Piece),
+            Cow::Owned(hash) => hash.get(field).map(|value| Named::Copy(value.to_bytes())),
+        }
     }
-    let is_here = |key: &Bytes| Database::of(key) == Database::of(of) && state.covers(slot_of(key));
-    let (key, field) = lookup(of, pattern, element.as_slice()).filter(|(key, _)| is_here(key))?;
-    let item = state.get(&key)?;
-    match (&item.value, field) {
-        (Value::Hash(hash), Some(field)) => hash.get(field),
-        (Value::String(_), None) => Some(content(item).into()),
-        _ => None,
+
+    fn len(&self) -> usize {
+        if let Named::String(text) = self { text.len() } else { self.as_slice().len() }
+    }
+
+    /// The same in one piece. `copied_bytes` counts the chunked strings that this has joined.
+    fn joined(self, copied_bytes: &mut usize) -> Result<Named<'a>, Reply> {
+        let Named::String(text) = self else { return Ok(self) };
+        if text.as_slice().is_some() {
+            return Ok(self);
+        }
+        *copied_bytes += text.len();
+        if *copied_bytes > MAX_COLLECTION_REPLY_BYTES {
+            return Err(too_large(MAX_COLLECTION_REPLY_BYTES));
+        }
+        text.to_bytes(MAX_VALUE_BYTES).map(Named::Copy).ok_or_else(|| too_large(MAX_VALUE_BYTES))
+    }
+
+    /// The bytes of a value that is [`Named::joined`].
+    fn as_slice(&self) -> &[u8] {
+        match self {
+            Named::Piece(piece) => piece.as_slice(),
+            Named::Copy(bytes) => bytes,
+            Named::String(text) => text.as_slice().expect("it was joined"),
+        }
+    }
+
+    fn into_reply(self) -> Reply {
+        Reply::Bulk(match self {
+            Named::Piece(piece) => piece.to_bytes(),
+            Named::Copy(bytes) => bytes,
+            Named::String(_) => Bytes::copy_from_slice(self.as_slice()),
+        })
     }
 }
 
-fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<Piece<'a>>, Reply> {
-    let Some(item) = state.get(key) else { return Ok(Vec::new()) };
-    Ok(match &item.value {
-        Value::List(list) => list.iter().collect(),
-        Value::Set(set) => set.iter().collect(),
-        Value::SortedSet(sorted) => sorted.iter().map(|ranked| ranked.name).collect(),
-        Value::String(_) | Value::Hash(_) | Value::Stream(_) => return Err(Reply::wrong_type()),
+fn value_of<'a>(state: &'a ShardState, key: &[u8]) -> Option<Cow<'a, Value>> {
+    state.get(key).map(|item| item.value.open())
+}
+
+fn elements(value: Option<&Value>) -> Result<Vec<Piece<'_>>, Reply> {
+    Ok(match value {
+        None => Vec::new(),
+        Some(Value::List(list)) => list.iter().collect(),
+        Some(Value::Set(set)) => set.iter().collect(),
+        Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name).collect(),
+        Some(Value::String(_) | Value::Hash(_) | Value::Stream(_)) => return Err(Reply::wrong_type()),
     })
 }
 
 /// The length of the value that a pattern names, for each element.
 fn named_lengths(state: &ShardState, key: &[u8], pattern: &[u8]) -> Vec<u64> {
-    let length =
-        |element: Piece<'_>| named(state, key, pattern, element).map_or(0, |value| value.as_slice().len());
-    elements(state, key).unwrap_or_default().into_iter().map(|element| length(element) as u64).collect()
+    let length = |element| Named::by(state, key, pattern, element).map_or(0, |value| value.len() as u64);
+    let value = value_of(state, key);
+    let all = elements(value.as_deref()).unwrap_or_default();
+    all.into_iter().map(length).collect()
 }
 
 /// The bytes of the values by which `BY` sorts.
@@ -101,7 +154,8 @@ pub(crate) fn weight_bytes(state: &ShardState, key: &[u8], query: &SortQuery) ->
 
 /// The bytes of the values that `GET` fetches, at most.
 pub(crate) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
-    let visited = elements(state, key).map_or(0, |all| all.len()).saturating_mul(1 + query.get.len());
+    let len = elements(value_of(state, key).as_deref()).map_or(0, |all| all.len());
+    let visited = len.saturating_mul(1 + query.get.len());
     if check_combination_size(&[visited], SetOperation::Union).is_err() {
         return 0; // the command is rejected before it fetches anything
     }
@@ -116,12 +170,13 @@ pub(crate) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -
 fn sorted<'a>(
     state: &'a ShardState,
     key: &[u8],
+    value: Option<&'a Value>,
     query: &SortQuery,
     stores: bool,
 ) -> Result<Vec<Piece<'a>>, Reply> {
-    let mut all = elements(state, key)?;
+    let mut all = elements(value)?;
     check_combination_size(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union)?;
-    let is_set = state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)));
+    let is_set = matches!(value, Some(Value::Set(_)));
     let by = query.by.as_deref();
     let keeps_order = by.is_some_and(|pattern| !pattern.contains(&b'*'));
     // The stored result must not depend on a set's internal order.
@@ -131,11 +186,13 @@ fn sorted<'a>(
             all.reverse();
         }
     } else {
+        let mut copied_bytes = 0;
         let weight = |element: Piece<'a>| {
             let value = match by {
-                Some(pattern) => named(state, key, pattern, element),
-                None => Some(element),
+                Some(pattern) => Named::by(state, key, pattern, element),
+                None => Some(Named::Piece(element)),
             };
+            let value = value.map(|value| value.joined(&mut copied_bytes)).transpose()?;
             if as_text {
                 return Ok((Weight::Text(value), element));
             }
@@ -164,18 +221,19 @@ fn shown<'a>(
     key: &'a [u8],
     query: &'a SortQuery,
     elements: Vec<Piece<'a>>,
-) -> impl Iterator<Item = Option<Bytes>> + 'a {
-    elements.into_iter().flat_map(move |element| {
-        let itself = query.get.is_empty().then(|| Some(element.to_bytes()));
-        let get = move |pattern: &Bytes| named(state, key, pattern, element).map(Piece::to_bytes);
-        itself.into_iter().chain(query.get.iter().map(get))
-    })
+) -> Result<Vec<Option<Named<'a>>>, Reply> {
+    let all = elements.into_iter().flat_map(move |element| {
+        let itself = query.get.is_empty().then_some(Some(Named::Piece(element)));
+        itself.into_iter().chain(query.get.iter().map(move |pattern| Named::by(state, key, pattern, element)))
+    });
+    let mut copied_bytes = 0;
+    all.map(|value| value.map(|value| value.joined(&mut copied_bytes)).transpose()).collect()
 }
 
 pub(crate) fn answer(state: &ShardState, key: &[u8], query: &SortQuery) -> Result<Reply, Reply> {
-    let elements = sorted(state, key, query, false)?;
-    let shown = shown(state, key, query, elements).map(|value| value.map_or(Reply::Nil, Reply::Bulk));
-    bounded(shown).map(Reply::Array)
+    let value = value_of(state, key);
+    let shown = shown(state, key, query, sorted(state, key, value.as_deref(), query, false)?)?;
+    bounded(shown.into_iter().map(|value| value.map_or(Reply::Nil, Named::into_reply))).map(Reply::Array)
 }
 
 pub(crate) fn store_sorted(
@@ -184,11 +242,12 @@ pub(crate) fn store_sorted(
     query: &SortQuery,
     event: Event,
 ) -> Result<Reply, Reply> {
-    let elements = sorted(state, from, query, true)?;
-    let mut list = List::default();
-    for value in shown(state, from, query, elements) {
-        list.push(ListEnd::Back, Blob::from(&value.unwrap_or_default()[..]));
-    }
+    let (value, mut list) = (value_of(state, from), List::default());
+    let shown = shown(state, from, query, sorted(state, from, value.as_deref(), query, true)?)?;
+    list.push_all(
+        ListEnd::Back,
+        shown.iter().map(|value| value.as_ref().map_or(&[][..], Named::as_slice).into()),
+    );
     let len = list.len();
     Ok(store(state, to, list, len, event))
 }

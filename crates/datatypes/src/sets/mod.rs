@@ -5,7 +5,7 @@ pub(crate) mod footprint;
 
 use crate::collection::{
     Small, bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look,
-    look_all, scan, store,
+    look_all, references, scan, store,
 };
 use crate::compact;
 use crate::random::SeededRandom;
@@ -27,7 +27,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &SetWrite) -> Reply {
         SetWrite::Pop { key, count, seed } => pop(state, key, *count, *seed),
         SetWrite::Move { from, to, member } => move_member(state, from, to, member),
         SetWrite::Store { to, keys, operation } => {
-            look_all(state, keys).and_then(|sets| combined(&sets, *operation)).map(|result| {
+            look_all(state, keys).and_then(|sets| combined(&references(&sets), *operation)).map(|result| {
                 let len = result.len();
                 store(state, to, result, len, stored_event(*operation))
             })
@@ -61,36 +61,42 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
     };
     match read {
         SetRead::Members { key } => {
-            let set: Option<&Set> = look(state, key)?;
-            bounded(set.into_iter().flat_map(Set::iter).map(bulk)).map(Reply::Set)
+            let set = look::<Set>(state, key)?;
+            bounded(set.as_deref().into_iter().flat_map(Set::iter).map(bulk)).map(Reply::Set)
         }
-        SetRead::IsMember { key, member } => Ok(has(look(state, key)?, member)),
+        SetRead::IsMember { key, member } => Ok(has(look(state, key)?.as_deref(), member)),
         SetRead::AreMembers { key, members } => {
             let set = look(state, key)?;
-            Ok(Reply::Array(members.iter().map(|member| has(set, member)).collect()))
+            Ok(Reply::Array(members.iter().map(|member| has(set.as_deref(), member)).collect()))
         }
-        SetRead::Card { key } => Ok(count(look(state, key)?.map_or(0, Set::len))),
+        SetRead::Card { key } => Ok(count(look(state, key)?.as_deref().map_or(0, Set::len))),
         SetRead::RandomMember { key, count: None, seed } => {
-            let set: Option<&Set> = look(state, key)?;
-            Ok(set.and_then(|set| set.at(SeededRandom::new(*seed).below(set.len()))).map_or(Reply::Nil, bulk))
+            let set = look::<Set>(state, key)?;
+            Ok(set
+                .as_ref()
+                .and_then(|set| set.at(SeededRandom::new(*seed).below(set.len())))
+                .map_or(Reply::Nil, bulk))
         }
         SetRead::RandomMember { key, count: Some(count), seed } => {
             let Some(set) = look::<Set>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
             let indices = SeededRandom::new(*seed).indices(*count, set.len());
             bounded(indices.filter_map(|index| set.at(index).map(bulk))).map(Reply::Array)
         }
-        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?, step, Small::InSteps),
-        SetRead::WholeScan { key, scan: step } => scan_members(look(state, key)?, step, Small::Whole),
-        SetRead::OrderedMembers { key } => ordered(look(state, key)?.unwrap_or(&Set::default())),
+        SetRead::Scan { key, scan: step } => scan_members(look(state, key)?.as_deref(), step, Small::InSteps),
+        SetRead::WholeScan { key, scan: step } => {
+            scan_members(look(state, key)?.as_deref(), step, Small::Whole)
+        }
+        SetRead::OrderedMembers { key } => ordered(&look(state, key)?.unwrap_or_default()),
         SetRead::OrderedCombine { keys, operation } => {
-            ordered(&combined(&look_all(state, keys)?, *operation)?)
+            ordered(&combined(&references(&look_all(state, keys)?), *operation)?)
         }
         SetRead::Combine { keys, operation } => {
-            let result = combined(&look_all(state, keys)?, *operation)?;
+            let result = combined(&references(&look_all(state, keys)?), *operation)?;
             bounded(result.iter().map(bulk)).map(Reply::Set)
         }
         SetRead::InterCard { keys, limit } => {
-            let sets: Vec<Option<&Set>> = look_all(state, keys)?;
+            let all = look_all(state, keys)?;
+            let sets = references(&all);
             check_combination_size(&sizes(&sets), SetOperation::Intersection)?;
             let most = usize::try_from(*limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
             Ok(count(intersection(&sets).take(most).count()))
@@ -117,7 +123,7 @@ fn scan_members(set: Option<&Set>, step: &ElementScan, small: Small) -> Result<R
 }
 
 fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
-    let known: Option<&Set> = look(state, key)?;
+    let known = look::<Set>(state, key)?;
     // If every member is there already, nothing changes and nothing is copied.
     if known.is_some_and(|set| members.iter().all(|member| set.contains(member))) {
         return Ok(Reply::Int(0));
@@ -129,7 +135,7 @@ fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, R
 }
 
 fn remove(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
-    let known: Option<&Set> = look(state, key)?;
+    let known = look::<Set>(state, key)?;
     if !known.is_some_and(|set| members.iter().any(|member| set.contains(member))) {
         return Ok(Reply::Int(0));
     }
@@ -162,7 +168,7 @@ fn pop(state: &mut Writer<'_>, key: &[u8], wanted: Option<u64>, seed: u64) -> Re
 
 fn move_member(state: &mut Writer<'_>, from: &[u8], to: &[u8], member: &[u8]) -> Result<Reply, Reply> {
     let Some(source) = look::<Set>(state, from)? else { return Ok(Reply::Int(0)) };
-    let target: Option<&Set> = look(state, to)?;
+    let target = look::<Set>(state, to)?;
     let is_there = source.contains(member);
     let is_in_both = target.is_some_and(|target| target.contains(member));
     if is_there && from != to {

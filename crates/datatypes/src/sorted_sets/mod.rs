@@ -77,18 +77,18 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
         sorted.and_then(|sorted| sorted.score(member)).map_or(Reply::Nil, score_reply)
     };
     match read {
-        SortedSetRead::Score { key, member } => Ok(score(of(key)?, member)),
+        SortedSetRead::Score { key, member } => Ok(score(of(key)?.as_deref(), member)),
         SortedSetRead::Scores { key, members } => {
             let sorted = of(key)?;
-            Ok(Reply::Array(members.iter().map(|member| score(sorted, member)).collect()))
+            Ok(Reply::Array(members.iter().map(|member| score(sorted.as_deref(), member)).collect()))
         }
-        SortedSetRead::Card { key } => Ok(count(of(key)?.map_or(0, SortedSet::len))),
+        SortedSetRead::Card { key } => Ok(count(of(key)?.map_or(0, |sorted| sorted.len()))),
         SortedSetRead::Count { key, range } => {
-            Ok(count(of(key)?.map_or(0, |sorted| places(sorted, range, false).len())))
+            Ok(count(of(key)?.map_or(0, |sorted| places(&sorted, range, false).len())))
         }
         SortedSetRead::Range { key, query, with_scores } => {
             let Some(sorted) = of(key)? else { return Ok(Reply::Array(Vec::new())) };
-            let selected = selected(sorted, query);
+            let selected = selected(&sorted, query);
             if *with_scores {
                 bounded_pairs(selected.map(shown)).map(Reply::Pairs)
             } else {
@@ -97,7 +97,9 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
         }
         SortedSetRead::Rank { key, member, reverse, with_score } => {
             let sorted = of(key)?;
-            let Some((sorted, rank)) = sorted.and_then(|sorted| Some((sorted, sorted.rank(member)?))) else {
+            let Some((sorted, rank)) =
+                sorted.as_deref().and_then(|sorted| Some((sorted, sorted.rank(member)?)))
+            else {
                 return Ok(if *with_score { Reply::NilArray } else { Reply::Nil });
             };
             let rank = count(if *reverse { sorted.len() - 1 - rank } else { rank });
@@ -105,16 +107,18 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             Ok(if *with_score { with() } else { rank })
         }
         SortedSetRead::Scan { key, scan: step } => {
-            scan_members(of(key)?, step, |score| score.to_string(), Small::InSteps)
+            scan_members(of(key)?.as_deref(), step, |score| score.to_string(), Small::InSteps)
         }
         SortedSetRead::RevisedScan { key, scan: step } => {
-            scan_members(of(key)?, step, shortest_text, Small::InSteps)
+            scan_members(of(key)?.as_deref(), step, shortest_text, Small::InSteps)
         }
         SortedSetRead::WholeScan { key, scan: step } => {
-            scan_members(of(key)?, step, shortest_text, Small::Whole)
+            scan_members(of(key)?.as_deref(), step, shortest_text, Small::Whole)
         }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
-            let drawn = of(key)?.and_then(|sorted| sorted.at(SeededRandom::new(*seed).below(sorted.len())));
+            let sorted = of(key)?;
+            let drawn =
+                sorted.as_ref().and_then(|sorted| sorted.at(SeededRandom::new(*seed).below(sorted.len())));
             Ok(drawn.map_or(Reply::Nil, |ranked| bulk(ranked.name)))
         }
         SortedSetRead::RandomMember { key, count: Some(count), with_scores, seed } => {
@@ -237,18 +241,15 @@ fn selected<'a>(sorted: &'a SortedSet, query: &RangeQuery) -> Box<dyn Iterator<I
 /// The most members that a query selects.
 pub(crate) fn selected_len(state: &ShardState, key: &[u8], query: &RangeQuery) -> usize {
     let sorted = look::<SortedSet>(state, key).ok().flatten();
-    let len = sorted.map_or(0, |sorted| places(sorted, &query.range, query.reverse).len());
+    let len = sorted.map_or(0, |sorted| places(&sorted, &query.range, query.reverse).len());
     usize::try_from(query.count).unwrap_or(usize::MAX).min(len)
 }
 
-/// The lengths of the names that a query selects.
-pub(crate) fn selected_names(
-    state: &ShardState,
-    key: &[u8],
-    query: &RangeQuery,
-) -> impl Iterator<Item = usize> {
+/// The bytes of the names that a query selects, with `overhead` for each.
+pub(crate) fn selected_bytes(state: &ShardState, key: &[u8], query: &RangeQuery, overhead: u64) -> u64 {
     let sorted = look::<SortedSet>(state, key).ok().flatten();
-    sorted.into_iter().flat_map(|sorted| selected(sorted, query)).map(|ranked| ranked.name.as_slice().len())
+    let members = sorted.iter().flat_map(|sorted| selected(sorted, query));
+    members.map(|ranked| ranked.name.as_slice().len() as u64 + overhead).sum()
 }
 
 /// The new score that ZADD gives a member, if any. `Err` if it would be NaN.
@@ -273,11 +274,11 @@ fn add(
     options: AddOptions,
     members: &[(Score, Bytes)],
 ) -> Result<Reply, Reply> {
-    let known: Option<&SortedSet> = look(state, key)?;
+    let known = look::<SortedSet>(state, key)?;
     if options.incr
         && let [(given, member)] = members
     {
-        let old = known.and_then(|sorted| sorted.score(member));
+        let old = known.as_ref().and_then(|sorted| sorted.score(member));
         let Some(new) = outcome(old, *given, options)? else { return Ok(Reply::Nil) };
         if old != Some(new) {
             state.edit(key, &[Event::sorted_set("zincr")], |sorted: &mut SortedSet| {
@@ -292,7 +293,10 @@ fn add(
     };
     // If no member changes, nothing is copied.
     let empty = SortedSet::default();
-    if !members.iter().any(|(given, member)| changes(known.unwrap_or(&empty), *given, member).is_some()) {
+    if !members
+        .iter()
+        .any(|(given, member)| changes(known.as_deref().unwrap_or(&empty), *given, member).is_some())
+    {
         return Ok(Reply::Int(0));
     }
     let (added, updated) = state.edit(key, &[Event::sorted_set("zadd")], |sorted: &mut SortedSet| {
@@ -311,7 +315,7 @@ fn add(
 }
 
 fn remove(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
-    let known: Option<&SortedSet> = look(state, key)?;
+    let known = look::<SortedSet>(state, key)?;
     if !known.is_some_and(|sorted| members.iter().any(|member| sorted.score(member).is_some())) {
         return Ok(Reply::Int(0));
     }
@@ -335,7 +339,7 @@ fn take(state: &mut Writer<'_>, key: &[u8], places: ops::Range<usize>, len: usiz
 
 fn remove_range(state: &mut Writer<'_>, key: &[u8], range: &Range) -> Result<Reply, Reply> {
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Int(0)) };
-    let (places, len) = (places(sorted, range, false), sorted.len());
+    let (places, len) = (places(&sorted, range, false), sorted.len());
     let gone = places.len();
     let name = match range {
         Range::Rank { .. } => "zremrangebyrank",
@@ -402,7 +406,7 @@ fn pop_first(state: &mut Writer<'_>, keys: &[Bytes], end: ScoreEnd) -> Result<Re
 fn store_range(state: &mut Writer<'_>, to: &[u8], from: &[u8], query: &RangeQuery) -> Result<Reply, Reply> {
     let mut result = SortedSet::default();
     if let Some(sorted) = look::<SortedSet>(state, from)? {
-        for ranked in selected(sorted, query) {
+        for ranked in selected(&sorted, query) {
             result.insert(ranked.name.as_slice(), ranked.score);
         }
     }

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use proto::ops::{Aggregate, Combination, SetOperation};
 use proto::reply::Reply;
 use proto::score::Score;
-use storage::state::{Collection, Piece, Set, ShardState, SortedSet};
+use std::borrow::Cow;
+use storage::state::{Collection, Piece, Set, ShardState, SortedSet, Value};
 
 /// A set, sorted or not, or nothing.
 #[derive(Clone, Copy)]
@@ -20,16 +21,14 @@ enum Input<'a> {
 }
 
 impl<'a> Input<'a> {
-    fn of(state: &'a ShardState, key: &[u8]) -> Result<Input<'a>, Reply> {
-        let Some(item) = state.get(key) else { return Ok(Input::Absent) };
-        if let Some(sorted) = SortedSet::of(&item.value) {
-            return Ok(Input::Sorted(sorted));
-        }
-        Set::of(&item.value).map(Input::Set).ok_or_else(Reply::wrong_type)
+    fn of(value: Option<&'a Value>) -> Result<Input<'a>, Reply> {
+        let Some(value) = value else { return Ok(Input::Absent) };
+        let input = SortedSet::of(value).map(Input::Sorted).or_else(|| Set::of(value).map(Input::Set));
+        input.ok_or_else(Reply::wrong_type)
     }
 
-    fn all(state: &'a ShardState, keys: &[Bytes]) -> Result<Vec<Input<'a>>, Reply> {
-        keys.iter().map(|key| Input::of(state, key)).collect()
+    fn all(values: &'a [Option<Cow<'_, Value>>]) -> Result<Vec<Input<'a>>, Reply> {
+        values.iter().map(|value| Input::of(value.as_deref())).collect()
     }
 
     fn len(self) -> usize {
@@ -58,6 +57,10 @@ impl<'a> Input<'a> {
     }
 }
 
+fn values_of<'a>(state: &'a ShardState, keys: &[Bytes]) -> Vec<Option<Cow<'a, Value>>> {
+    keys.iter().map(|key| state.get(key).map(|item| item.value.open())).collect()
+}
+
 /// The score of this number; 0 for NaN.
 fn number(number: f64) -> Score {
     Score::new(number).unwrap_or_default()
@@ -73,7 +76,8 @@ fn aggregated(how: Aggregate, a: Score, b: Score) -> Score {
 
 /// Combines the inputs.
 pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<SortedSet, Reply> {
-    let inputs = Input::all(state, &combination.keys)?;
+    let values = values_of(state, &combination.keys);
+    let inputs = Input::all(&values)?;
     check_combination_size(&sizes(&inputs), combination.operation)?;
     let weighted = |at: usize, score: f64| {
         number(combination.weights.get(at).map_or(score, |weight| weight.get() * score))
@@ -118,7 +122,7 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
 
 /// The number of members of a set, sorted or not.
 pub fn members(state: &ShardState, key: &[u8]) -> usize {
-    Input::of(state, key).map_or(0, Input::len)
+    Input::of(state.get(key).map(|item| item.value.open()).as_deref()).map_or(0, Input::len)
 }
 
 fn sizes(inputs: &[Input<'_>]) -> Vec<usize> {
@@ -131,7 +135,8 @@ fn smallest<'a>(inputs: &[Input<'a>]) -> Input<'a> {
 
 /// The number of members that are in all inputs, counted up to a limit (0: none).
 pub(crate) fn intersection_size(state: &ShardState, keys: &[Bytes], limit: u64) -> Result<usize, Reply> {
-    let inputs = Input::all(state, keys)?;
+    let values = values_of(state, keys);
+    let inputs = Input::all(&values)?;
     check_combination_size(&sizes(&inputs), SetOperation::Intersection)?;
     let most = usize::try_from(limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
     let in_all = |name: &[u8]| inputs.iter().all(|input| input.score(name).is_some());

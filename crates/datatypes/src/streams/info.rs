@@ -2,7 +2,7 @@
 
 use super::groups::of_group;
 use super::{NODE_ENTRIES, at_most, id_reply, shown};
-use crate::collection::{bounded, count, look};
+use crate::collection::{borrow, bounded, count};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
@@ -11,7 +11,7 @@ use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
 type Lag = fn(&Stream, &Group) -> Option<u64>;
 
 fn existing<'a>(state: &'a ShardState, key: &[u8]) -> Result<&'a Stream, Reply> {
-    look(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))
+    borrow(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))
 }
 
 /// XINFO STREAM.

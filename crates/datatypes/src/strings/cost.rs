@@ -1,9 +1,8 @@
 //! The cost of the operations on strings.
 
-use crate::collection::bytes_of;
+use crate::collection::expanded_bytes_of;
 use crate::growth::{Addition, Size};
 use crate::work::Task;
-use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::{Condition, StringRead, StringWrite};
 use storage::state::ShardState;
 
@@ -11,11 +10,17 @@ use storage::state::ShardState;
 pub(crate) fn effort(state: &ShardState, read: &StringRead) -> usize {
     match read {
         StringRead::MGet { keys } => keys.len(),
-        StringRead::Digest { key } => 1 + bytes_of(state, key) as usize / 1_024,
+        StringRead::Digest { key } => 1 + expanded_bytes_of(state, key) as usize / 1_024,
         StringRead::Lcs { first, second, .. } => {
-            (bytes_of(state, first) as usize).saturating_mul(bytes_of(state, second) as usize) / 64
+            (expanded_bytes_of(state, first) as usize)
+                .saturating_mul(expanded_bytes_of(state, second) as usize)
+                / 64
         }
-        StringRead::Get { .. } | StringRead::StrLen { .. } | StringRead::GetRange { .. } => 1,
+        StringRead::GetRange { key, start, end } => {
+            1 + super::range(super::content_of(state, key).len(), *start, *end).len() / 1_024
+        }
+        // Most replies share their string, and a second lookup would slow them all.
+        StringRead::Get { .. } | StringRead::StrLen { .. } => 1,
     }
 }
 
@@ -52,18 +57,18 @@ pub(crate) fn write_task(write: &StringWrite) -> Task<'_> {
 #[inline]
 pub(crate) fn addition(write: &StringWrite) -> Addition<'_> {
     match write {
-        StringWrite::Set { .. }
-        | StringWrite::Put { .. }
-        | StringWrite::Append { .. }
-        | StringWrite::IncrBy { .. } => Addition::Elements(1),
+        StringWrite::Set { .. } | StringWrite::Put { .. } | StringWrite::IncrBy { .. } => {
+            Addition::Elements(1)
+        }
         StringWrite::IncrByFloat { .. } => Addition::Float,
         StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs } => Addition::Elements(pairs.len()),
         // Each may also get an expiry.
         StringWrite::MSetEx { pairs, .. } => Addition::Elements(2 * pairs.len()),
         StringWrite::SetRange { key, offset, value } => {
-            let end = offset.saturating_add(value.len() as u64).min(MAX_VALUE_BYTES as u64);
-            Addition::Made { size: Size::Bytes(end), from: &[], to: key }
+            let end = offset.saturating_add(value.len() as u64);
+            Addition::Made { size: Size::Edited { end, places: 1, bytes: value.len() }, from: &[], to: key }
         }
+        StringWrite::Append { .. } => Addition::Appended,
         StringWrite::GetEx { .. }
         | StringWrite::GetDel { .. }
         | StringWrite::DelIfEq { .. }

@@ -1,17 +1,16 @@
 //! Counters: INCR and related commands. They keep the key's expiry.
 
-use super::{content, replace};
+use super::{content, integer_in, replace};
 use crate::long_double::LongDouble;
 use crate::report::Event;
 use crate::writer::Writer;
-use proto::commands::number::parse_i64;
+use proto::limits::MAX_VALUE_BYTES;
 use proto::reply::Reply;
-use storage::state::Blob;
 
 pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply {
     let old = match state.get(key) {
         None => 0,
-        Some(item) => match parse_i64(content(item)) {
+        Some(item) => match integer_in(content(item)) {
             Some(number) => number,
             None => return Reply::error("ERR value is not an integer or out of range"),
         },
@@ -19,14 +18,14 @@ pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply 
     let Some(new) = old.checked_add(delta) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    replace(state, key, Blob::from(new.to_string().as_bytes()), Event::string("incrby"));
+    replace(state, key, new.to_string().as_bytes(), Event::string("incrby"));
     Reply::Int(new)
 }
 
 pub(super) fn increase_float(state: &mut Writer<'_>, key: &[u8], delta: &[u8]) -> Reply {
     let old = match state.get(key) {
         None => Some(LongDouble::ZERO),
-        Some(item) => LongDouble::parse(content(item)),
+        Some(item) => content(item).up_to(MAX_VALUE_BYTES).and_then(|text| LongDouble::parse(&text)),
     };
     let (Some(old), Some(delta)) = (old, LongDouble::parse(delta)) else {
         return Reply::error("ERR value is not a valid float");
@@ -34,6 +33,6 @@ pub(super) fn increase_float(state: &mut Writer<'_>, key: &[u8], delta: &[u8]) -
     let Some(text) = old.plus(delta).to_text() else {
         return Reply::error("ERR increment would produce NaN or Infinity");
     };
-    replace(state, key, Blob::from(text.as_bytes()), Event::string("incrbyfloat"));
+    replace(state, key, text.as_bytes(), Event::string("incrbyfloat"));
     Reply::bulk(text)
 }

@@ -4,6 +4,13 @@
 use proto::limits::MAX_LCS_CELLS;
 use proto::reply::Reply;
 
+/// The error for strings of these lengths, if their table would be too large.
+pub(super) fn rejection(first: usize, second: usize) -> Option<Reply> {
+    ((first + 1).saturating_mul(second + 1) > MAX_LCS_CELLS)
+        .then(|| Reply::error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"))
+}
+
+/// The reply for strings without a [`rejection`].
 pub(super) fn reply(
     first: &[u8],
     second: &[u8],
@@ -13,9 +20,6 @@ pub(super) fn reply(
     with_match_len: bool,
 ) -> Reply {
     let width = second.len() + 1;
-    if (first.len() + 1).saturating_mul(width) > MAX_LCS_CELLS {
-        return Reply::error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
-    }
     let table = table(first, second);
     let length = table[first.len() * width + second.len()];
     if len_only && !idx {
@@ -125,7 +129,6 @@ mod tests {
 
     #[test]
     fn long_strings_are_rejected_before_allocating() {
-        let long = vec![b'a'; 100_000];
-        assert!(reply(&long, &long, true, false, 0, false).is_error());
+        assert!(rejection(100_000, 100_000).is_some() && rejection(4_000, 4_000).is_none());
     }
 }

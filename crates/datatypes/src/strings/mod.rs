@@ -2,30 +2,33 @@
 
 pub(crate) mod cost;
 mod counters;
+pub(crate) mod edits;
 pub(crate) mod footprint;
 mod lcs;
 
+use crate::collection::{either, too_large};
 use crate::keys::expiry;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::limits::MAX_VALUE_BYTES;
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES, MAX_STRING_REPLY_BYTES};
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
-use storage::state::{Blob, Item, ShardState, Value};
-use xxhash_rust::xxh3::xxh3_64;
+use std::ops::Range;
+use storage::state::{CHUNK_BYTES, Item, ItemRef, ShardState, TextRef, Value};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 pub(crate) const SET: Event = Event::string("set");
-const APPEND: Event = Event::string("append");
 
 const DIGEST_DIGITS: usize = 16;
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
     let ts = state.ts();
-    if let Some(key) = reads_a_string(write)
-        && !holds_string_or_nothing(state, key)
-    {
-        return Reply::wrong_type();
+    if let Some(old) = reads_a_string(write).and_then(|key| state.get(key)) {
+        let Some(text) = old.value.text() else { return Reply::wrong_type() };
+        if text.len() > MAX_POPPED_BYTES && returns_string(write) {
+            return too_large(MAX_POPPED_BYTES);
+        }
     }
     match write {
         // The plain SET does not read the old value.
@@ -84,8 +87,8 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
             state.remove(key, Event::DEL);
             reply
         }
-        StringWrite::Append { key, value } => append(state, key, value),
-        StringWrite::SetRange { key, offset, value } => set_range(state, key, *offset, value),
+        StringWrite::Append { key, value } => edits::append(state, key, value),
+        StringWrite::SetRange { key, offset, value } => edits::set_range(state, key, *offset, value),
         StringWrite::IncrBy { key, delta } => counters::increase(state, key, *delta),
         StringWrite::IncrByFloat { key, delta } => counters::increase_float(state, key, delta),
         StringWrite::MSet { pairs } => {
@@ -111,7 +114,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
             Reply::Int(i64::from(is_met && state.remove(key, Event::DEL).is_some()))
         }
         StringWrite::DelIfEq { key, value } => {
-            let equals = state.get(key).is_some_and(|item| content(item) == value);
+            let equals = state.get(key).is_some_and(|item| content(item).equals(value));
             Reply::Int(i64::from(equals && state.remove(key, Event::DEL).is_some()))
         }
     }
@@ -142,8 +145,16 @@ fn reads_a_string(write: &StringWrite) -> Option<&Bytes> {
     }
 }
 
+/// Whether the reply to a write has the key's old value.
+fn returns_string(write: &StringWrite) -> bool {
+    matches!(
+        write,
+        StringWrite::Set { get: true, .. } | StringWrite::GetEx { .. } | StringWrite::GetDel { .. }
+    )
+}
+
 fn holds_string_or_nothing(state: &ShardState, key: &[u8]) -> bool {
-    state.get(key).is_none_or(|item| matches!(item.value, Value::String(_)))
+    state.get(key).is_none_or(|item| item.value.is_string())
 }
 
 pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
@@ -166,30 +177,62 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
         StringRead::StrLen { key } => Reply::Int(content_of(state, key).len() as i64),
         StringRead::GetRange { key, start, end } => {
             let content = content_of(state, key);
-            Reply::Bulk(Bytes::copy_from_slice(range(content, *start, *end)))
+            let range = range(content.len(), *start, *end);
+            if range.len() > MAX_STRING_REPLY_BYTES {
+                return too_large(MAX_STRING_REPLY_BYTES);
+            }
+            Reply::Bulk(content.slice(range).into_owned().into())
         }
-        StringRead::MGet { keys } => {
-            Reply::Array(keys.iter().map(|key| bulk_or_nil(state.get(key))).collect())
-        }
+        StringRead::MGet { keys } => either(values(state, keys)),
         StringRead::Lcs { first, second, len_only, idx, min_match_len, with_match_len } => {
             let (first, second) = (content_of(state, first), content_of(state, second));
-            lcs::reply(first, second, *len_only, *idx, *min_match_len, *with_match_len)
+            if let Some(error) = lcs::rejection(first.len(), second.len()) {
+                return error;
+            }
+            let (first, second) = (first.slice(0..first.len()), second.slice(0..second.len()));
+            lcs::reply(&first, &second, *len_only, *idx, *min_match_len, *with_match_len)
         }
     }
 }
 
-fn digest_of(item: &Item) -> String {
-    format!("{:0DIGEST_DIGITS$x}", xxh3_64(content(item)))
+/// MGET. Replies share strings that are in one piece, so only the others count against the limit.
+fn values(state: &ShardState, keys: &[Bytes]) -> Result<Reply, Reply> {
+    let (mut replies, mut copied_bytes) = (Vec::with_capacity(keys.len()), 0);
+    for item in keys.iter().map(|key| state.get(key)) {
+        let chunked_bytes =
+            item.map(content).filter(|text| text.as_slice().is_none()).map_or(0, TextRef::len);
+        if chunked_bytes > MAX_STRING_REPLY_BYTES {
+            return Err(too_large(MAX_STRING_REPLY_BYTES));
+        }
+        copied_bytes += chunked_bytes;
+        if copied_bytes > MAX_COLLECTION_REPLY_BYTES {
+            return Err(too_large(MAX_COLLECTION_REPLY_BYTES));
+        }
+        replies.push(bulk_or_nil(item));
+    }
+    Ok(Reply::Array(replies))
+}
+
+fn digest_of(item: ItemRef<'_>) -> String {
+    let text = content(item);
+    let of_parts = || {
+        let mut hasher = Xxh3::new();
+        for start in (0..text.len()).step_by(64 * CHUNK_BYTES) {
+            hasher.update(&text.slice(start..text.len().min(start + 64 * CHUNK_BYTES)));
+        }
+        hasher.digest()
+    };
+    format!("{:0DIGEST_DIGITS$x}", text.as_slice().map_or_else(of_parts, xxh3_64))
 }
 
 /// Whether a conditional write takes effect.
-pub(crate) fn holds(condition: &Condition, old: Option<&Item>) -> bool {
+pub(crate) fn holds(condition: &Condition, old: Option<ItemRef<'_>>) -> bool {
     match condition {
         Condition::Always => true,
         Condition::Absent => old.is_none(),
         Condition::Present => old.is_some(),
-        Condition::Equals(wanted) => old.is_some_and(|item| content(item) == wanted),
-        Condition::NotEquals(unwanted) => old.is_none_or(|item| content(item) != unwanted),
+        Condition::Equals(wanted) => old.is_some_and(|item| content(item).equals(wanted)),
+        Condition::NotEquals(unwanted) => old.is_none_or(|item| !content(item).equals(unwanted)),
         Condition::Digest { digest, if_equal } => {
             old.is_some_and(|item| digest.eq_ignore_ascii_case(digest_of(item).as_bytes())) == *if_equal
         }
@@ -203,20 +246,26 @@ pub(crate) fn holds(condition: &Condition, old: Option<&Item>) -> bool {
 
 /// The bytes of a string; none for another type. Callers for which the difference counts have
 /// checked the type.
-pub(crate) fn content(item: &Item) -> &[u8] {
-    if let Value::String(content) = &item.value { content.as_slice() } else { &[] }
+pub(crate) fn content(item: ItemRef<'_>) -> TextRef<'_> {
+    item.value.text().unwrap_or(TextRef::EMPTY)
 }
 
-fn content_of<'a>(state: &'a ShardState, key: &[u8]) -> &'a [u8] {
-    state.get(key).map_or(&[], content)
+pub(crate) fn content_of<'a>(state: &'a ShardState, key: &[u8]) -> TextRef<'a> {
+    state.get(key).map_or(TextRef::EMPTY, content)
+}
+
+/// The integer that a string spells.
+pub(crate) fn integer_in(text: TextRef<'_>) -> Option<i64> {
+    proto::commands::number::parse_i64(text.as_slice()?)
 }
 
 /// The bytes of a string; nil for another type, as in MGET.
-fn bulk(item: &Item) -> Reply {
-    if let Value::String(content) = &item.value { Reply::Bulk(content.to_bytes()) } else { Reply::Nil }
+fn bulk(item: ItemRef<'_>) -> Reply {
+    let Some(text) = item.value.text() else { return Reply::Nil };
+    text.to_bytes(MAX_STRING_REPLY_BYTES).map_or_else(|| too_large(MAX_STRING_REPLY_BYTES), Reply::Bulk)
 }
 
-fn bulk_or_nil(item: Option<&Item>) -> Reply {
+fn bulk_or_nil(item: Option<ItemRef<'_>>) -> Reply {
     item.map_or(Reply::Nil, bulk)
 }
 
@@ -247,81 +296,35 @@ fn store(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry, ev
     let due = match expiry {
         SetExpiry::Never => expiry::Due::Never,
         SetExpiry::Keep => {
-            state.get(key).and_then(Item::expires_at_ms).map_or(expiry::Due::Never, expiry::Due::At)
+            state.get(key).and_then(ItemRef::expires_at_ms).map_or(expiry::Due::Never, expiry::Due::At)
         }
         SetExpiry::AfterMs(ms) => expiry::due(ts, ts.wall_ms().saturating_add(ms)),
         SetExpiry::AtMs(ms) => expiry::due(ts, ms),
     };
     match due {
-        expiry::Due::Never => state.put_string(key, value, events),
-        expiry::Due::At(ms) => {
-            state.put(key, Item::new(Value::String(Blob::from(value)), ts, Some(ms)), events)
-        }
+        expiry::Due::Never => state.put_string(key, value, None, events),
+        expiry::Due::At(ms) => state.put_string(key, value, Some(ms), events),
         expiry::Due::Past => drop(state.remove(key, Event::DEL)),
     }
     !matches!(due, expiry::Due::Past)
 }
 
 /// Replaces the value of a key, and keeps the expiry.
-pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], value: Blob, event: Event) {
+pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], value: &[u8], event: Event) {
     let ts = state.ts();
-    let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put_changed(key, Item::new(Value::String(value), ts, expires_at_ms), event);
-}
-
-fn too_long(length: u64) -> Option<Reply> {
-    (length > MAX_VALUE_BYTES as u64)
-        .then(|| Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)"))
-}
-
-fn append(state: &mut Writer<'_>, key: &[u8], value: &[u8]) -> Reply {
-    let ts = state.ts();
-    let Some(old) = state.get(key) else {
-        state.put_string(key, value, &[APPEND]);
-        return Reply::Int(value.len() as i64);
-    };
-    let old_content = content(old);
-    let length = old_content.len() + value.len();
-    if let Some(error) = too_long(length as u64) {
-        return error;
-    }
-    let joined = Blob::from([old_content, value].concat());
-    let item = Item::new(Value::String(joined), ts, old.expires_at_ms()).edited();
-    state.put_changed(key, item, APPEND);
-    Reply::Int(length as i64)
-}
-
-fn set_range(state: &mut Writer<'_>, key: &[u8], offset: u64, value: &[u8]) -> Reply {
-    let ts = state.ts();
-    let old = state.get(key);
-    let old_content = old.map_or(&[][..], content);
-    if value.is_empty() {
-        return Reply::Int(old_content.len() as i64);
-    }
-    if let Some(error) = too_long(offset.saturating_add(value.len() as u64)) {
-        return error;
-    }
-    let start = offset as usize;
-    let end = start + value.len();
-    let mut changed = Vec::with_capacity(end.max(old_content.len()));
-    changed.extend_from_slice(old_content);
-    changed.resize(end.max(old_content.len()), 0);
-    changed[start..end].copy_from_slice(value);
-    let item =
-        Item::new(Value::String(Blob::from(&changed[..])), ts, old.and_then(Item::expires_at_ms)).edited();
-    state.put_changed(key, item, Event::string("setrange"));
-    Reply::Int(changed.len() as i64)
+    let expires_at_ms = state.get(key).and_then(ItemRef::expires_at_ms);
+    state.put_changed(key, Item::new(Value::string(value), ts, expires_at_ms), event);
 }
 
 /// The part between two offsets, both included. Negative ones count from the end.
-fn range(content: &[u8], start: i64, end: i64) -> &[u8] {
+fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     if start < 0 && end < 0 && start > end {
-        return &[];
+        return 0..0;
     }
-    let length = content.len() as i64;
+    let length = len as i64;
     let from_front = |offset: i64| if offset < 0 { length.saturating_add(offset).max(0) } else { offset };
     let (start, end) = (from_front(start), from_front(end).min(length - 1));
-    if start > end { &[] } else { &content[start as usize..=end as usize] }
+    if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
 #[cfg(test)]
@@ -343,9 +346,9 @@ mod tests {
             (i64::MAX, i64::MAX, b""),
             (0, i64::MIN, b"H"),
         ] {
-            assert_eq!(range(content, start, end), expected, "{start} {end}");
+            assert_eq!(&content[range(content.len(), start, end)], expected, "{start} {end}");
         }
-        assert_eq!(range(b"", 0, -1), b"");
-        assert_eq!(range(b"", 0, 0), b"");
+        assert_eq!(range(0, 0, -1), 0..0);
+        assert_eq!(range(0, 0, 0), 0..0);
     }
 }

@@ -12,6 +12,7 @@
 //! * `inspect`: status and statistics. `invariants`: checks for the simulator and tests.
 //! * `direct_reads`, `sibling_reads`, `prefetch`: the fast path for reads, and CPU cache
 //!   prefetching.
+//! * `compaction`: returning freed memory.
 //! * `subscribers`, `changed_keys`: Pub/Sub and client-side cache invalidation.
 //!
 //! A flush takes these steps, in order:
@@ -32,6 +33,7 @@
 //! 8. `send_worker_batches`: one batch of messages for each sibling.
 
 mod changed_keys;
+pub mod compaction;
 mod contexts;
 mod direct_reads;
 pub mod disk;

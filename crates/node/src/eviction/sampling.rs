@@ -12,7 +12,7 @@ use proto::database::Database;
 use proto::eviction::{EvictionSettings, Order};
 use proto::ids::GroupId;
 use proto::limits::{MAX_VICTIM_NAME_BYTES, MAX_VICTIMS};
-use storage::state::Item;
+use storage::state::ItemRef;
 
 const CANDIDATES_PER_VICTIM: usize = 8;
 const MIN_SAMPLE_KEYS: usize = 64;
@@ -27,7 +27,7 @@ struct Candidate<'a> {
     group: GroupId,
     shard: &'a ShardMachine,
     key: &'a [u8],
-    item: &'a Item,
+    item: ItemRef<'a>,
 }
 
 /// The state that lasts from one sample to the next.

@@ -69,8 +69,8 @@ impl KeyAfterEntry {
             _ => applied,
         };
         let read = |key: Bytes| {
-            let value = shard.state.get(&key).cloned();
-            let item = value.as_ref().map(|item| (item.version, summary_of(item)));
+            let value = shard.state.get(&key).map(|item| item.to_item());
+            let item = value.as_ref().map(|item| (item.version, summary_of(item.view())));
             KeyAfterEntry { key, committed, applied, item, value }
         };
         keys.into_iter().map(read).collect()

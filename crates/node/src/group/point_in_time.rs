@@ -3,7 +3,7 @@
 //! Every replica applies the same entries. So each captures the same state when it reaches the
 //! first entry after the requested time, and any of them can serve it. Freezing the state costs a
 //! few hundred pointers; data that changes afterwards uses memory twice until the snapshot is
-//! released.
+//! released, or moved to a file.
 //!
 //! The part of a batch that waits at that moment belongs in the snapshot if the batch was committed
 //! by the requested time. Its keys are locked, so the replica adds them when it has the outcome.
@@ -20,6 +20,8 @@ use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::log_entry::LogEntry;
 use proto::peer::SnapshotPoint;
+use std::fmt::Debug;
+use std::sync::Arc;
 
 /// The progress of a point-in-time snapshot.
 #[derive(Clone, Debug)]
@@ -50,10 +52,48 @@ pub struct CapturedState {
     pub at: Timestamp,
     /// The last entry in it, and the configuration of the group.
     pub point: SnapshotPoint,
-    /// The state.
+    /// The state. It is empty once it is `stored`.
     pub content: Frozen,
+    /// The state, after the driver has moved it to a file.
+    pub stored: Option<StoredState>,
     /// The number of tentative writes that were accepted by that time and resolved later.
     pub resolved_later: u64,
+}
+
+/// The snapshot file of a captured state, which only the driver reads.
+pub trait StoredFile: Debug + Send + Sync {
+    /// Up to `max_bytes` from an offset on; none at the end.
+    ///
+    /// # Errors
+    /// Why the file cannot be read.
+    fn read(&self, offset: u64, max_bytes: usize) -> Result<Bytes, String>;
+}
+
+/// A captured state that no longer takes memory.
+#[derive(Clone, Debug)]
+pub struct StoredState {
+    /// Its file, which lasts as long as this.
+    pub file: Arc<dyn StoredFile>,
+    keys: u64,
+    digest: u128,
+}
+
+impl CapturedState {
+    /// The number of keys.
+    pub fn keys(&self) -> u64 {
+        self.stored.as_ref().map_or_else(|| self.content.keys(), |stored| stored.keys)
+    }
+
+    /// The digest of the state.
+    pub fn digest(&self) -> u128 {
+        self.stored.as_ref().map_or_else(|| self.content.digest(), |stored| stored.digest)
+    }
+
+    /// Replaces the state by its file, and returns it to be freed.
+    pub(crate) fn store(&mut self, file: Arc<dyn StoredFile>) -> Frozen {
+        self.stored = Some(StoredState { file, keys: self.keys(), digest: self.digest() });
+        std::mem::take(&mut self.content)
+    }
 }
 
 impl PointInTimeSnapshot {
@@ -96,7 +136,7 @@ impl Group {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze_for_backup();
-                let kept = Box::new(CapturedState { at, point, content, resolved_later: 0 });
+                let kept = Box::new(CapturedState { at, point, content, stored: None, resolved_later: 0 });
                 self.point_in_time_snapshots[position] = match self.pending_part() {
                     Some(part) => PointInTimeSnapshot::AwaitsOutcome(kept, part),
                     None => PointInTimeSnapshot::Kept(kept),

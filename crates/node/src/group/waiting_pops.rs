@@ -209,7 +209,7 @@ fn send_ready(group: GroupId, (coordinator, incarnation, wait): Client, outbox: 
 
 /// How many clients that wait for `what` the key can serve.
 fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
-    match (what, state.get(key).map(|item| &item.value)) {
+    match (what, state.get(key).map(|item| item.value.open()).as_deref()) {
         (Awaited::Element, Some(Value::List(list))) => list.len(),
         (Awaited::Member, Some(Value::SortedSet(sorted))) => sorted.len(),
         (Awaited::Entry(after), Some(Value::Stream(stream)))

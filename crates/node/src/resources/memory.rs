@@ -606,7 +606,7 @@ mod tests {
         assert_eq!(growing.room_for(GROUP, &state, [&small("s")], &mut memory), Room::Exhausted);
         let delete = Write::Key(KeyWrite::Del { keys: vec![key("a")] });
         assert_eq!(growing.room_for(GROUP, &state, [&delete], &mut memory), Room::Available);
-        let mut tight = Memory::new(Some(MIB));
+        let mut tight = Memory::new(Some(MIB + MIB / 16));
         assert_eq!(
             GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tight),
             Room::Available

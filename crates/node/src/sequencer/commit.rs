@@ -204,7 +204,10 @@ impl Batch {
             let is_written = written.binary_search(&&key).is_ok();
             match &self.run.sandbox {
                 Some(sandbox) if is_written => {
-                    let left = KeyCopy::new(sandbox.state().get(&key).cloned(), Source::LeftBy(self.id));
+                    let left = KeyCopy::new(
+                        sandbox.state().get(&key).map(|item| item.to_item()),
+                        Source::LeftBy(self.id),
+                    );
                     cache.put(&key, known.group, left);
                 }
                 _ if is_written => cache.remove(&key),

@@ -15,7 +15,7 @@ use proto::batch::{BatchId, Vote};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ItemRef, ShardState};
 
 /// Where a copy comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,9 +105,9 @@ impl Local<'_> {
     pub(super) fn copy(self, key: &[u8]) -> KeyCopy {
         let item = match self {
             Local::Replica(shard) => shard.original(key),
-            Local::Image(image) => image.saved.get(key).or_else(|| image.state.get(key)),
+            Local::Image(image) => image.saved.get(key).map(Item::view).or_else(|| image.state.get(key)),
         };
-        KeyCopy::new(item.cloned(), Source::Replica(self.as_of()))
+        KeyCopy::new(item.map(ItemRef::to_item), Source::Replica(self.as_of()))
     }
 
     /// Whether it is at least as new as a copy from this source.

@@ -25,7 +25,7 @@ use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem, ItemDigest};
 use proto::time::Mono;
 use std::collections::VecDeque;
 use std::time::Duration;
-use storage::state::{Cursor, Item, LazyFree, encode_chunk, encode_item};
+use storage::state::{Cursor, Item, ItemRef, LazyFree, encode_chunk, encode_item};
 
 /// The keys that are added to a page at a time.
 const KEYS_PER_STEP: usize = 2;
@@ -122,7 +122,7 @@ impl Supplier<'_> {
             }
             let fetched = match (shard.original(&key), &excerpt) {
                 (None, _) => FetchedItem::Absent,
-                (Some(item), Some(excerpt)) => self.encode_or_pin(&key, &excerpt_of(item, excerpt)),
+                (Some(item), Some(excerpt)) => self.encode_or_pin(&key, excerpt_of(item, excerpt).view()),
                 (Some(item), None) => self.encode_or_pin(&key, item),
             };
             bytes += key.len() + fetched.weight_bytes();
@@ -175,7 +175,7 @@ impl Supplier<'_> {
         }
     }
 
-    fn encode_or_pin(&mut self, key: &[u8], item: &Item) -> FetchedItem {
+    fn encode_or_pin(&mut self, key: &[u8], item: ItemRef<'_>) -> FetchedItem {
         if item.heap_bytes() < self.chunk_bytes {
             return FetchedItem::Encoded(encode_item(key, item));
         }
@@ -187,7 +187,7 @@ impl Supplier<'_> {
         if self.pins.len() >= MAX_PINNED_VALUES {
             self.pins.pop_front();
         }
-        self.pins.push_back(Pin { digest, item: item.clone(), used_at: self.now });
+        self.pins.push_back(Pin { digest, item: item.to_item(), used_at: self.now });
         self.pinned += 1;
         FetchedItem::Pinned(digest)
     }

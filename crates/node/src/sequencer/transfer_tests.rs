@@ -26,7 +26,7 @@ fn key(number: usize) -> Bytes {
 fn shard_with(keys: usize) -> Box<ShardMachine> {
     let StateMachine::Shard(mut shard) = StateMachine::shard(Slot(0), 16_384) else { panic!("a shard") };
     let item = large_list();
-    (0..keys).for_each(|number| drop(shard.state.put(&key(number), item.clone())));
+    (0..keys).for_each(|number| shard.state.put(&key(number), item.clone()));
     shard
 }
 
@@ -49,7 +49,8 @@ fn fetch_chunk(lender: &mut Lender, id: ChunkId, now: Mono) -> bool {
 fn an_image_for_another_worker_shares_the_values() {
     let shard = shard_with(1);
     let image = image_of(&shard);
-    let values = [&shard.state, &image.state].map(|state| &state.get(&key(0)).unwrap().value);
+    let values =
+        [&shard.state, &image.state].map(|state| state.get(&key(0)).unwrap().value.outside_page().unwrap());
     assert!(matches!(values, [Value::List(own), Value::List(lent)] if Arc::ptr_eq(own, lent)));
 }
 

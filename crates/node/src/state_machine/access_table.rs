@@ -6,7 +6,7 @@
 
 use proto::eviction::Order;
 use proto::reply::Reply;
-use storage::state::Item;
+use storage::state::ItemRef;
 
 const CELLS_PER_SET: usize = 8;
 /// A new table has one set for this many keys.
@@ -110,7 +110,7 @@ impl AccessTable {
     }
 
     /// How often a key was recently used, and when last, in milliseconds since the Unix epoch.
-    pub(crate) fn usage(&self, key: &[u8], item: &Item) -> (u8, u64) {
+    pub(crate) fn usage(&self, key: &[u8], item: ItemRef<'_>) -> (u8, u64) {
         let hash = access_hash(key);
         let cell =
             self.sets[self.set_of(hash)].into_iter().find(|cell| cell.hash == hash).unwrap_or_default();
@@ -118,7 +118,13 @@ impl AccessTable {
     }
 
     /// The reply of `OBJECT`, if it comes from this table.
-    pub(crate) fn object(&self, subcommand: &[u8], key: &[u8], item: &Item, now_ms: u64) -> Option<Reply> {
+    pub(crate) fn object(
+        &self,
+        subcommand: &[u8],
+        key: &[u8],
+        item: ItemRef<'_>,
+        now_ms: u64,
+    ) -> Option<Reply> {
         let (count, at_ms) = self.usage(key, item);
         match subcommand {
             b"freq" if self.order == Order::Lfu => Some(Reply::Int(count.into())),
@@ -146,12 +152,12 @@ mod tests {
     #[test]
     fn a_count_survives_growth_and_a_scan_and_then_decays() {
         let (mut table, item) =
-            (AccessTable::new(Order::Lfu), Item::string(b"v", Timestamp::from_wall_ms(5)));
-        assert_eq!(table.usage(b"hot", &item), (0, 5));
+            (AccessTable::new(Order::Lfu), storage::state::Item::string(b"v", Timestamp::from_wall_ms(5)));
+        assert_eq!(table.usage(b"hot", item.view()), (0, 5));
         (0..40).for_each(|_| table.record(access_hash(b"hot"), 1 << 40, 1));
         for (keys, count) in [(0..8_000_u32, 40), (8_000..16_000, 20)] {
             keys.for_each(|key| table.record(access_hash(&key.to_le_bytes()), 1 << 41, 1_000));
-            assert_eq!(table.usage(b"hot", &item), (count, 1 << 40));
+            assert_eq!(table.usage(b"hot", item.view()), (count, 1 << 40));
         }
     }
 }

@@ -75,7 +75,7 @@ impl ShardMachine {
         match self.quota.replace(AppliedQuota { quota, since: at }) {
             None => {
                 self.state.record_births();
-                self.state.order_fields();
+                self.state.use_later_kinds();
                 self.history.iter_mut().for_each(|history| history.use_accounts());
                 self.filters = OriginFilters::new(seed);
                 self.follow_origins();

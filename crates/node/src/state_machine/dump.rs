@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::check_key;
 use proto::database::Database;
-use proto::limits::MAX_COPIED_BYTES;
+use proto::limits::{MAX_COPIED_BYTES, MAX_STRING_REPLY_BYTES};
 use proto::ops::{ItemPart, KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -25,22 +25,26 @@ pub fn read(database: Database, key: &Bytes) -> Result<Command, Reply> {
     })
 }
 
+fn too_large() -> Reply {
+    Reply::error(format!(
+        "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
+    ))
+}
+
 /// Converts the reply of [`read`] to that of DUMP.
 pub fn dumped(reply: Reply) -> Reply {
     let mut items = match reply {
         Reply::Array(items) => items,
         // DUMP uses the read of cross-shard commands, and has its limit.
         Reply::Error(text) if text.starts_with("ERR these values are in several shards") => {
-            return Reply::error(format!(
-                "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
-            ));
+            return too_large();
         }
         other => return other,
     };
     match items.pop() {
         Some(Reply::Array(mut parts)) => match parts.pop() {
             Some(Reply::Bulk(item)) => match decode_item(&item) {
-                Ok(item) => Reply::bulk(payload(&item.value)),
+                Ok(item) => payload(&item.value).map_or_else(too_large, Reply::bulk),
                 Err(error) => Reply::error(format!("ERR cannot decode the value: {error}")),
             },
             _ => Reply::Nil,
@@ -49,9 +53,11 @@ pub fn dumped(reply: Reply) -> Reply {
     }
 }
 
-fn payload(value: &Value) -> Vec<u8> {
-    match value {
-        Value::String(content) => return Payload::string(content.as_slice()).end(),
+/// `None` for a string that is too long.
+fn payload(value: &Value) -> Option<Vec<u8>> {
+    let payload = match value {
+        // The payload must fit into a reply, with its type, length and checksum.
+        Value::String(content) => Payload::string(&content.view().up_to(MAX_STRING_REPLY_BYTES - 32)?),
         Value::List(list) => {
             let mut payload = Payload::list(list.len());
             list.iter().for_each(|element| payload.text(element.as_slice()));
@@ -88,8 +94,8 @@ fn payload(value: &Value) -> Vec<u8> {
             payload
         }
         Value::Stream(stream) => of_stream(stream),
-    }
-    .end()
+    };
+    Some(payload.end())
 }
 
 fn id_bytes(id: StreamId) -> Vec<u8> {

@@ -38,7 +38,10 @@ impl ShardMachine {
             for key in self.state.keys_with_due_fields(most) {
                 // A hash without fields is deleted.
                 self.keep_deletion_of(key.as_slice());
-                self.keep_expiring(key.as_slice(), self.state.stored(key.as_slice()).cloned());
+                self.keep_expiring(
+                    key.as_slice(),
+                    self.state.stored(key.as_slice()).map(|item| item.to_item()),
+                );
             }
         }
         for hash in self.state.sweep_fields(most) {

@@ -97,10 +97,13 @@ impl Frozen {
             let slot = Arc::make_mut(&mut self.slots[at].1);
             match state.get(key) {
                 Some(item) => {
-                    slot.put(key, Item::new(item.value.clone(), item.version.min(last), item.expires_at_ms()))
+                    slot.put(
+                        key,
+                        Item::new(item.value.to_value(), item.version.min(last), item.expires_at_ms()),
+                    );
                 }
-                None => slot.remove(key),
-            };
+                None => drop(slot.remove(key)),
+            }
         }
     }
 
@@ -251,7 +254,7 @@ impl StateMachine {
                 let mut state = ShardState::new(shard.first, shard.count);
                 if quota.is_some() {
                     state.record_births();
-                    state.order_fields();
+                    state.use_later_kinds();
                 }
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);

@@ -15,7 +15,7 @@ use proto::log_entry::LogEntry;
 use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Origin};
 use smallvec::SmallVec;
-use storage::state::Item;
+use storage::state::{Item, ItemRef};
 
 /// The memory of an image without its key, value and write.
 const IMAGE_BYTES: usize = 256;
@@ -34,8 +34,8 @@ pub(super) struct Before {
 }
 
 /// About how much memory an earlier item keeps alive beside the key's current one.
-fn own_bytes(earlier: &Item, current: Option<&Item>) -> usize {
-    let is_edited = |current: &Item| {
+fn own_bytes(earlier: &Item, current: Option<ItemRef<'_>>) -> usize {
+    let is_edited = |current: ItemRef<'_>| {
         current.past.born_ms() == earlier.past.born_ms()
             && current.value.elements() >= earlier.value.elements() / 2
     };
@@ -139,7 +139,7 @@ impl ShardMachine {
             LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
             _ => written_by(entry, &self.two_phase, &self.batches),
         };
-        let image = |key: &Bytes| self.image_of(key, self.state.stored(key).cloned(), at);
+        let image = |key: &Bytes| self.image_of(key, self.state.stored(key).map(ItemRef::to_item), at);
         let mut taken: SmallVec<[Image; 1]> = keys.into_iter().map(image).collect();
         let id = match entry {
             LogEntry::Write { client: Some(id), .. } if self.dedup.ids.state_of(id) == IdState::New => {

@@ -78,7 +78,7 @@ impl ShardMachine {
     /// when that ends. Until then, the key fits no strong state in which other keys have expired.
     pub(crate) fn expiry_delayed_until(&self, keys: Option<&[&Bytes]>, time: Timestamp) -> Option<Timestamp> {
         let images = self.images()?;
-        let end = |image: &Image| delaying_lock_end(image, image.item.as_ref()?.changes_at_ms(), time);
+        let end = |image: &Image| delaying_lock_end(image, image.item.as_ref()?.view().changes_at_ms(), time);
         match keys {
             Some(keys) => keys.iter().filter_map(|key| images.at(key, time)).filter_map(end).max(),
             None => images.all_at(time).filter_map(end).max(),
@@ -105,7 +105,7 @@ impl ShardMachine {
             (ShardState::sparse(Timestamp::ZERO), self.arbitration.without_keys());
         if self.state.records_births() {
             state.record_births();
-            state.order_fields();
+            state.use_later_kinds();
         }
         let mut is_locked = false;
         for key in keys {
@@ -113,7 +113,8 @@ impl ShardMachine {
             is_locked |= image.and_then(|image| image.lock).is_some_and(|(_, until)| time < until);
             arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
             state.note_deletion(key, self.deletion_at(key, time));
-            if let Some(item) = image.map_or_else(|| self.state.stored(key).cloned(), |it| item_of(it, time))
+            if let Some(item) = image
+                .map_or_else(|| self.state.stored(key).map(|item| item.to_item()), |it| item_of(it, time))
             {
                 state.put_with_past(key, item);
             }

@@ -13,12 +13,13 @@ use crate::state_machine::arbitration::Conflict;
 use bytes::Bytes;
 use datatypes::work;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_STRING_REPLY_BYTES;
 use proto::ops::{KeyRead, Read, ReadScope, StringRead, scope_of};
 use proto::outcome::Lookups;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dots;
-use storage::state::{Item, ShardState, Value};
+use storage::state::{ItemRef, ShardState};
 
 /// The result of a read.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,11 +96,12 @@ pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
 pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
     // The most common read of all needs only one lookup.
     if let Read::String(StringRead::Get { key }) = read
-        && let Some(Item { value: Value::String(content), version, .. }) = state.get(key)
+        && let Some(ItemRef { value, version, .. }) = state.get(key)
+        && let Some(content) = value.text().and_then(|text| text.to_bytes(MAX_STRING_REPLY_BYTES))
     {
-        let (reply, mut lookups) = (Reply::Bulk(content.to_bytes()), Lookups::default());
+        let (reply, mut lookups) = (Reply::Bulk(content), Lookups::default());
         lookups.add(true);
-        return ReadResult { reply, version: *version, seen: *version, dots: Dots::NONE, lookups };
+        return ReadResult { reply, version, seen: version, dots: Dots::NONE, lookups };
     }
     let reply = datatypes::read(state, now_ms, read);
     let mut lookups = Lookups::default();

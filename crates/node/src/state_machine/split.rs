@@ -14,7 +14,7 @@ use proto::ops::{
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
-use storage::state::{Blob, Item, ShardState, Value, encode_item};
+use storage::state::{Item, ItemRef, ShardState, Value, encode_item};
 
 /// One of the writes that store the result of a cross-shard command.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ pub(crate) fn apply_split(
                     return SplitWrite::plain(write);
                 }
                 match copies.get(key).filter(|item| item.heap_bytes() >= large_bytes) {
-                    Some(item) => SplitWrite::caused_by(write, placeholder(key, item), Some(item.clone())),
+                    Some(item) => SplitWrite::caused_by(write, placeholder(key, item), Some(item.to_item())),
                     None => SplitWrite::caused_by(write, assignment(copies, key), None),
                 }
             };
@@ -111,8 +111,8 @@ fn moved(command: &Write, removal: Write, addition: Write) -> Vec<SplitWrite> {
 }
 
 /// The write that sets a key to an empty string with the expiry of this item.
-fn placeholder(key: &Bytes, item: &Item) -> Write {
-    let empty = Item::new(Value::String(Blob::from(&[][..])), item.version, item.expires_at_ms());
+fn placeholder(key: &Bytes, item: ItemRef<'_>) -> Write {
+    let empty = Item::new(Value::string(&[]), item.version, item.expires_at_ms());
     Write::Key(KeyWrite::Restore { key: key.clone(), item: encode_item(key, &empty) })
 }
 

@@ -20,7 +20,7 @@ use proto::ops::{
     Write,
 };
 use proto::reply::Reply;
-use storage::state::{Item, ShardState};
+use storage::state::{ItemRef, ShardState};
 
 /// With a request ID, the replies are logged too, and all must fit in a peer's frame.
 const MAX_TRANSACTION_BYTES: usize = MAX_COLLECTION_REPLY_BYTES;
@@ -107,7 +107,7 @@ impl<'a> Trial<'a> {
             Ok(write) => write,
             Err(reply) => return reply,
         };
-        let expiry = |state: &ShardState| state.get(self.key).map(Item::expires_at_ms);
+        let expiry = |state: &ShardState| state.get(self.key).map(ItemRef::expires_at_ms);
         let (before, at) = (expiry(&self.state), self.state.last());
         let replaces_element = match write.weak_semantics() {
             Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {

@@ -30,7 +30,7 @@ use proto::time::Now;
 use proto::wire::SharedOperation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::state::{Item, encode_item};
+use storage::state::{Item, ItemRef, encode_item};
 
 /// A renewed value is journaled this long before its committed expiry. This covers the skew of
 /// clocks.
@@ -146,7 +146,11 @@ impl Keeper<'_> {
 
     /// Records a value that a renewal has found, unless the committed value has all of it.
     fn record(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item, renewal: &Operation) {
-        if !machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, committed)) {
+        if !machine
+            .state
+            .get(key)
+            .is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
+        {
             reached(Mark::ValueNotRestored);
             let loss = Loss::NotRestored(encode_item(key, item));
             self.records.push(ConflictRecord::new(key, renewal, machine.state.last(), loss));
@@ -266,7 +270,7 @@ impl KeptValues {
     }
 
     fn await_expiry(&mut self, machine: &ShardMachine, key: &Bytes) {
-        if let Some(at_ms) = machine.state.get(key).and_then(Item::expires_at_ms) {
+        if let Some(at_ms) = machine.state.get(key).and_then(ItemRef::expires_at_ms) {
             self.renewed.insert((at_ms, Bytes::copy_from_slice(key)));
         }
     }

@@ -13,7 +13,12 @@ use proto::script::{Data, Interpreter, Script};
 pub(crate) struct Lines;
 
 pub(crate) fn words(line: &str) -> Vec<Bytes> {
-    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    // `<9B>` stands for a word of that many bytes.
+    let long =
+        |word: &str| Some(vec![b'x'; word.strip_prefix('<')?.strip_suffix("B>")?.parse().ok()?].into());
+    line.split(' ')
+        .map(|word| long(word).unwrap_or_else(|| Bytes::copy_from_slice(word.as_bytes())))
+        .collect()
 }
 
 impl Interpreter for Lines {

@@ -461,12 +461,13 @@ fn after_compaction_the_fields_and_scores_of_two_origins_still_merge() {
 }
 
 #[test]
-fn a_bit_counts_toward_the_memory_limit_with_its_offset() {
+fn a_bit_counts_toward_the_memory_limit_with_its_chunk_and_not_with_its_offset() {
     let cluster = &mut Cluster::with_memory(3, 1, Some(LIMIT_BYTES)).upgraded();
     cut_off(cluster);
     let outcomes =
-        pipeline(cluster, AWAY, (0..20).map(|key| format!("SETBIT@eventual days:{key} 1200000 1")));
-    assert_eq!(outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Done { .. })).count(), 4);
+        pipeline(cluster, AWAY, (0..600).map(|key| format!("SETBIT@eventual days:{key} 1200000 1")));
+    let done = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Done { .. })).count() as u64;
+    assert!((100..LIMIT_BYTES / 1_024).contains(&done) && done < 600, "{done} were done");
 }
 
 #[test]

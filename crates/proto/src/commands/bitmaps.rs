@@ -6,7 +6,7 @@ use super::sets::{read_of_keys, write_to_keys};
 use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::command::Command;
-use crate::limits::MAX_VALUE_BYTES;
+use crate::limits::MAX_STRING_BYTES;
 use crate::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow, Read, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -72,7 +72,7 @@ pub(super) const ROWS: &[Row] = &[
 fn offset(argument: &[u8]) -> Result<u64, Reply> {
     parse_i64(argument)
         .and_then(|bits| u64::try_from(bits).ok())
-        .filter(|bits| bits / 8 < MAX_VALUE_BYTES as u64)
+        .filter(|bits| bits / 8 < MAX_STRING_BYTES as u64)
         .ok_or_else(|| Reply::error("ERR bit offset is not an integer or out of range"))
 }
 

@@ -137,6 +137,11 @@ pub enum HashRead {
 
 impl HashRead {
     pub(super) fn scope(&self) -> ReadScope<'_> {
+        ReadScope::one(self.key())
+    }
+
+    /// The key of the hash.
+    pub fn key(&self) -> &Bytes {
         match self {
             HashRead::Get { key, .. }
             | HashRead::MGet { key, .. }
@@ -150,7 +155,7 @@ impl HashRead {
             | HashRead::ScanNames { key, .. }
             | HashRead::WholeScan { key, .. }
             | HashRead::Ttl { key, .. }
-            | HashRead::RandomField { key, .. } => ReadScope::one(key),
+            | HashRead::RandomField { key, .. } => key,
         }
     }
 

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use node::state_machine::dump;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::database::plain;
+use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::{
     BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
-use storage::state::{Value, decode_item};
+use storage::state::{TextRef, Value, decode_item};
 
 /// A command of a restored collection ends after this many arguments or bytes.
 const COMMAND_ARGUMENTS: usize = 1_000;
@@ -95,10 +96,20 @@ fn score(score: f64) -> Bytes {
     Bytes::copy_from_slice(text.trim_end_matches(".0").as_bytes())
 }
 
+/// A string that is too long for SET gets its length first, and then its chunks.
+fn setting(content: TextRef<'_>) -> Vec<Command> {
+    if let Some(bytes) = content.to_bytes(MAX_VALUE_BYTES) {
+        return vec![("SET", vec![bytes])];
+    }
+    let ranges = [(content.len() - 1, &[0][..])].into_iter().chain(content.runs(0..content.len()));
+    let ranges = ranges.map(|(at, bytes)| ("SETRANGE", vec![text(at), Bytes::copy_from_slice(bytes)]));
+    [("SET", vec![Bytes::new()])].into_iter().chain(ranges).collect()
+}
+
 fn restoring(encoded: &Bytes) -> Option<Vec<Command>> {
     let word = Bytes::copy_from_slice;
     Some(match &decode_item(encoded).ok()?.value {
-        Value::String(content) => vec![("SET", vec![word(content.as_slice())])],
+        Value::String(content) => setting(content.view()),
         Value::List(list) => divided("RPUSH", list.iter().map(|element| [word(element.as_slice())])),
         Value::Set(set) => divided("SADD", set.iter().map(|member| [word(member.as_slice())])),
         Value::Hash(hash) => {

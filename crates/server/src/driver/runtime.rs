@@ -74,6 +74,7 @@ pub(crate) struct Runtime {
     pub negotiator: Negotiator,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
     pub scratch: Vec<u8>,
+    pub data_dir: std::path::PathBuf,
 }
 
 impl Runtime {
@@ -168,6 +169,7 @@ impl Runtime {
                 security,
                 negotiator,
                 scratch: vec![0; SCRATCH_BYTES],
+                data_dir: config.data.clone(),
             })
         };
         make().map_err(|error| ServerError::new(format!("cannot start the node: {error}")))

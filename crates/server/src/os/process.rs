@@ -19,6 +19,7 @@ pub(crate) fn usage() -> Process {
     let (user_s, system_s) = cpu_s();
     Process {
         resident_bytes: super::memory::resident().now_bytes,
+        compactions: crate::workers::compactor::passes(),
         cpu_s: user_s + system_s,
         open_files: std::fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64),
         max_open_files: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),

@@ -7,7 +7,12 @@
 //! Some commands, such as the status or CLIENT LIST, need the whole node. For these the first
 //! thread *borrows* all workers between two turns. Only that thread borrows, so threads cannot
 //! deadlock.
+//!
+//! Between turns, a worker keeps the memory of the process near that of its data (`compactor`,
+//! `backup_files`).
 
+pub(crate) mod backup_files;
+pub(crate) mod compactor;
 mod mailbox;
 mod worker;
 

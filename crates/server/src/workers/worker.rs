@@ -1,5 +1,7 @@
 //! A worker: one core with its Redis clients, and the steps that all threads' turns share.
 
+use super::backup_files::BackupFiles;
+use super::compactor::Compactor;
 use super::mailbox::{Mailbox, ThreadMessage};
 use crate::driver::runtime::Runtime;
 use crate::driver::watchdog::Watched;
@@ -25,6 +27,8 @@ pub(crate) struct Worker {
     pub watched: Watched,
     pub(super) clock: Clock,
     registry: Registry,
+    compactor: Compactor,
+    backup_files: BackupFiles,
 }
 
 impl Worker {
@@ -36,12 +40,28 @@ impl Worker {
         runtime: &Runtime,
     ) -> Worker {
         let (watched, clock) = (Watched::new(runtime.watchdog.clone(), core.layout().me), runtime.clock);
-        Worker { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, watched, clock, registry }
+        let (compactor, backup_files) = (Compactor::default(), BackupFiles::new(runtime.data_dir.clone()));
+        Worker {
+            core: ManuallyDrop::new(core),
+            resp,
+            is_wanted: false,
+            mailbox,
+            watched,
+            clock,
+            registry,
+            compactor,
+            backup_files,
+        }
     }
 
     /// The latest moment at which it needs a turn.
     pub(crate) fn next_deadline(&self) -> Mono {
-        self.resp.next_deadline().into_iter().fold(self.core.next_deadline(), Mono::min)
+        let all = [
+            self.resp.next_deadline(),
+            self.backup_files.next_deadline(),
+            Some(self.compactor.next_deadline()),
+        ];
+        all.into_iter().flatten().fold(self.core.next_deadline(), Mono::min)
     }
 
     /// Handles messages from other threads. Client disconnects come first, so that no message
@@ -142,6 +162,9 @@ impl Worker {
         for (to, note) in self.resp.take_messages() {
             self.mailbox.send(to, ThreadMessage::Note(note));
         }
-        self.resp.flush(&mut self.core, self.clock.now());
+        let now = self.clock.now();
+        self.resp.flush(&mut self.core, now);
+        self.compactor.poll(&mut self.core, now.mono);
+        self.backup_files.poll(&mut self.core, now.mono);
     }
 }

@@ -103,7 +103,7 @@ impl PrivateKey {
         if let Some(item) = item.filter(|item| item.expires_at_ms().is_none_or(|at_ms| at_ms > now_ms)) {
             state.put(&self.key, item.clone());
         }
-        (execute(&mut state, command), state.get(&self.key).cloned())
+        (execute(&mut state, command), state.get(&self.key).map(|item| item.to_item()))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Splits a slot into pieces, and reassembles it.
 //!
 //! The first piece starts with the slot's newest deletion (u64, little-endian). The records of its
-//! items follow in the slot's order (`state::item`), continuing across pieces. A record is never
+//! items follow in the slot's order (`state::item_encoding`), continuing across pieces. A record is never
 //! split. A large collection consists of many records, so its pieces are bounded too.
 //!
 //! Invariant: the same content is always split in the same way, so its pieces are identical on
@@ -165,7 +165,7 @@ impl SlotBuilder {
                 self.last_key == Some(key.clone())
                     && self.state.edit(&key, |known| known.extend(item)) == Some(true)
             } else {
-                slot_of(&key) == self.slot && self.state.put(&key, item).is_none()
+                slot_of(&key) == self.slot && self.state.put(&key, item)
             };
             if !taken {
                 return Err(AssembleError::Malformed);
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn continuation_must_follow_its_collection() {
-        let record = |key: &[u8], item: &Item, from: usize| {
+        let record = |key: &[u8], item: crate::state::ItemRef<'_>, from: usize| {
             let mut out = BytesMut::new();
             let next = encode_record(&mut out, key, item, from);
             (out.freeze(), next)

@@ -10,9 +10,18 @@ use std::ops::{AddAssign, SubAssign};
 const ARC_BYTES: usize = 2 * size_of::<usize>();
 
 /// The size of the block that the allocator returns for this many bytes. Like mimalloc, it has four
-/// size classes for each power of two.
+/// size classes for each power of two, until they are 64 KiB apart.
+#[inline]
 pub(super) fn block_bytes(bytes: usize) -> usize {
-    bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16))
+    let step = (bytes.next_power_of_two() / 8).clamp(16, 64 * 1024);
+    (bytes + step - 1) & !(step - 1)
+}
+
+/// The allocated size of this many bytes of records, with their share of the free room in pages.
+/// Unlike the size of the pages themselves, it shrinks with every removal.
+#[inline]
+pub(super) fn in_pages(bytes: usize) -> u64 {
+    (bytes + bytes.div_ceil(8)) as u64
 }
 
 /// The allocated size of an `Arc<T>`.

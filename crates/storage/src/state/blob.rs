@@ -5,6 +5,8 @@
 //! `INLINE_BYTES` are stored inline (counters, flags, most keys). Longer content is one exact-size,
 //! reference-counted allocation, so cloning a slot or serving a read does not copy it.
 
+use super::allocation::block_bytes;
+use super::compaction::Effort;
 use super::weight;
 use bytes::Bytes;
 use std::fmt;
@@ -45,15 +47,14 @@ impl Blob {
         }
     }
 
-    /// Replaces the content. Reuses the allocation if it has the same size and is not shared.
-    pub(super) fn assign(&mut self, content: &[u8]) {
-        if let Form::Shared { bytes, marked: false } = &mut self.0
-            && bytes.len() == content.len()
-            && let Some(bytes) = Arc::get_mut(bytes)
+    /// Moves the content to a new allocation, unless it is shared (`compaction`).
+    pub(super) fn relocate(&mut self, effort: &mut Effort) {
+        if let Form::Shared { bytes, .. } = &mut self.0
+            && Arc::strong_count(bytes) == 1
+            && effort.moves(bytes.len())
         {
-            return bytes.copy_from_slice(content);
+            *bytes = Arc::from(&bytes[..]);
         }
-        *self = Blob::from(content);
     }
 
     /// A flag bit that the owner of the blob can use, to save space in its own type.
@@ -96,7 +97,7 @@ impl Blob {
 
     /// The same for content of this length.
     pub(super) fn allocated_bytes_for(length: usize) -> u64 {
-        if length <= INLINE_BYTES { 0 } else { (length as u64 + 16).next_multiple_of(16) }
+        if length <= INLINE_BYTES { 0 } else { block_bytes(length + 16) as u64 }
     }
 }
 

@@ -14,12 +14,12 @@ impl ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
         let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
-        (excerpt.shared_names, excerpt.orders_fields) = (SharedNames::off(), self.orders_fields);
+        (excerpt.shared_names, excerpt.uses_later_kinds) = (SharedNames::off(), self.uses_later_kinds);
         (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
             if let Some(item) = self.get(key) {
-                excerpt.put_with_past(key, item.clone());
+                excerpt.put_with_past(key, item.to_item());
             }
         }
         excerpt

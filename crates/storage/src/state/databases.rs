@@ -1,6 +1,6 @@
 //! Per-database views of a shard's keys (`proto::database`).
 
-use super::{Item, ShardState};
+use super::{ItemRef, ShardState};
 use proto::database::Database;
 use proto::ids::Slot;
 
@@ -47,7 +47,7 @@ impl ShardState {
     }
 
     /// The keys of a database in this shard, with their items.
-    pub fn iter_database(&self, database: Database) -> impl Iterator<Item = (&[u8], &Item)> {
+    pub fn iter_database(&self, database: Database) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
         self.slots_of(database)
             .flat_map(|slot| self.iter_slot(slot))
             .filter(move |(key, _)| Database::of(key) == database)

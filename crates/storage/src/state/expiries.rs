@@ -10,13 +10,11 @@
 //! those at or before `passed_ms`, and `ahead` counts the others. In the index of an overlay, only
 //! the counts are complete ([`Expiries::counts`]).
 
+use super::compaction::Effort;
+use super::expiry_pages::{Due, ExpiryPages};
+use super::page_tree::Pages;
+use super::{allocation, weight};
 use std::collections::BTreeMap;
-
-/// An expiry in milliseconds, a slot, and a position in the slot.
-pub(super) type Due = (u64, u16, u64);
-
-/// The memory of one expiry in the index.
-const EXPIRY_BYTES: u64 = 40;
 
 /// The expired items that a slot still has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,9 +24,9 @@ struct Overdue {
 }
 
 /// See the module documentation.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Expiries {
-    keys: BTreeMap<Due, u32>,
+    keys: ExpiryPages,
     overdue: BTreeMap<u16, Overdue>,
     overdue_len: usize,
     passed_ms: u64,
@@ -38,15 +36,26 @@ pub(super) struct Expiries {
 }
 
 impl Expiries {
+    /// What the expiries add to the weight of their shard.
     pub(super) fn bytes(&self) -> u64 {
-        self.keys.len() as u64 * EXPIRY_BYTES
+        self.keys.len() as u64 * weight::EXPIRY
+    }
+
+    /// The memory of the expiries, here and in the records of their keys.
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.keys.allocated_bytes() + self.keys.len() as u64 * allocation::in_pages(size_of::<u64>())
+    }
+
+    /// See [`ExpiryPages::relocate`].
+    pub(super) fn relocate(&mut self, index: usize, effort: &mut Effort) -> Option<usize> {
+        self.keys.relocate(index, effort)
     }
 
     /// Adds a key.
     pub(super) fn insert(&mut self, due: Due) {
-        *self.keys.entry(due).or_default() += 1;
+        self.keys.insert(due);
         if due.0 <= self.passed_ms {
-            self.note_overdue(due, 1);
+            self.note_overdue(due);
         } else {
             self.ahead = (self.ahead.0 + 1, self.ahead.1 + u128::from(due.0));
         }
@@ -55,17 +64,12 @@ impl Expiries {
     /// Returns a copy without `keys`, for an overlay. Its cost is independent of the number of
     /// expiring keys.
     pub(super) fn counts(&self) -> Expiries {
-        Expiries { keys: BTreeMap::new(), overdue: self.overdue.clone(), ..*self }
+        Expiries { keys: ExpiryPages::default(), overdue: self.overdue.clone(), ..*self }
     }
 
     /// Removes a key that was added, here or before [`Expiries::counts`].
     pub(super) fn remove(&mut self, due: Due) {
-        if let Some(keys) = self.keys.get_mut(&due) {
-            *keys -= 1;
-            if *keys == 0 {
-                self.keys.remove(&due);
-            }
-        }
+        self.keys.remove(due);
         if due.0 > self.passed_ms {
             self.ahead = (self.ahead.0 - 1, self.ahead.1 - u128::from(due.0));
         } else if let Some(slot) = self.overdue.get_mut(&due.1) {
@@ -77,11 +81,11 @@ impl Expiries {
         }
     }
 
-    fn note_overdue(&mut self, due: Due, keys: usize) {
+    fn note_overdue(&mut self, due: Due) {
         let slot = self.overdue.entry(due.1).or_default();
-        slot.keys += keys;
+        slot.keys += 1;
         slot.latest_ms = slot.latest_ms.max(due.0);
-        self.overdue_len += keys;
+        self.overdue_len += 1;
     }
 
     /// Advances the time to this millisecond.
@@ -91,11 +95,9 @@ impl Expiries {
             return;
         }
         let keys = std::mem::take(&mut self.keys);
-        let newly_due = keys.range((from_ms + 1, 0, 0)..=(to_ms, u16::MAX, u64::MAX));
-        for (due, count) in newly_due {
-            self.note_overdue(*due, *count as usize);
-            self.ahead.0 -= *count as usize;
-            self.ahead.1 -= u128::from(due.0) * u128::from(*count);
+        for due in keys.range(keys.count_by(from_ms)..keys.count_by(to_ms)) {
+            self.note_overdue(due);
+            self.ahead = (self.ahead.0 - 1, self.ahead.1 - u128::from(due.0));
         }
         self.keys = keys;
     }
@@ -104,13 +106,13 @@ impl Expiries {
     #[inline]
     fn next_ms_after(&self, ms: u64) -> Option<u64> {
         // Nearly always no item is overdue, and the first expiry of all is the next one.
-        let first = self.keys.first_key_value().map(|((at, ..), _)| *at)?;
+        let first = self.keys.first()?.0;
         if first > ms { Some(first) } else { self.search_after(ms) }
     }
 
     #[cold]
     fn search_after(&self, ms: u64) -> Option<u64> {
-        self.keys.range((ms.checked_add(1)?, 0, 0)..).next().map(|((at, ..), _)| *at)
+        self.keys.range(self.keys.count_by(ms)..usize::MAX).next().map(|due| due.0)
     }
 
     /// The number of keys with a future expiry, and the sum of those expiries.
@@ -125,12 +127,12 @@ impl Expiries {
 
     /// How many items have an expiry up to this millisecond, counted up to `limit`.
     pub(super) fn count_by(&self, ms: u64, limit: usize) -> usize {
-        self.keys.range(..=(ms, u16::MAX, u64::MAX)).take(limit).count()
+        self.keys.count_by(ms).min(limit)
     }
 
     /// The expiries up to this millisecond.
     pub(super) fn due_by(&self, ms: u64) -> impl Iterator<Item = Due> + '_ {
-        self.keys.range(..=(ms, u16::MAX, u64::MAX)).map(|(due, _)| *due)
+        self.keys.range(0..usize::MAX).take_while(move |due| due.0 <= ms)
     }
 
     /// How many items are overdue.
@@ -150,19 +152,20 @@ impl Expiries {
 
     /// The expiries that are not overdue yet and come by this millisecond, in their order.
     pub(super) fn coming_by(&self, ms: u64) -> impl Iterator<Item = Due> {
-        let ahead = self.keys.range((self.passed_ms.saturating_add(1), 0, 0)..).map(|(due, _)| *due);
+        let ahead = self.keys.range(self.keys.count_by(self.passed_ms)..usize::MAX);
         ahead.take_while(move |due| due.0 <= ms)
     }
 
     /// The first expiry among all overdue items.
     pub(super) fn first_overdue(&self) -> Option<Due> {
-        self.keys.first_key_value().map(|(due, _)| *due).filter(|due| due.0 <= self.passed_ms)
+        self.keys.first().filter(|due| due.0 <= self.passed_ms)
     }
 
-    /// Empties the index, and returns the expiries so that they can be freed later.
-    pub(super) fn take(&mut self) -> BTreeMap<Due, u32> {
+    /// Empties the index, and returns the number of expiries and their pages, to be freed later.
+    pub(super) fn take(&mut self) -> (usize, Pages<()>) {
         let passed_ms = self.passed_ms;
-        std::mem::replace(self, Expiries { passed_ms, ..Expiries::default() }).keys
+        let keys = std::mem::replace(self, Expiries { passed_ms, ..Expiries::default() }).keys;
+        (keys.len(), keys.into_pages())
     }
 
     #[cfg(test)]
@@ -175,7 +178,11 @@ impl Expiries {
 impl Expiries {
     /// `rebuilt` is a new index of the shard's items.
     pub(super) fn check_invariants(&self, rebuilt: &Expiries) {
-        assert!(self.keys == rebuilt.keys, "the expiry index differs from the items");
+        let all = 0..usize::MAX;
+        assert!(
+            self.keys.range(all.clone()).eq(rebuilt.keys.range(all)),
+            "the expiry index differs from the items"
+        );
         assert!(self.ahead == rebuilt.ahead, "the future expiries are miscounted");
         assert_eq!(self.overdue_len, rebuilt.overdue_len, "the overdue items are miscounted");
         for (slot, overdue) in &rebuilt.overdue {
@@ -197,7 +204,7 @@ mod tests {
         }
         assert_eq!(
             (expiries.count_by(20, 9), expiries.count_by(20, 2), expiries.next_ms()),
-            (3, 2, Some(10))
+            (4, 2, Some(10))
         );
         expiries.pass(9);
         assert_eq!((expiries.overdue_len(), expiries.first_overdue()), (0, None));

@@ -6,8 +6,7 @@
 //! Invariant: the index contains each hash with an expiring field once, under its earliest expiry.
 //! An overlay starts with an empty index.
 
-use super::Item;
-use super::{Blob, Collection, Expired, Hash, ShardState};
+use super::{Blob, Collection, Expired, Hash, ItemRef, ShardState};
 use proto::hlc::Timestamp;
 use std::collections::BTreeSet;
 
@@ -17,6 +16,7 @@ pub(super) struct FieldExpiries(BTreeSet<(u64, Blob)>);
 
 impl FieldExpiries {
     /// Updates the index after the earliest field expiry of a key may have changed.
+    #[inline]
     pub(super) fn moved(&mut self, key: &[u8], from_ms: Option<u64>, to_ms: Option<u64>) {
         if from_ms == to_ms {
             return;
@@ -53,7 +53,8 @@ impl ShardState {
 
     /// Removes the expired fields of one key.
     pub fn sweep_fields_of(&mut self, key: &[u8]) {
-        if self.get(key).and_then(Item::field_expiry_ms).is_some_and(|at_ms| at_ms <= self.last.wall_ms()) {
+        if self.get(key).and_then(ItemRef::field_expiry_ms).is_some_and(|at_ms| at_ms <= self.last.wall_ms())
+        {
             self.remove_fields(&[Blob::from(key)], self.last, usize::MAX);
         }
     }
@@ -62,7 +63,7 @@ impl ShardState {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(&Item { version, past, .. }) = self.get(key).filter(|_| limit > 0) else {
+            let Some(ItemRef { version, past, .. }) = self.get(key).filter(|_| limit > 0) else {
                 continue;
             };
             self.edit(key, at, |value| {

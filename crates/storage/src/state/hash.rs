@@ -9,10 +9,11 @@
 //!
 //! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
-use super::elements::{Element, Field};
+use super::compaction::Effort;
+use super::elements::{Field, Pair};
 use super::lazy_free::IncrementalFree;
 use super::packed::Packed;
-use super::pairs::{Pair, Pairs};
+use super::pairs::Pairs;
 use super::piece::Piece;
 use super::sorted_set::SortedSet;
 use super::{allocation, weight};
@@ -49,7 +50,16 @@ impl Default for Hash {
 impl Hash {
     /// An empty hash that keeps the insertion order of its fields.
     pub(super) fn ordered() -> Hash {
-        Hash(Form::Lasting(Pairs::Packed(Packed::ordered())))
+        Hash::of_packed(Packed::ordered())
+    }
+
+    pub(super) fn of_packed(fields: Packed<Field>) -> Hash {
+        Hash(Form::Lasting(Pairs::Packed(fields)))
+    }
+
+    #[inline]
+    pub(super) fn has_expiries(&self) -> bool {
+        self.expiries().is_some()
     }
 
     pub(super) fn is_ordered(&self) -> bool {
@@ -171,11 +181,10 @@ impl Hash {
     }
 
     /// Appends a decoded field with its expiry. Returns `false` if it cannot follow the others.
-    pub(super) fn push(&mut self, (field, expiry_ms): (Field, Option<u64>)) -> bool {
-        let expiry = expiry_ms.map(|at_ms| (field.name().clone(), at_ms));
+    pub(super) fn push(&mut self, (field, expiry_ms): (Pair<'_>, Option<u64>)) -> bool {
         let is_in_order = self.fields_mut().push(field);
-        if let Some((name, at_ms)) = expiry {
-            self.expire(name.as_slice(), at_ms);
+        if let Some(at_ms) = expiry_ms {
+            self.expire(field.name.as_slice(), at_ms);
         }
         is_in_order
     }
@@ -201,6 +210,19 @@ impl Hash {
     pub(super) fn unpacking_bytes(&self, fields: usize, bytes: usize) -> u64 {
         self.fields().packed().map_or(0, |packed| packed.unpacking_bytes(fields, bytes))
             + self.expiries().map_or(0, |all| all.unpacking_bytes(fields, bytes))
+    }
+
+    /// See `Value::relocate`. The expiries follow the fields.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        let Expiring { fields, expiries } = match &mut self.0 {
+            Form::Lasting(fields) => return fields.relocate(from, effort),
+            Form::Expiring(expiring) => Arc::get_mut(expiring)?,
+        };
+        let len = fields.len();
+        match from.checked_sub(len) {
+            None => fields.relocate(from, effort).or(Some(len)),
+            Some(from) => expiries.relocate(from, effort).map(|next| len + next),
+        }
     }
 
     /// Returns the tree nodes for lazy freeing, unless something else still holds them.

@@ -26,8 +26,8 @@ impl ShardState {
             content.check_invariants();
             for (position, key, item) in content.iter_from(0) {
                 assert!(super::slot_of(key) == slot, "a key is stored in the wrong slot");
-                item.value.check_invariants();
-                held.extend(held_by(&item.value));
+                item.value.open().check_invariants();
+                held.extend(held_by(item.value));
                 field_expiries.moved(key, None, item.field_expiry_ms());
                 if let Some(at) = item.expires_at_ms() {
                     expiry.insert((at, slot.0, position));

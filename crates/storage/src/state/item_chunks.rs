@@ -1,8 +1,10 @@
 //! Encodes and decodes items in chunks, so that no step takes long however large an item is.
 //!
-//! A chunk is a sequence of records without keys (`item`). It may hold several items.
+//! A chunk is a sequence of records without keys (`item_encoding`). It may hold several items.
 
-use super::item::{Item, ItemError, decode_record, encode_record};
+use super::item::Item;
+use super::item_decoding::{ItemError, decode_record};
+use super::item_encoding::encode_record;
 use bytes::BytesMut;
 
 /// Appends at least one record of an item, beginning with the element at `offset`, until `out` has

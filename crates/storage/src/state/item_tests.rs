@@ -18,7 +18,7 @@ fn with_past(mut item: Item, past: Past) -> Item {
 }
 
 fn samples() -> Vec<(Vec<u8>, Item)> {
-    let string = |content: &[u8]| Value::String(Blob::from(content));
+    let string = |content: &[u8]| Value::string(content);
     vec![
         (b"k".to_vec(), Item::string(b"v", Timestamp(7))),
         (b"".to_vec(), Item::new(string(b""), Timestamp(u64::MAX), Some(u64::MAX))),
@@ -44,7 +44,7 @@ fn items_survive_and_their_digest_is_the_hash_of_their_bytes() {
 
 #[test]
 fn the_bytes_of_format_1_are_fixed() {
-    let item = Item::new(Value::String(Blob::from(&b"val"[..])), Timestamp(0x0102), Some(0x0304));
+    let item = Item::new(Value::string(&b"val"[..]), Timestamp(0x0102), Some(0x0304));
     let expected = b"\x01\x01\x01\x02\x01\0\0\0\0\0\0\x04\x03\0\0\0\0\0\0\x01\0\0\0k\x03\0\0\0val";
     assert_eq!(&encoded(b"k", &item)[..], expected);
 }
@@ -111,7 +111,7 @@ const STREAM: &str = "0106000201000000000000010000006b05000000010500000000000000
 
 #[test]
 fn truncated_records_and_invalid_headers_are_rejected() {
-    let bytes = encoded(b"key", &Item::new(Value::String(Blob::from(&b"value"[..])), Timestamp(9), Some(8)));
+    let bytes = encoded(b"key", &Item::new(Value::string(&b"value"[..]), Timestamp(9), Some(8)));
     for length in 0..bytes.len() {
         assert_eq!(decode_record(&mut &bytes[..length]), Err(ItemError::Length));
     }

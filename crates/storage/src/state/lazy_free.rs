@@ -9,16 +9,17 @@
 //! The queue is not part of the state and affects no digest, snapshot or reply. Its approximate
 //! size counts as used memory until it is freed.
 
-use super::expiries::Due;
-use super::item::Item;
+use super::item_pages::Held;
+use super::page_tree::Pages;
 use super::sequence::Nodes;
 use super::slot::SlotState;
 use super::value::Value;
-use std::collections::{BTreeMap, VecDeque};
+use super::value_ref::ValueRef;
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-/// A collection with fewer elements is freed at once.
+/// A value with fewer elements or chunks is freed at once.
 const SMALL_ELEMENTS: usize = 1_024;
 
 /// Memory that can be freed in parts.
@@ -34,11 +35,9 @@ impl<T: Clone + Send + Sync + 'static> IncrementalFree for Nodes<T> {
 }
 
 enum Part {
-    Slot(Box<SlotState>),
-    Items(Box<dyn Iterator<Item = Item> + Send>),
+    Items(Pages<Held>),
     Value(Value),
     Nodes(Box<dyn IncrementalFree>),
-    Expiries(BTreeMap<Due, u32>),
 }
 
 struct QueueEntry {
@@ -89,9 +88,10 @@ impl LazyFree {
 
     /// Queues a reference to a value that is about to be deleted or replaced, if freeing it would
     /// be slow.
-    pub fn take_value(&mut self, value: &Value) {
-        if value.elements() >= SMALL_ELEMENTS {
-            self.push(Part::Value(value.clone()), value.allocated_bytes(), value.elements());
+    #[inline]
+    pub fn take_value<'a>(&mut self, value: impl Into<ValueRef<'a>>) {
+        if let Some(value) = value.into().outside_page().filter(|value| value.parts() >= SMALL_ELEMENTS) {
+            self.push(Part::Value(value.clone()), value.allocated_bytes(), value.parts());
         }
     }
 
@@ -100,14 +100,13 @@ impl LazyFree {
         // A slot that is empty, or that something else still holds, takes no time to drop.
         if let Some(slot) = Arc::into_inner(slot).filter(|slot| !slot.is_empty()) {
             let (bytes, items) = (slot.sizes().allocated, slot.len());
-            self.push(Part::Slot(Box::new(slot)), bytes, items);
+            self.push(Part::Items(slot.into_pages()), bytes, items);
         }
     }
 
-    pub(super) fn take_expiries(&mut self, expiries: BTreeMap<Due, u32>) {
-        if !expiries.is_empty() {
-            let steps = expiries.len();
-            self.push(Part::Expiries(expiries), 0, steps);
+    pub(super) fn take_expiries(&mut self, (len, expiries): (usize, Pages<()>)) {
+        if len > 0 {
+            self.push(Part::Nodes(Box::new(expiries)), 0, len);
         }
     }
 
@@ -146,28 +145,19 @@ impl QueueEntry {
             let Some(part) = self.parts.pop() else { return };
             *steps -= 1;
             match part {
-                Part::Slot(slot) => self.parts.push(Part::Items(slot.into_items())),
-                Part::Items(mut items) => {
-                    let Some(item) = items.next() else { continue };
-                    self.parts.push(Part::Items(items));
-                    if item.value.elements() >= SMALL_ELEMENTS {
-                        self.parts.push(Part::Value(item.value));
-                    } else {
-                        *steps = steps.saturating_sub(item.value.elements());
-                    }
+                Part::Items(mut pages) => {
+                    let Some((items, held)) = pages.free_one() else { continue };
+                    self.parts.push(Part::Items(pages));
+                    *steps = steps.saturating_sub(items);
+                    self.parts.extend(held.into_iter().map(|held| Part::Value(held.into_value())));
+                }
+                Part::Value(value) if value.parts() < SMALL_ELEMENTS => {
+                    *steps = steps.saturating_sub(value.parts())
                 }
                 Part::Value(value) => self.parts.extend(value.dismantle().into_iter().map(Part::Nodes)),
                 Part::Nodes(mut nodes) => {
                     if !nodes.free(steps) {
                         self.parts.push(Part::Nodes(nodes));
-                    }
-                }
-                Part::Expiries(mut expiries) => {
-                    while *steps > 0 && expiries.pop_first().is_some() {
-                        *steps -= 1;
-                    }
-                    if !expiries.is_empty() {
-                        self.parts.push(Part::Expiries(expiries));
                     }
                 }
             }

@@ -5,6 +5,7 @@
 //! An element is encoded like a value: u32 le n, then n bytes.
 
 use super::blob::Blob;
+use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use super::list_leaf::ListLeaf;
 use super::piece::Piece;
@@ -154,6 +155,11 @@ impl List {
     pub fn retain(&mut self, range: Range<usize>) {
         self.pop(ListEnd::Back, self.len() - range.end);
         self.pop(ListEnd::Front, range.start);
+    }
+
+    /// See `Value::relocate`.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        self.0.relocate(from, effort)
     }
 
     /// Returns the tree nodes for lazy freeing.

@@ -6,6 +6,7 @@
 use super::allocation::block_bytes;
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
+use super::compaction::{Effort, relocate_vec};
 use super::either::Either;
 use super::fingerprint::{Fingerprint, Run};
 use super::piece::Piece;
@@ -151,6 +152,16 @@ impl Leaf for ListLeaf {
 
     fn remove(&mut self, range: Range<usize>) {
         if range.len() == self.len() { *self = ListLeaf::default() } else { self.replace(range, None) }
+    }
+
+    fn relocate(&mut self, effort: &mut Effort) {
+        match &mut self.content {
+            Content::Packed(bytes) => {
+                effort.spend(bytes.len());
+                relocate_vec(bytes);
+            }
+            Content::Long(blob) => blob.relocate(effort),
+        }
     }
 
     fn can_absorb(&self, next: &ListLeaf) -> bool {

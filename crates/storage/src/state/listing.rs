@@ -1,18 +1,18 @@
 //! Lists a shard's keys: all of them, a batch of a scan, or a random one.
 
-use super::{Cursor, Item, ShardState, cursor};
+use super::{Cursor, ItemRef, ShardState, cursor};
 use proto::database::Database;
 use proto::ids::Slot;
 
 impl ShardState {
     /// Every key with its item, in the order of slots and positions.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Item)> {
-        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(item))
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(*item))
     }
 
     /// Every key of one slot with its item.
-    pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], &Item)> {
-        self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(item))
+    pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(*item))
     }
 
     /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
@@ -27,7 +27,7 @@ impl ShardState {
         from: Cursor,
         count: usize,
         max_bytes: usize,
-    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+    ) -> (Vec<(&[u8], ItemRef<'_>)>, Option<Cursor>) {
         self.scan_in(Some(database), from, count, max_bytes)
     }
 
@@ -38,7 +38,7 @@ impl ShardState {
         from: Cursor,
         count: usize,
         max_bytes: usize,
-    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+    ) -> (Vec<(&[u8], ItemRef<'_>)>, Option<Cursor>) {
         // Database 0 spans all slots.
         let database = only.unwrap_or(Database::MAIN);
         let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);

@@ -23,12 +23,16 @@
 mod allocation;
 mod blob;
 mod cell;
+mod chunks;
+mod compaction;
 mod copies;
 mod cursor;
 mod databases;
 mod either;
+mod element_tree;
 mod elements;
 mod expiries;
+mod expiry_pages;
 mod field_expiries;
 mod fingerprint;
 mod hash;
@@ -37,17 +41,25 @@ mod insertion_order;
 mod invariants;
 mod item;
 mod item_chunks;
+mod item_decoding;
+mod item_encoding;
+mod item_pages;
 #[cfg(test)]
 mod item_tests;
-mod item_trie;
 mod lazy_free;
 mod list;
 mod list_leaf;
 mod listing;
+#[cfg(test)]
+mod models;
 mod overdue;
 mod packed;
 #[cfg(test)]
 mod packed_tests;
+mod page;
+#[cfg(test)]
+mod page_tests;
+mod page_tree;
 mod pairs;
 mod past;
 mod piece;
@@ -67,17 +79,26 @@ mod stream_entry;
 mod stream_group;
 mod stream_leaf;
 mod stream_part;
+mod text;
+mod text_editor;
+#[cfg(test)]
+mod text_tests;
 mod value;
+mod value_ref;
 mod weight;
 
 pub use blob::Blob;
+pub use chunks::CHUNK_BYTES;
+pub use compaction::Place;
 pub use cursor::Cursor;
+pub use elements::Pair;
 pub use hash::Hash;
-pub use item::{Item, ItemError, Record, decode_item, decode_record, encode_item, encode_record};
+pub use item::{Item, ItemRef};
 pub use item_chunks::{decode_chunk, encode_chunk};
+pub use item_decoding::{ItemError, Record, decode_item, decode_record};
+pub use item_encoding::{encode_item, encode_record};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd};
-pub use pairs::Pair;
 pub use past::Past;
 pub use piece::Piece;
 pub use prefetch::prefetch;
@@ -88,7 +109,10 @@ pub use sorted_set::{Ranked, SortedSet};
 pub use stream::{Counters, Stream};
 pub use stream_entry::{Entry, EntryView};
 pub use stream_group::{Consumer, Group, PendingEntry};
+pub use text::{Text, TextRef};
+pub use text_editor::TextEditor;
 pub use value::{Collection, Value};
+pub use value_ref::ValueRef;
 
 use allocation::Sizes;
 use expiries::Expiries;
@@ -148,9 +172,8 @@ pub struct ShardState {
     is_sparse: bool,
     /// Whether new values get a time of birth. Logs of earlier releases produce none.
     records_births: bool,
-    /// Whether new hashes keep the insertion order of their fields. Logs of earlier releases
-    /// produce none.
-    orders_fields: bool,
+    /// See [`ShardState::use_later_kinds`].
+    uses_later_kinds: bool,
 }
 
 impl ShardState {
@@ -169,7 +192,7 @@ impl ShardState {
             lazy_free: LazyFree::default(),
             is_sparse: false,
             records_births: false,
-            orders_fields: false,
+            uses_later_kinds: false,
         }
     }
 
@@ -178,14 +201,15 @@ impl ShardState {
         self.records_births = true;
     }
 
-    /// Makes all hashes that are created from now on keep the insertion order of their fields.
-    pub fn order_fields(&mut self) {
-        self.orders_fields = true;
+    /// Makes writes produce the kinds of items that logs of peer protocol 13 never do: hashes that
+    /// keep the insertion order of their fields, and long strings (`text`).
+    pub fn use_later_kinds(&mut self) {
+        self.uses_later_kinds = true;
     }
 
-    /// Whether new hashes keep the insertion order of their fields.
-    pub fn orders_fields(&self) -> bool {
-        self.orders_fields
+    /// Whether [`ShardState::use_later_kinds`] was called.
+    pub fn uses_later_kinds(&self) -> bool {
+        self.uses_later_kinds
     }
 
     /// Whether [`ShardState::record_births`] was called.
@@ -208,9 +232,10 @@ impl ShardState {
     }
 
     /// Stores a copy of an item as it is at this state's time, that is, without what has expired.
-    pub fn load(&mut self, key: &[u8], item: Item) {
-        if !self.is_overdue(&item) {
-            self.put(key, item);
+    pub fn load(&mut self, key: &[u8], mut item: Item) {
+        if !self.is_overdue(item.view()) {
+            item.past = self.birth(item.version);
+            self.put_with_past(key, item);
             self.sweep_fields(usize::MAX);
         }
     }
@@ -262,7 +287,7 @@ impl ShardState {
 
     /// The memory that the data occupies on this node. Applying an entry must not depend on it.
     pub fn allocated_bytes(&self) -> u64 {
-        self.sizes.allocated + self.expiry.bytes()
+        self.sizes.allocated + self.expiry.allocated_bytes()
     }
 
     /// Memory that the state no longer needs and that is not yet freed.
@@ -288,16 +313,16 @@ impl ShardState {
     }
 
     /// The item of a key, as of the last applied entry.
-    pub fn get(&self, key: &[u8]) -> Option<&Item> {
-        self.slot(slot_of(key)).get(key).filter(|item| !self.is_overdue(item))
+    pub fn get(&self, key: &[u8]) -> Option<ItemRef<'_>> {
+        self.stored(key).filter(|item| !self.is_overdue(*item))
     }
 
     /// The item of a key, even if it is overdue.
-    pub fn stored(&self, key: &[u8]) -> Option<&Item> {
+    pub fn stored(&self, key: &[u8]) -> Option<ItemRef<'_>> {
         self.slot(slot_of(key)).get(key)
     }
 
-    fn is_overdue(&self, item: &Item) -> bool {
+    fn is_overdue(&self, item: ItemRef<'_>) -> bool {
         item.expires_at_ms().is_some_and(|at| at <= self.last.wall_ms())
     }
 
@@ -324,16 +349,18 @@ impl ShardState {
         self.slot(slot).newest_deletion().max(overdue.unwrap_or_default())
     }
 
-    /// Stores a new value, and returns the item that it replaces. Copies the key.
-    pub fn put(&mut self, key: &[u8], mut item: Item) -> Option<Item> {
+    /// Stores a new value. Copies the key.
+    pub fn put(&mut self, key: &[u8], mut item: Item) {
         item.past = self.birth(item.version);
-        self.put_with_past(key, item)
+        lengthen(&mut item.value, self.uses_later_kinds);
+        self.put_with_past(key, item);
     }
 
     /// Stores the next version of a key's value, which keeps its time of birth.
     pub fn put_changed(&mut self, key: &[u8], mut item: Item) {
         let old = self.records_births.then(|| self.get(key)).flatten();
         item.past = old.map_or_else(|| self.birth(item.version), |old| old.past.after_write());
+        lengthen(&mut item.value, self.uses_later_kinds);
         self.put_with_past(key, item);
     }
 
@@ -346,49 +373,46 @@ impl ShardState {
         }
     }
 
-    /// Restores [`Item::modified_at`] of a stream that was just replaced by an equivalent copy.
+    /// Restores [`ItemRef::modified_at`] of a stream that was just replaced by an equivalent copy.
     pub fn set_modified_at(&mut self, key: &[u8], version: Timestamp) {
         let index = self.index(slot_of(key));
         Arc::make_mut(&mut self.slots[index]).edit(key, |item| item.set_modified_at(version));
     }
 
-    /// Stores an item exactly as it is, and returns the one that it replaces.
-    pub fn put_with_past(&mut self, key: &[u8], mut item: Item) -> Option<Item> {
-        self.settle(key);
+    /// Stores an item exactly as it is.
+    pub fn put_with_past(&mut self, key: &[u8], mut item: Item) {
         self.shared_names.hold(key, &mut item.value);
-        let slot = slot_of(key);
-        let index = self.index(slot);
-        let (expires_at_ms, field_expiry_ms) = (item.expires_at_ms(), item.field_expiry_ms());
-        let content = Arc::make_mut(&mut self.slots[index]);
-        self.sizes -= content.sizes();
-        let old = content.put(key, item);
-        self.sizes += content.sizes();
-        self.len += usize::from(old.is_none());
-        self.field_expiries.moved(key, old.as_ref().and_then(Item::field_expiry_ms), field_expiry_ms);
-        let old_expiry = old.as_ref().and_then(Item::expires_at_ms);
-        if old_expiry != expires_at_ms {
-            self.forget_expiry(slot, key, old_expiry);
-            if let Some(at) = expires_at_ms {
-                self.expiry.insert((at, slot.0, slot::position_of(key)));
-            }
-        }
-        if let Some(old) = &old {
-            self.shared_names.release(held_by(&old.value));
-            self.lazy_free.take_value(&old.value);
-        }
-        old
+        self.store(key, item.view());
     }
 
-    /// Like [`ShardState::put`] of a string without expiry, and cheaper where it replaces one.
-    pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
-        let (index, past) = (self.index(slot_of(key)), self.birth(at));
+    /// Like [`ShardState::put`] of a string, without an allocation for a short one.
+    pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp, expires_at_ms: Option<u64>) {
+        let is_long = self.uses_later_kinds && value.len() > CHUNK_BYTES;
+        let long = is_long.then(|| Value::String(Text::long(value)));
+        let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
+        self.store(key, ItemRef::new(value, at, expires_at_ms, self.birth(at)));
+    }
+
+    fn store(&mut self, key: &[u8], item: ItemRef<'_>) {
+        self.settle(key);
+        let slot = slot_of(key);
+        let index = self.index(slot);
         let content = Arc::make_mut(&mut self.slots[index]);
-        let before = content.sizes();
-        if content.overwrite(key, value, at, past) {
-            self.sizes -= before;
-            self.sizes += content.sizes();
-        } else {
-            self.put(key, Item::string(value, at));
+        self.sizes -= content.sizes();
+        let old = content.replace(key, item, |old| {
+            self.shared_names.release(held_by(old.value));
+            self.lazy_free.take_value(old.value);
+            (old.expires_at_ms(), old.field_expiry_ms())
+        });
+        self.sizes += content.sizes();
+        self.len += usize::from(old.is_none());
+        let (old_expiry, old_field_expiry) = old.unwrap_or_default();
+        self.field_expiries.moved(key, old_field_expiry, item.field_expiry_ms());
+        if old_expiry != item.expires_at_ms() {
+            self.forget_expiry(slot, key, old_expiry);
+            if let Some(at) = item.expires_at_ms() {
+                self.expiry.insert((at, slot.0, slot::position_of(key)));
+            }
         }
     }
 
@@ -406,14 +430,15 @@ impl ShardState {
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
         let (result, emptied) = content.edit(key, |item| {
-            let (before_ms, modified_at) = (item.field_expiry_ms(), item.modified_at());
-            let held = held_by(&item.value);
+            let (before_ms, modified_at) = (item.view().field_expiry_ms(), item.view().modified_at());
+            let held = held_by(item.view().value);
             let (result, edited) = change(&mut item.value);
             self.shared_names.edited(key, held, &mut item.value);
             let edited = edited.into();
-            self.field_expiries.moved(key, before_ms, item.field_expiry_ms());
+            self.field_expiries.moved(key, before_ms, item.view().field_expiry_ms());
             if edited != Edited::No {
                 (item.version, item.past) = (at, item.past.after_write());
+                lengthen(&mut item.value, self.uses_later_kinds);
             }
             if edited == Edited::Quietly {
                 item.set_modified_at(modified_at);
@@ -431,7 +456,7 @@ impl ShardState {
     /// incrementally instead of during the change.
     pub fn keep_until_freed(&mut self, key: &[u8]) {
         if let Some(item) = self.slots[self.index(slot_of(key))].get(key) {
-            self.lazy_free.take_value(&item.value);
+            self.lazy_free.take_value(item.value);
         }
     }
 
@@ -454,10 +479,10 @@ impl ShardState {
         }
         self.sizes += content.sizes();
         let old = old?;
-        self.shared_names.release(held_by(&old.value));
-        self.field_expiries.moved(key, old.field_expiry_ms(), None);
+        self.shared_names.release(held_by(old.view().value));
+        self.field_expiries.moved(key, old.view().field_expiry_ms(), None);
         self.forget_expiry(slot, key, old.expires_at_ms());
-        self.lazy_free.take_value(&old.value);
+        self.lazy_free.take_value(old.view().value);
         Some(old)
     }
 
@@ -512,14 +537,14 @@ impl ShardState {
     /// keys in it that have expired.
     pub fn replace_slot(&mut self, slot: Slot, mut content: Arc<SlotState>) {
         let index = self.index(slot);
-        let hashes = content.iter().filter(|(_, item)| can_share(&item.value));
+        let hashes = content.iter().filter(|(_, item)| can_share(item.value));
         for key in hashes.map(|(key, _)| Blob::from(key)).collect::<Vec<_>>() {
             let key = key.as_slice();
             Arc::make_mut(&mut content).repack(key, |value| self.shared_names.hold(key, value));
         }
         let old = std::mem::replace(&mut self.slots[index], content);
         for (position, key, item) in old.iter_from(0) {
-            self.shared_names.release(held_by(&item.value));
+            self.shared_names.release(held_by(item.value));
             self.field_expiries.moved(key, item.field_expiry_ms(), None);
             if let Some(at) = item.expires_at_ms() {
                 self.expiry.remove((at, slot.0, position));
@@ -546,7 +571,15 @@ impl ShardState {
     }
 }
 
-fn keys_at(slot: &SlotState, position: u64) -> impl Iterator<Item = (&[u8], &Item)> {
+/// Makes a written string long, if the state has long strings.
+#[inline]
+fn lengthen(value: &mut Value, uses_later_kinds: bool) {
+    if uses_later_kinds && let Value::String(text) = value {
+        text.lengthen();
+    }
+}
+
+fn keys_at(slot: &SlotState, position: u64) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
     slot.iter_from(position).take_while(move |&(at, ..)| at == position).map(|(_, key, item)| (key, item))
 }
 

@@ -1,6 +1,6 @@
 //! The passing of time in a shard: which keys have expired, and the removal of their items.
 
-use super::{Expired, Item, ShardState, keys_at};
+use super::{Expired, ItemRef, ShardState, keys_at};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 
@@ -59,14 +59,15 @@ impl ShardState {
         if self.expiry.overdue_len() == 0 {
             return None;
         }
-        let item = self.stored(key).filter(|item| self.is_overdue(item))?;
+        let item = self.stored(key).filter(|item| self.is_overdue(*item))?;
         let at = item.expires_at_ms().map(Timestamp::from_wall_ms).unwrap_or_default();
-        let Item { version, past, .. } = *item;
-        Some(Expired { key: key.to_vec(), version, at: at.max(version), past, item: Some(item.clone()) })
+        let ItemRef { version, past, .. } = item;
+        Some(Expired { key: key.to_vec(), version, at: at.max(version), past, item: Some(item.to_item()) })
     }
 
     /// Removes a key's item if it is overdue, before the key is written. The caller must first
     /// record the key's arbitration metadata.
+    #[inline]
     pub fn settle(&mut self, key: &[u8]) -> Option<Expired> {
         let expired = self.overdue(key)?;
         self.take_out(key, expired.at);

@@ -14,12 +14,14 @@
 //! (`shared_names`). A search visits every name, and a change copies the string. The limits keep
 //! both below a microsecond.
 //!
-//! Invariant: the digest sum and the weight are those that `Elements` has for the same elements.
+//! Invariant: the digest sum and the weight are those that `ElementTree` has for the same elements.
 
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
+use super::compaction::Effort;
 use super::elements::Element;
 use super::insertion_order::InsertionOrder;
+use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
@@ -45,6 +47,11 @@ pub(super) fn has_shrunk(len: usize, weight: u64) -> bool {
 
 /// The names of a packed hash, apart from its values. The header is a hash of them.
 pub(super) type Names = ThinArc<u64, u8>;
+
+/// What shared names would add to the bytes of a hash.
+pub(super) fn own_bytes_of(names: &Names) -> usize {
+    size_of::<u16>() + names.slice.len()
+}
 
 /// One element. The value of a set's member is empty text.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +138,7 @@ impl<E: Element> Packed<E> {
         if len == 0 {
             return Some(Packed { is_ordered, ..Packed::default() });
         }
-        let mut bytes = Vec::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
+        let mut bytes = SmallVec::<[u8; 512]>::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
         bytes.push(len as u8);
         if len > UNSUMMED_ROWS {
             let Totals { sum, weight } = totals();
@@ -145,11 +152,7 @@ impl<E: Element> Packed<E> {
             names.iter().for_each(|part| bytes.extend_from_slice(part));
         }
         values.iter().for_each(|part| bytes.extend_from_slice(part));
-        Some(Packed {
-            string: Some(ThinArc::from_header_and_slice(shared, &bytes)),
-            is_ordered,
-            element: PhantomData,
-        })
+        Some(Self::from_bytes(&bytes, shared, is_ordered))
     }
 
     /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the
@@ -184,6 +187,30 @@ impl<E: Element> Packed<E> {
 
     fn bytes(&self) -> &[u8] {
         self.string.as_ref().map_or(&[0; 3], |string| &string.slice)
+    }
+
+    /// The byte string; `None` if there is no row.
+    #[inline]
+    pub(super) fn as_bytes(&self) -> Option<&[u8]> {
+        self.string.as_ref().map(|string| &string.slice)
+    }
+
+    /// The inverse of [`Packed::as_bytes`].
+    pub(super) fn from_bytes(bytes: &[u8], shared: Option<Names>, is_ordered: bool) -> Self {
+        Packed {
+            string: Some(ThinArc::from_header_and_slice(shared, bytes)),
+            is_ordered,
+            element: PhantomData,
+        }
+    }
+
+    /// Moves the byte string to a new allocation, unless it is shared (`compaction`).
+    pub(super) fn relocate(&mut self, effort: &mut Effort) {
+        if let Some(string) = self.string.as_ref().filter(|string| ThinArc::strong_count(string) == 1)
+            && effort.moves(string.slice.len())
+        {
+            *self = Self::from_bytes(&string.slice, self.shared_names().cloned(), self.is_ordered);
+        }
     }
 
     /// The number of rows.
@@ -248,7 +275,7 @@ impl<E: Element> Packed<E> {
     /// The memory that it would occupy with its own names. Removing a row copies shared ones, and
     /// no memory limit rejects a removal.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        let names_bytes = self.shared_names().map_or(0, |names| size_of::<u16>() + names.slice.len());
+        let names_bytes = self.shared_names().map_or(0, own_bytes_of);
         let block = |string: &ThinArc<_, u8>| block_bytes(THIN_ARC_BYTES + string.slice.len() + names_bytes);
         self.string.as_ref().map_or(0, block) as u64
     }

@@ -1,10 +1,11 @@
 //! Seeded tests of sets, hashes and sorted sets against plain trees, which never pack their
 //! elements.
 
-use super::elements::{Element, Elements, Field, Member};
-use super::pairs::{Pair, Paired, Pairs};
-use super::sorted_tree::SortedTree;
-use super::{Collection, Hash, Item, Piece, Set, SortedSet, Value, decode_item, encode_item};
+use super::elements;
+use super::models::elements::{Element, Elements, Field, Member, Paired};
+use super::models::sorted_tree::SortedTree;
+use super::pairs::Pairs;
+use super::{Collection, Hash, Item, Pair, Piece, Set, SortedSet, Value, decode_item, encode_item};
 use bytes::BytesMut;
 use proto::hlc::Timestamp;
 use proto::score::Score;
@@ -43,6 +44,8 @@ fn check_encoding<E: Element>(value: Value, model: &Elements<E>) {
     let mut elements = BytesMut::new();
     model.iter().for_each(|element| element.encode(&mut elements));
     if model.len() > 0 && elements.len() < 60_000 {
+        #[cfg(debug_assertions)]
+        value.check_invariants();
         let item = Item::new(value, Timestamp(1), None);
         let encoded = encode_item(b"k", &item);
         assert!(encoded.ends_with(&elements));
@@ -50,14 +53,14 @@ fn check_encoding<E: Element>(value: Value, model: &Elements<E>) {
     }
 }
 
-fn pairs_match_a_tree<E: Paired>(into_value: impl Fn(Pairs<E>) -> Value) {
+fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs<P>) -> Value) {
     for longest in [40, 300, 9_000] {
         let (mut rng, mut pairs, mut model) =
-            (Rng(longest as u64), Pairs::<E>::default(), Elements::<E>::default());
+            (Rng(longest as u64), Pairs::<P>::default(), Elements::<E>::default());
         let mut changes_of_form = 0;
         for step in 0..STEPS {
             let (name, value) = (rng.content(longest), rng.content(longest));
-            let value = if E::HAS_VALUE { Piece::from(&value[..]) } else { Piece::EMPTY };
+            let value = if P::HAS_VALUE { Piece::from(&value[..]) } else { Piece::EMPTY };
             let (pair, was_packed) = (Pair { name: name[..].into(), value }, pairs.packed().is_some());
             if adds(&mut rng, step) {
                 assert_eq!(pairs.insert(pair), model.insert(E::of(pair)).is_none());
@@ -75,7 +78,7 @@ fn pairs_match_a_tree<E: Paired>(into_value: impl Fn(Pairs<E>) -> Value) {
             );
             let name = rng.content(longest);
             assert_eq!(pairs.contains(&name), model.contains(&name));
-            assert!(!E::HAS_VALUE || pairs.value(&name) == model.get(&name).map(|it| it.pair().value));
+            assert!(!P::HAS_VALUE || pairs.value(&name) == model.get(&name).map(|it| it.pair().value));
             if step % 8 == 0 {
                 let (from, position) = (rng.below(model.len() + 2), (rng.below(256) as u64) << 40);
                 assert!(pairs.iter_from(from).eq(model.iter_from(from).map(E::pair)));
@@ -90,12 +93,12 @@ fn pairs_match_a_tree<E: Paired>(into_value: impl Fn(Pairs<E>) -> Value) {
 
 #[test]
 fn a_set_matches_a_tree() {
-    pairs_match_a_tree::<Member>(|members| Set(members).into_value());
+    pairs_match_a_tree::<Member, _>(|members| Set(members).into_value());
 }
 
 #[test]
 fn a_hash_matches_a_tree() {
-    pairs_match_a_tree::<Field>(|fields| {
+    pairs_match_a_tree::<Field, _>(|fields| {
         let mut hash = Hash::default();
         *hash.fields_mut() = fields;
         hash.into_value()

@@ -5,24 +5,16 @@
 
 use super::allocation;
 use super::cell::Cell;
+use super::compaction::{Effort, relocated};
 use super::either::Either;
-use super::elements::{Element, Elements, scan_step};
+use super::element_tree::ElementTree;
+use super::elements::{Element, Pair, scan_step};
 use super::insertion_order::InsertionOrder;
 use super::lazy_free::IncrementalFree;
 use super::packed::{Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
 use super::slot::position_of;
-use super::weight;
 use std::sync::Arc;
-
-/// A view of a field of a hash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pair<'a> {
-    /// The name of the field.
-    pub name: Piece<'a>,
-    /// Its value.
-    pub value: Piece<'a>,
-}
 
 impl Pair<'_> {
     fn of(row: Row<'_>) -> Pair<'_> {
@@ -34,38 +26,32 @@ impl Pair<'_> {
     }
 }
 
-/// An element that is a name with a value. The value of a set's member is empty.
-pub(super) trait Paired: Element + Send + Sync + 'static {
-    fn of(pair: Pair<'_>) -> Self;
-    fn pair(&self) -> Pair<'_>;
-}
-
 /// Elements in one of the two forms.
 #[derive(Clone, Debug)]
-pub(super) enum Pairs<E: Paired> {
+pub(super) enum Pairs<E: Element> {
     Packed(Packed<E>),
-    Tree(Arc<Elements<E>>),
+    Tree(Arc<ElementTree<E>>),
 }
 
-impl<E: Paired> Default for Pairs<E> {
+impl<E: Element> Default for Pairs<E> {
     fn default() -> Self {
         Pairs::Packed(Packed::default())
     }
 }
 
-impl<E: Paired> PartialEq for Pairs<E> {
+impl<E: Element> PartialEq for Pairs<E> {
     fn eq(&self, other: &Self) -> bool {
         self.sum() == other.sum() && self.iter_from(0).eq(other.iter_from(0))
     }
 }
 
-impl<E: Paired> Eq for Pairs<E> {}
+impl<E: Element> Eq for Pairs<E> {}
 
 fn position_of_row(row: Row<'_>) -> u64 {
     position_of(row.name.piece().as_slice())
 }
 
-impl<E: Paired> Pairs<E> {
+impl<E: Element> Pairs<E> {
     pub(super) fn len(&self) -> usize {
         match self {
             Pairs::Packed(packed) => packed.len(),
@@ -99,7 +85,7 @@ impl<E: Paired> Pairs<E> {
     pub(super) fn allocated_bytes(&self) -> u64 {
         match self {
             Pairs::Packed(packed) => packed.allocated_bytes(),
-            Pairs::Tree(tree) => allocation::of_arc::<Elements<E>>() + tree.allocated_bytes(),
+            Pairs::Tree(tree) => allocation::of_arc::<ElementTree<E>>() + tree.allocated_bytes(),
         }
     }
 
@@ -110,7 +96,7 @@ impl<E: Paired> Pairs<E> {
     pub(super) fn contains(&self, name: &[u8]) -> bool {
         match self {
             Pairs::Packed(packed) => packed.index_of(name).is_some(),
-            Pairs::Tree(tree) => tree.contains(name),
+            Pairs::Tree(tree) => tree.get(name).is_some(),
         }
     }
 
@@ -118,7 +104,7 @@ impl<E: Paired> Pairs<E> {
     pub(super) fn value(&self, name: &[u8]) -> Option<Piece<'_>> {
         match self {
             Pairs::Packed(packed) => packed.value_at(packed.index_of(name)?).map(Cell::piece),
-            Pairs::Tree(tree) => tree.get(name).map(|element| element.pair().value),
+            Pairs::Tree(tree) => tree.get(name).map(|pair| pair.value),
         }
     }
 
@@ -126,7 +112,7 @@ impl<E: Paired> Pairs<E> {
     pub(super) fn iter_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
         match self {
             Pairs::Packed(packed) => Either::Packed(packed.rows().after(index).map(Pair::of)),
-            Pairs::Tree(tree) => Either::Unpacked(tree.iter_from(index).map(E::pair)),
+            Pairs::Tree(tree) => Either::Unpacked(tree.iter_from(index)),
         }
     }
 
@@ -143,16 +129,12 @@ impl<E: Paired> Pairs<E> {
         match self {
             Pairs::Packed(packed) => {
                 let start = packed.partition_point(|row| position_of_row(row) < position);
-                let weight_of = |piece: Piece<'_>| weight::of_content(piece.as_slice().len());
-                let elements = self.iter_from(start).map(|pair| {
-                    (position_of(pair.name.as_slice()), weight_of(pair.name) + weight_of(pair.value), pair)
-                });
+                let elements = self
+                    .iter_from(start)
+                    .map(|pair| (position_of(pair.name.as_slice()), pair.content_weight(), pair));
                 scan_step(elements, count, max_bytes)
             }
-            Pairs::Tree(tree) => {
-                let (found, next) = tree.scan(position, count, max_bytes);
-                (found.into_iter().map(E::pair).collect(), next)
-            }
+            Pairs::Tree(tree) => tree.scan(position, count, max_bytes),
         }
     }
 
@@ -172,7 +154,7 @@ impl<E: Paired> Pairs<E> {
                 return old.is_empty();
             }
         }
-        let is_new = self.unpack().insert(E::of(pair)).is_none();
+        let is_new = self.unpack().insert(pair, |_| ()).0.is_none();
         self.pack_if_shrunk();
         is_new
     }
@@ -183,7 +165,7 @@ impl<E: Paired> Pairs<E> {
             Pairs::Packed(packed) => {
                 packed.index_of(name).map(|index| packed.remove(index..index + 1)).is_some()
             }
-            Pairs::Tree(tree) => Arc::make_mut(tree).remove(name).is_some(),
+            Pairs::Tree(tree) => Arc::make_mut(tree).remove(name, |_| ()).is_some(),
         };
         self.pack_if_shrunk();
         was_there
@@ -200,18 +182,18 @@ impl<E: Paired> Pairs<E> {
 
     /// Appends a decoded element; call [`Pairs::pack`] after the last. Returns `false` if it cannot
     /// follow the others in [`Pairs::listed_from`].
-    pub(super) fn push(&mut self, element: E) -> bool {
+    pub(super) fn push(&mut self, element: Pair<'_>) -> bool {
         let tree = self.unpack();
         if tree.insertion_order().is_none() {
-            return tree.push(element);
+            return tree.push(element).is_some();
         }
-        tree.insert(element).is_none() && tree.insertion_order().is_some()
+        tree.insert(element, |_| ()).0.is_none() && tree.insertion_order().is_some()
     }
 
-    fn unpack(&mut self) -> &mut Elements<E> {
+    fn unpack(&mut self) -> &mut ElementTree<E> {
         if let Pairs::Packed(packed) = self {
-            let mut tree = Elements::default();
-            assert!(packed.rows().all(|row| tree.push(E::of(Pair::of(row)))), "both forms have one order");
+            let mut tree = ElementTree::default();
+            assert!(packed.rows().all(|row| tree.push(Pair::of(row)).is_some()), "both forms have one order");
             tree.set_insertion_order(packed.insertion_order());
             *self = Pairs::Tree(Arc::new(tree));
         }
@@ -230,25 +212,36 @@ impl<E: Paired> Pairs<E> {
         let Pairs::Tree(tree) = self else { return };
         let totals = Totals { sum: tree.sum(), weight: tree.weight() };
         if let Some(packed) =
-            Packed::of(tree.iter(), totals, tree.insertion_order(), |element, put| put(element.pair().row()))
+            Packed::of(tree.iter_from(0), totals, tree.insertion_order(), |pair, put| put(pair.row()))
         {
             *self = Pairs::Packed(packed);
         }
     }
 
+    /// See `Value::relocate`.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        match self {
+            Pairs::Packed(packed) => packed.relocate(effort),
+            Pairs::Tree(tree) => return relocated(tree, from)?.relocate(from, effort),
+        }
+        None
+    }
+
     /// Returns the tree nodes for lazy freeing, unless something else still holds them.
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
         let Pairs::Tree(tree) = self else { return Vec::new() };
-        Arc::into_inner(tree).map(|tree| Box::new(tree.into_nodes()) as _).into_iter().collect()
+        Arc::into_inner(tree).map(|tree| Box::new(tree.into_pages()) as _).into_iter().collect()
     }
 
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self) {
         self.insertion_order().iter().for_each(|order| order.check_invariants(self.len()));
-        if let Pairs::Packed(packed) = self {
-            packed.check_invariants();
-            let places = packed.rows().map(|row| (position_of_row(row), row.name.piece()));
-            assert!(places.is_sorted_by(|one, next| one < next), "packed elements are out of order");
-        }
+        let packed = match self {
+            Pairs::Packed(packed) => packed,
+            Pairs::Tree(tree) => return tree.check_invariants(),
+        };
+        packed.check_invariants();
+        let places = packed.rows().map(|row| (position_of_row(row), row.name.piece()));
+        assert!(places.is_sorted_by(|one, next| one < next), "packed elements are out of order");
     }
 }

@@ -22,6 +22,15 @@ impl Past {
         Past(ms.min(BORN_BITS))
     }
 
+    /// All of it as one number, for memory only.
+    pub(super) fn to_bits(self) -> u64 {
+        self.0
+    }
+
+    pub(super) fn from_bits(bits: u64) -> Past {
+        Past(bits)
+    }
+
     /// When the value was created; 0 if that is not known.
     pub fn born_ms(self) -> u64 {
         self.0 & BORN_BITS
@@ -40,7 +49,7 @@ impl Past {
     }
 
     /// Whether the item is a stream whose version comes from a change that `WATCH` ignores
-    /// (`Item::modified_at`).
+    /// (`ItemRef::modified_at`).
     pub fn is_quiet(self) -> bool {
         self.0 & QUIET != 0
     }

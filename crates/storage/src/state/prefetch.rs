@@ -8,7 +8,6 @@
 
 use super::ShardState;
 use super::slot::{SlotState, position_of};
-use super::value::Value;
 use proto::slots::slot_of;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -16,8 +15,6 @@ use std::sync::Arc;
 /// About the number of cache misses that a CPU can have in flight.
 const KEYS_AT_ONCE: usize = 32;
 const CACHE_LINE_BYTES: usize = 64;
-/// The hardware prefetcher loads the rest of a longer value.
-const VALUE_BYTES: usize = 4 * CACHE_LINE_BYTES;
 
 /// Prefetches each key in its shard.
 pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
@@ -46,15 +43,12 @@ fn touch(places: &[(&Arc<SlotState>, u64)]) {
         black_box((Arc::strong_count(slot), slot.len(), slot.bytes()));
     }
     for (slot, position) in places {
-        slot.touch_around(*position);
+        slot.pages().touch_page(*position);
     }
     for (slot, position) in places {
-        if let Some(Value::String(value)) = slot.first_at(*position).map(|item| &item.value) {
-            let value = value.as_slice();
-            let value = &value[..value.len().min(VALUE_BYTES)];
-            for byte in value.iter().step_by(CACHE_LINE_BYTES).chain(value.last()) {
-                black_box(*byte);
-            }
+        let record = slot.pages().bytes_near(*position);
+        for byte in record.iter().step_by(CACHE_LINE_BYTES).chain(record.last()) {
+            black_box(*byte);
         }
     }
 }
@@ -70,7 +64,7 @@ mod tests {
         let keys: Vec<Vec<u8>> = (0..3_000).map(|number| format!("k{number}").into_bytes()).collect();
         let mut state = ShardState::new(Slot(4_096), 8_192);
         for key in keys.iter().filter(|key| (4_096..12_288).contains(&slot_of(key).0)).step_by(2) {
-            state.put_string(key, &key.repeat(usize::from(key[1] - b'0') * 20), Timestamp(1));
+            state.put_string(key, &key.repeat(usize::from(key[1] - b'0') * 20), Timestamp(1), None);
         }
         for count in [0, 1, 2, KEYS_AT_ONCE, keys.len()] {
             let mut named = 0;

@@ -11,6 +11,7 @@
 //! on the shape.
 
 use super::allocation::{self, block_bytes};
+use super::compaction::{Effort, relocate_vec, relocated};
 use super::lazy_free::IncrementalFree;
 use std::fmt::Debug;
 use std::ops::Range;
@@ -76,6 +77,8 @@ pub(super) trait Leaf: Clone + Debug + Default + Send + Sync + 'static {
     /// Whether the next leaf should be appended to this one.
     fn can_absorb(&self, next: &Self) -> bool;
     fn absorb(&mut self, next: &Self);
+    /// Moves its content to a new allocation (`compaction`).
+    fn relocate(&mut self, effort: &mut Effort);
     /// Recomputes the totals from the elements.
     #[cfg(debug_assertions)]
     fn check_invariants(&self);
@@ -136,6 +139,12 @@ fn merge_around<L: Leaf>(branches: &mut Vec<Branch<L>>, changed: Range<usize>) {
             let next = branches.remove(right).node;
             branches[right - 1].change(|node| node.absorb(&next));
         }
+    }
+}
+
+impl<L: Leaf> Default for Node<L> {
+    fn default() -> Self {
+        Node::Leaf(L::default())
     }
 }
 
@@ -207,6 +216,22 @@ impl<L: Leaf> Node<L> {
         });
         merge_around(branches, first..first + 1);
         *totals = totals_of(branches);
+    }
+
+    /// Moves the leaf that begins at this index and the nodes that begin with it, unless they are
+    /// shared.
+    fn relocate(&mut self, index: usize, effort: &mut Effort) {
+        let branches = match self {
+            Node::Leaf(leaf) => return leaf.relocate(effort),
+            Node::Inner(_, branches) => branches,
+        };
+        if index == 0 {
+            relocate_vec(branches);
+        }
+        let (at, index) = place(branches, index);
+        if let Some(node) = relocated(&mut branches[at].node, index) {
+            node.relocate(index, effort);
+        }
     }
 
     /// Returns the height.
@@ -314,6 +339,21 @@ impl<L: Leaf> Rope<L> {
     pub(super) fn range(&self, range: Range<usize>) -> Iter<'_, L> {
         let left = range.start..range.end.min(self.len());
         Iter { rope: self, left, front: None, back: Vec::new(), batch: 4 }
+    }
+
+    /// Moves leaves to new allocations, from the one with this index on (`compaction`). Returns the
+    /// index at which to continue, if there is one.
+    pub(super) fn relocate(&mut self, mut index: usize, effort: &mut Effort) -> Option<usize> {
+        while index < self.len() {
+            if !effort.remains() {
+                return Some(index);
+            }
+            let (leaf, start) = self.leaf_of(index);
+            index = start + leaf.totals().len;
+            effort.spend_on_record();
+            self.0.relocate(start, effort);
+        }
+        None
     }
 
     /// Returns the tree nodes for lazy freeing.
@@ -435,6 +475,8 @@ mod tests {
         fn remove(&mut self, range: Range<usize>) {
             self.0.drain(range);
         }
+
+        fn relocate(&mut self, _: &mut Effort) {}
 
         fn can_absorb(&self, next: &Numbers) -> bool {
             self.0.len() + next.0.len() <= 3

@@ -1,5 +1,5 @@
-//! A persistent, indexable sequence. Large sets, hashes and sorted sets, and the pending
-//! entries of streams, are built on it.
+//! A persistent, indexable sequence. The chunks of long strings and the pending entries of
+//! streams are built on it.
 //!
 //! It is a tree whose leaves hold runs of elements and whose inner nodes count the elements below
 //! them. Access, insertion and removal by index, and binary search in a sorted sequence, cost O(log
@@ -12,8 +12,6 @@
 //! Invariants: only the root may be empty. A branch's count is the number of elements below it. A
 //! small node is merged with a sibling if both fit into one, so removals do not leave many tiny
 //! nodes. The shape depends on the history, but no result depends on the shape.
-//!
-//! `elements` and `sorted_tree` add ordering, digests and encodings.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -257,6 +255,21 @@ impl<T: Clone> Sequence<T> {
     pub fn get_mut(&mut self, index: usize) -> &mut T {
         assert!(index < self.len, "there is no element {index} of {}", self.len);
         self.root.get_mut(index)
+    }
+
+    /// The element at this index, unless a clone of the sequence shares it.
+    pub(super) fn get_unshared(&mut self, mut index: usize) -> Option<&mut T> {
+        let mut node = Some(&mut self.root).filter(|_| index < self.len)?;
+        loop {
+            match node {
+                Node::Leaf(items) => return items.get_mut(index),
+                Node::Inner(branches) => {
+                    let at;
+                    (at, index) = place(branches, index, false);
+                    node = Arc::get_mut(&mut branches[at].node)?;
+                }
+            }
+        }
     }
 
     /// Inserts before this index; at the end if the index is the length.

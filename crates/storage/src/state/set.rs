@@ -1,7 +1,7 @@
 //! A set: members ordered by the hashes of their names. `pairs` stores them.
 
-use super::elements::Member;
-use super::pairs::{Pair, Pairs};
+use super::elements::{Member, Pair};
+use super::pairs::Pairs;
 use super::piece::Piece;
 
 /// The content of a set. A clone shares the members until one of the two changes.

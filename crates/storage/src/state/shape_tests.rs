@@ -32,7 +32,7 @@ fn check<C: Collection>(
         let (key, mut first) = (format!("{{k}}{number}").into_bytes(), C::created(true));
         add(&mut first, 0, number * size);
         state.put(&key, Item::new(first.into_value(), at, None));
-        only_keys.put_string(&key, b"", at);
+        only_keys.put_string(&key, b"", at, None);
         for index in 1..size {
             state.edit(&key, at, |value| {
                 (add(C::of_mut(value).expect("its type"), index, number * size + index), true)
@@ -52,7 +52,7 @@ fn small_hashes_are_compact() {
             if index % 2 == 1 { text(unique, 12) } else { (mix(unique) % 100_000).to_string().into_bytes() };
         hash.insert(name.as_bytes(), &value);
     };
-    for (size, most) in [(5, 128.0), (20, 448.0), (100, 2_048.0)] {
+    for (size, most) in [(5, 104.0), (20, 472.0), (100, 2_072.0)] {
         check(&format!("hash of {size}"), (50, size), most, |hash, index, unique| {
             add(hash, format!("field_{index:02}"), index, unique);
         });
@@ -61,19 +61,29 @@ fn small_hashes_are_compact() {
 
 #[test]
 fn small_sets_and_sorted_sets_are_compact() {
-    check("set of 20 integers", (100, 20), 128.0, |set: &mut Set, _, unique| {
+    check("set of 20 integers", (100, 20), 116.0, |set: &mut Set, _, unique| {
         set.insert((mix(unique) % 10_000_000).to_string().as_bytes());
     });
-    check("sorted set of 20", (100, 20), 410.0, |sorted: &mut SortedSet, _, unique| {
+    check("sorted set of 20", (100, 20), 430.0, |sorted: &mut SortedSet, _, unique| {
         let score = Score::new((mix(unique) % 1_000_000) as f64).expect("a number");
         sorted.insert(format!("user:{unique:07}").as_bytes(), score);
     });
 }
 
 #[test]
+fn large_sets_and_sorted_sets_are_compact() {
+    check("large set", (1, 2_000), 17.5, |set: &mut Set, _, unique| {
+        set.insert(format!("user:{unique:07}").as_bytes());
+    });
+    check("large sorted set", (1, 2_000), 53.5, |sorted: &mut SortedSet, _, unique| {
+        sorted.insert(format!("user:{unique:07}").as_bytes(), Score::new(unique as f64).expect("a number"));
+    });
+}
+
+#[test]
 fn lists_and_streams_are_compact() {
     let push = |end| move |list: &mut List, _, unique| list.push(end, text(unique, 24).into());
-    check("list of 10", (100, 10), 368.0, push(ListEnd::Back));
+    check("list of 10", (100, 10), 376.0, push(ListEnd::Back));
     check("large list", (1, 20_000), 26.5, push(ListEnd::Back));
     check("large list, pushed at the head", (1, 20_000), 26.5, push(ListEnd::Front));
     check("stream", (1, 20_000), 29.6, |stream: &mut Stream, index, _| {

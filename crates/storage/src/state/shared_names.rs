@@ -13,6 +13,7 @@
 use super::packed::Names;
 use super::pairs::Pairs;
 use super::value::Value;
+use super::value_ref::{Form, Inline, ValueRef};
 use std::collections::BTreeMap;
 use std::fmt;
 use xxhash_rust::xxh3::xxh3_64;
@@ -49,15 +50,18 @@ impl fmt::Debug for SharedNames {
 
 /// The fingerprint of the shared names of a value, if it has any.
 #[inline]
-pub(super) fn held_by(value: &Value) -> Option<u64> {
-    let Value::Hash(hash) = value else { return None };
-    Some(hash.fields().packed()?.shared_names()?.header.header)
+pub(super) fn held_by(value: ValueRef<'_>) -> Option<u64> {
+    value.shared_names().map(|names| names.header.header)
 }
 
 /// Whether [`SharedNames::hold`] has anything to do for a value.
 #[inline]
-pub(super) fn can_share(value: &Value) -> bool {
-    matches!(value, Value::Hash(hash) if hash.fields().packed().is_some_and(|packed| packed.len() > 0))
+pub(super) fn can_share(value: ValueRef<'_>) -> bool {
+    match value.0 {
+        Form::Inline { form, .. } => matches!(form, Inline::Hash | Inline::OrderedHash),
+        Form::Whole(Value::Hash(hash)) => hash.fields().packed().is_some_and(|packed| packed.len() > 0),
+        Form::Whole(_) => false,
+    }
 }
 
 impl SharedNames {
@@ -74,13 +78,13 @@ impl SharedNames {
     /// Call this for a value that is about to be stored. It may make the value share its names.
     #[inline]
     pub(super) fn hold(&mut self, key: &[u8], value: &mut Value) {
-        if !self.is_off && can_share(value) {
+        if !self.is_off && can_share(ValueRef::from(&*value)) {
             self.share(key, value);
         }
     }
 
     fn share(&mut self, key: &[u8], value: &mut Value) {
-        let held = held_by(value);
+        let held = held_by(ValueRef::from(&*value));
         let Value::Hash(hash) = value else { return };
         let Pairs::Packed(packed) = hash.fields_mut() else { return };
         let fingerprint = held.unwrap_or_else(|| xxh3_64(packed.names()));
@@ -124,7 +128,7 @@ impl SharedNames {
     /// Call this after a stored value has changed, with the earlier result of [`held_by`].
     #[inline]
     pub(super) fn edited(&mut self, key: &[u8], held: Option<u64>, value: &mut Value) {
-        if held.is_none() || held != held_by(value) {
+        if held.is_none() || held != held_by(ValueRef::from(&*value)) {
             self.hold(key, value);
             self.release(held);
         }
@@ -191,9 +195,9 @@ mod tests {
         set(&mut state, 1, "age", "changed");
         assert_eq!(holders(&state), [10]);
         set(&mut state, 2, "another", "field");
-        state.put_string(&key(3), b"a string", AT);
+        state.put_string(&key(3), b"a string", AT, None);
         assert_eq!(holders(&state), [8]);
-        let hash = Hash::of(&state.get(&key(4)).expect("a key").value).expect("a hash");
+        let hash = state.get(&key(4)).expect("a key").value.collection::<Hash>().expect("a hash");
         assert_eq!(hash.get(b"city"), Some(b"4"[..].into()));
         (0..10).for_each(|number| drop(state.remove(&key(number), AT)));
         assert_eq!((holders(&state), state.allocated_bytes()), (vec![], 0));
@@ -230,7 +234,7 @@ mod tests {
         assert_eq!(state.slot_digests(), source.slot_digests());
         assert!(matches!(holders(&state)[..], [9 | 10]));
         let (mut empty, item) = (shard(), source.get(&key(5)).expect("a key"));
-        empty.put(&key(5), item.clone());
+        empty.put(&key(5), item.to_item());
         assert_eq!(holders(&empty), [1]);
     }
 
@@ -244,6 +248,6 @@ mod tests {
         packed.share_names(Some(Names::from_header_and_slice(fingerprint, packed.names())));
         state.put(&key(7), Item::new(hash.clone().into_value(), AT, None));
         assert_eq!(holders(&state), [2]);
-        assert_eq!(state.get(&key(7)).map(|item| &item.value), Some(&hash.into_value()));
+        assert_eq!(state.get(&key(7)).map(|item| item.value.to_value()), Some(hash.into_value()));
     }
 }

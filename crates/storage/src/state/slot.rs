@@ -4,35 +4,63 @@
 //! state.
 
 use super::allocation::Sizes;
-use super::blob::Blob;
-use super::item::Item;
-use super::item_trie::{Entry, ItemTrie, ROOT_ITEMS};
-use super::past::Past;
+use super::compaction::{Effort, Place};
+use super::item::{Item, ItemRef};
+use super::item_pages::{self, Held, ItemPages};
+use super::page_tree::Pages;
 use super::value::Value;
 use super::weight;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-/// The allocated size of an entry, with its share of spare capacity.
-const ENTRY_BYTES: u64 = size_of::<Entry>() as u64 + 8;
+/// The most keys of a slot among which [`SlotState::pick`] selects by index.
+const MAX_PICKED_BY_INDEX: usize = 512;
 
 /// The position of a key in its slot's order: 48 bits.
 pub(super) fn position_of(key: &[u8]) -> u64 {
     xxh3_64(key) >> 16
 }
 
+/// The sums over the items of a slot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Totals {
+    sum: u128,
+    sizes: Sizes,
+    /// The number of items in databases other than 0.
+    tagged: u32,
+    /// How many of those have an expiry.
+    tagged_expiring: u32,
+}
+
+impl Totals {
+    #[inline]
+    fn add(&mut self, key: &[u8], item: ItemRef<'_>) {
+        self.sum = self.sum.wrapping_add(item.digest(key));
+        self.sizes += sizes_of(key, item);
+        if Database::of(key) != Database::MAIN {
+            self.tagged += 1;
+            self.tagged_expiring += u32::from(item.expires_at_ms().is_some());
+        }
+    }
+
+    #[inline]
+    fn subtract(&mut self, key: &[u8], item: ItemRef<'_>) {
+        self.sum = self.sum.wrapping_sub(item.digest(key));
+        self.sizes -= sizes_of(key, item);
+        if Database::of(key) != Database::MAIN {
+            self.tagged -= 1;
+            self.tagged_expiring -= u32::from(item.expires_at_ms().is_some());
+        }
+    }
+}
+
 /// The content of one slot.
 #[derive(Clone, Debug, Default)]
 pub struct SlotState {
-    items: ItemTrie,
-    sum: u128,
+    items: ItemPages,
+    totals: Totals,
     newest_deletion: Timestamp,
-    sizes: Sizes,
-    /// The number of items in databases other than 0.
-    tagged: usize,
-    /// How many of those have an expiry.
-    tagged_expiring: usize,
 }
 
 impl SlotState {
@@ -48,21 +76,21 @@ impl SlotState {
 
     /// The number of items in databases other than 0.
     pub fn tagged_len(&self) -> usize {
-        self.tagged
+        self.totals.tagged as usize
     }
 
     /// How many of those have an expiry, overdue ones included.
     pub fn tagged_expiring_len(&self) -> usize {
-        self.tagged_expiring
+        self.totals.tagged_expiring as usize
     }
 
     /// The weight of the items.
     pub fn bytes(&self) -> u64 {
-        self.sizes.weight
+        self.totals.sizes.weight
     }
 
     pub(super) fn sizes(&self) -> Sizes {
-        self.sizes
+        self.totals.sizes
     }
 
     /// The timestamp of the newest deletion or expiry of one of the slot's keys; zero if there was
@@ -80,172 +108,133 @@ impl SlotState {
     /// deletion. Zero for a slot that never held anything.
     pub fn digest(&self) -> u128 {
         if self.newest_deletion == Timestamp::ZERO {
-            return self.sum;
+            return self.totals.sum;
         }
-        self.sum.wrapping_add(xxh3_128(&self.newest_deletion.0.to_le_bytes()))
+        self.totals.sum.wrapping_add(xxh3_128(&self.newest_deletion.0.to_le_bytes()))
     }
 
     /// The item of a key.
-    pub fn get(&self, key: &[u8]) -> Option<&Item> {
-        self.items.get(position_of(key), key)
+    #[inline]
+    pub fn get(&self, key: &[u8]) -> Option<ItemRef<'_>> {
+        self.items.find(position_of(key), key).map(|(_, item)| item)
     }
 
-    /// Loads the entries at which a search for this position begins (`prefetch`).
-    pub(super) fn touch_around(&self, position: u64) {
-        for entry in self.items.around(position) {
-            std::hint::black_box((entry.position, entry.item.version));
-        }
+    pub(super) fn pages(&self) -> &ItemPages {
+        &self.items
     }
 
-    /// The item at this position, if there is one. Otherwise it may return a nearby one
-    /// (`prefetch`).
-    pub(super) fn first_at(&self, position: u64) -> Option<&Item> {
-        self.items.rest_of_leaf(position).0.first().map(|entry| &entry.item)
+    /// Stores an item. Returns whether the key is new.
+    pub fn put(&mut self, key: &[u8], item: Item) -> bool {
+        self.replace(key, item.view(), |_| ()).is_none()
     }
 
-    /// Stores an item, and returns the one that it replaces.
-    pub fn put(&mut self, key: &[u8], item: Item) -> Option<Item> {
-        self.sum = self.sum.wrapping_add(item.digest(key));
-        self.sizes += sizes_of(key, &item);
-        self.tagged_expiring += usize::from(is_tagged_expiring(key, &item));
-        let old = self.items.insert(position_of(key), key, item);
-        match &old {
-            Some(old) => self.forget(key, old),
-            None => self.tagged += usize::from(is_tagged(key)),
-        }
-        old
+    /// Stores an item, and returns the result of `replaced` for the one that it replaces.
+    #[inline]
+    pub(super) fn replace<R>(
+        &mut self,
+        key: &[u8],
+        item: ItemRef<'_>,
+        replaced: impl FnOnce(ItemRef<'_>) -> R,
+    ) -> Option<R> {
+        let position = position_of(key);
+        let old = self.items.find(position, key).map(|(handle, old)| {
+            self.totals.subtract(key, old);
+            (handle, replaced(old))
+        });
+        let (handle, result) = old.unzip();
+        self.totals.add(key, item);
+        self.items.store(position, key, handle, item);
+        result
     }
 
     /// Changes an item in place; `None` if there is none. The cost of the bookkeeping does not
     /// depend on the item's size.
     pub(crate) fn edit<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Item) -> R) -> Option<R> {
-        self.edit_if(key, |_| true, change)
-    }
-
-    /// Changes how a value is stored, but not its content.
-    pub(super) fn repack(&mut self, key: &[u8], change: impl FnOnce(&mut Value)) {
-        let Some(item) = self.items.get_mut(position_of(key), key) else { return };
-        self.sizes.allocated -= item.value.allocated_bytes();
-        change(&mut item.value);
-        self.sizes.allocated += item.value.allocated_bytes();
-    }
-
-    /// Overwrites a string without expiry in place. Returns `false` if the key holds no such
-    /// string.
-    pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp, past: Past) -> bool {
-        let is_plain = |item: &Item| matches!(item.value, Value::String(_)) && item.expires_at_ms().is_none();
-        let assign = |item: &mut Item| {
-            if let Value::String(old) = &mut item.value {
-                old.assign(content);
-            }
-            (item.version, item.past) = (at, past);
-        };
-        self.edit_if(key, is_plain, assign).is_some()
-    }
-
-    fn edit_if<R>(
-        &mut self,
-        key: &[u8],
-        fits: impl FnOnce(&Item) -> bool,
-        change: impl FnOnce(&mut Item) -> R,
-    ) -> Option<R> {
-        let item = self.items.get_mut(position_of(key), key).filter(|item| fits(item))?;
-        self.sum = self.sum.wrapping_sub(item.digest(key));
-        self.sizes -= sizes_of(key, item);
-        self.tagged_expiring -= usize::from(is_tagged_expiring(key, item));
-        let result = change(item);
-        self.sum = self.sum.wrapping_add(item.digest(key));
-        self.sizes += sizes_of(key, item);
-        self.tagged_expiring += usize::from(is_tagged_expiring(key, item));
+        let position = position_of(key);
+        let (handle, old) = self.items.find(position, key)?;
+        let mut item = old.to_item();
+        self.items.let_go(handle);
+        self.totals.subtract(key, item.view());
+        let result = change(&mut item);
+        self.totals.add(key, item.view());
+        self.items.store(position, key, Some(handle), item.view());
         Some(result)
+    }
+
+    /// Changes how a value is stored, but neither its content nor its sizes.
+    pub(super) fn repack(&mut self, key: &[u8], change: impl FnOnce(&mut Value)) {
+        let position = position_of(key);
+        let Some((handle, old)) = self.items.find(position, key) else { return };
+        let mut item = old.to_item();
+        change(&mut item.value);
+        self.items.store(position, key, Some(handle), item.view());
     }
 
     /// Removes an item. The caller records the time with [`SlotState::note_deletion`].
     pub fn remove(&mut self, key: &[u8]) -> Option<Item> {
-        let old = self.items.remove(position_of(key), key)?;
-        self.forget(key, &old);
-        self.tagged -= usize::from(is_tagged(key));
+        let (handle, old) = self.items.find(position_of(key), key)?;
+        let old = old.to_item();
+        self.totals.subtract(key, old.view());
+        self.items.remove(handle);
         Some(old)
     }
 
-    fn forget(&mut self, key: &[u8], old: &Item) {
-        self.sum = self.sum.wrapping_sub(old.digest(key));
-        self.sizes -= sizes_of(key, old);
-        self.tagged_expiring -= usize::from(is_tagged_expiring(key, old));
-    }
-
     /// Every key with its item, in the slot's order.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Item)> {
-        self.iter_from(0).map(|(_, key, item)| (key, item))
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        self.items.iter()
     }
 
     /// Positions, keys and items, from a position on.
-    pub(crate) fn iter_from(&self, position: u64) -> impl Iterator<Item = (u64, &[u8], &Item)> {
-        self.items.iter_from(position).map(|entry| (entry.position, entry.key.as_slice(), &entry.item))
+    pub(crate) fn iter_from(&self, position: u64) -> impl Iterator<Item = (u64, &[u8], ItemRef<'_>)> {
+        let items = self.items.iter_from(self.items.count_below(position));
+        items.map(|(key, item)| (position_of(key), key, item))
+    }
+
+    /// See [`ItemPages::relocate`].
+    pub(super) fn relocate(&mut self, place: Place, effort: &mut Effort) -> Option<Place> {
+        self.items.relocate(place, effort)
     }
 
     /// All items, to be freed.
-    pub(super) fn into_items(self) -> Box<dyn Iterator<Item = Item> + Send> {
-        Box::new(self.items.into_entries().map(|entry| entry.item))
+    pub(super) fn into_pages(self) -> Pages<Held> {
+        self.items.into_pages()
     }
 
     /// The key and the item with this index in the slot's order.
-    pub(super) fn nth(&self, index: usize) -> Option<(&[u8], &Item)> {
-        self.items.nth(index).map(|entry| (entry.key.as_slice(), &entry.item))
+    pub(super) fn nth(&self, index: usize) -> Option<(&[u8], ItemRef<'_>)> {
+        self.items.iter_from(index).next()
     }
 
     /// Selects a key: by index in a small slot, or near a position derived from `number` in a large
-    /// one. `None` if the slot is empty. Transactions call this, so all replicas must agree.
+    /// one. `None` if the slot is empty. Transactions call this, so all releases must agree.
     pub(super) fn pick(&self, number: u64) -> Option<&[u8]> {
-        let entry = if self.len() <= ROOT_ITEMS {
-            self.items.nth(number.checked_rem(self.len() as u64)? as usize)
+        let index = if self.len() <= MAX_PICKED_BY_INDEX {
+            number.checked_rem(self.len() as u64)? as usize
         } else {
-            self.items.iter_from(position_of(&number.to_le_bytes())).next().or_else(|| self.items.nth(0))
+            self.items.count_below(position_of(&number.to_le_bytes())) % self.len()
         };
-        entry.map(|entry| entry.key.as_slice())
+        self.nth(index).map(|(key, _)| key)
     }
-}
-
-fn is_tagged(key: &[u8]) -> bool {
-    Database::of(key) != Database::MAIN
-}
-
-fn is_tagged_expiring(key: &[u8], item: &Item) -> bool {
-    item.expires_at_ms().is_some() && is_tagged(key)
 }
 
 /// What a key and its item add to the sizes of their shard.
 #[inline]
-pub(super) fn sizes_of(key: &[u8], item: &Item) -> Sizes {
+pub(super) fn sizes_of(key: &[u8], item: ItemRef<'_>) -> Sizes {
     Sizes {
         weight: weight::KEY + weight::KEY_IN_SHARD + weight::of_content(key.len()) + item.value.weight(),
-        allocated: ENTRY_BYTES + Blob::allocated_bytes_for(key.len()) + item.value.allocated_bytes(),
+        allocated: item_pages::allocated_bytes(key, item.value),
     }
 }
 
 #[cfg(debug_assertions)]
 impl SlotState {
     pub(super) fn check_invariants(&self) {
-        let (mut len, mut sum, mut sizes, mut tagged, mut expiring) = (0, 0_u128, Sizes::default(), 0, 0);
-        let mut previous = None;
-        for (position, key, item) in self.iter_from(0) {
-            assert!(position == position_of(key), "a key is stored at the wrong position");
-            assert!(
-                previous.replace((position, key)) < Some((position, key)),
-                "a slot's keys are out of order"
-            );
-            len += 1;
-            sum = sum.wrapping_add(item.digest(key));
-            sizes += sizes_of(key, item);
-            tagged += usize::from(is_tagged(key));
-            expiring += usize::from(is_tagged_expiring(key, item));
-        }
-        assert!(
-            (self.len(), self.tagged, self.tagged_expiring) == (len, tagged, expiring),
-            "a slot has miscounted its keys"
-        );
-        assert_eq!(self.sizes, sizes, "a slot has miscounted its bytes");
-        assert!(self.sum == sum, "a slot's digest is not that of its items");
+        self.items.check_invariants();
+        let places = self.iter_from(0).map(|(position, key, _)| (position, key));
+        assert!(places.is_sorted_by(|one, next| one < next), "a slot's keys are out of order");
+        let mut totals = Totals::default();
+        self.iter().for_each(|(key, item)| totals.add(key, item));
+        assert_eq!(self.totals, totals, "a slot's digest or counts are not those of its items");
     }
 }
 
@@ -264,30 +253,28 @@ mod tests {
         let mut model = BTreeMap::new();
         let keys: Vec<Vec<u8>> = (0..2000u32).map(|n| format!("key:{n}").into_bytes()).collect();
         for (number, key) in keys.iter().enumerate() {
-            assert_eq!(slot.put(key, item(number as u64)), None);
+            assert!(slot.put(key, item(number as u64)));
             model.insert((position_of(key), key.clone()), item(number as u64));
         }
-        assert!(matches!(slot.items, ItemTrie::Branch { .. }));
         let check = |slot: &SlotState, model: &BTreeMap<(u64, Vec<u8>), Item>| {
             assert_eq!(slot.len(), model.len());
             let listed: Vec<_> =
-                slot.iter_from(0).map(|(at, key, item)| ((at, key.to_vec()), item.clone())).collect();
+                slot.iter_from(0).map(|(at, key, item)| ((at, key.to_vec()), item.to_item())).collect();
             assert_eq!(listed, model.clone().into_iter().collect::<Vec<_>>());
             let sum = model.iter().fold(0u128, |sum, ((_, key), item)| sum.wrapping_add(item.digest(key)));
             assert_eq!(slot.digest(), sum);
             assert_eq!(
                 slot.bytes(),
-                model.iter().map(|((_, key), item)| sizes_of(key, item).weight).sum::<u64>()
+                model.iter().map(|((_, key), item)| sizes_of(key, item.view()).weight).sum::<u64>()
             );
         };
         check(&slot, &model);
         for key in keys.iter().skip(50) {
             assert_eq!(slot.remove(key), model.remove(&(position_of(key), key.clone())));
         }
-        assert!(matches!(slot.items, ItemTrie::Leaf(_)));
         check(&slot, &model);
         assert_eq!(slot.remove(b"nosuch"), None);
-        assert!(slot.put(&keys[0], item(9)).is_some() && slot.get(&keys[0]) == Some(&item(9)));
+        assert!(!slot.put(&keys[0], item(9)) && slot.get(&keys[0]) == Some(item(9).view()));
     }
 
     /// A replica that has loaded a snapshot has another history than the others.
@@ -295,7 +282,7 @@ mod tests {
     fn the_same_key_is_picked_whether_a_slot_has_grown_or_shrunk() {
         let with = |count: u64| {
             let mut slot = SlotState::default();
-            (0..count).for_each(|number| drop(slot.put(&number.to_le_bytes(), item(number))));
+            (0..count).for_each(|number| assert!(slot.put(&number.to_le_bytes(), item(number))));
             slot
         };
         let (grown, mut shrunk) = (with(300), with(600));
@@ -311,10 +298,5 @@ mod tests {
         slot.note_deletion(Timestamp(3));
         assert_eq!(slot.newest_deletion(), Timestamp(5));
         assert_ne!(slot.digest(), 0);
-    }
-
-    #[test]
-    fn an_entry_is_nine_words() {
-        assert_eq!(size_of::<Entry>(), 80);
     }
 }

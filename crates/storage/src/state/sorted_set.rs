@@ -8,13 +8,14 @@
 
 use super::allocation;
 use super::cell::Cell;
+use super::compaction::{Effort, relocated};
 use super::either::Either;
-use super::elements::{Element, Scored, scan_step};
+use super::elements::{Scored, scan_step};
 use super::lazy_free::IncrementalFree;
 use super::packed::{Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
 use super::slot::position_of;
-use super::sorted_tree::{ByScore, SortedTree};
+use super::sorted_tree::SortedTree;
 use super::weight;
 use proto::score::Score;
 use std::ops::Range;
@@ -32,14 +33,6 @@ pub struct Ranked<'a> {
 impl Ranked<'_> {
     fn of_row(row: Row<'_>) -> Ranked<'_> {
         Ranked { score: score_in(row.value), name: row.name.piece() }
-    }
-
-    fn of_ordered(member: &ByScore) -> Ranked<'_> {
-        Ranked { score: member.score, name: Piece::from(&member.name) }
-    }
-
-    fn of_scored(member: &Scored) -> Ranked<'_> {
-        Ranked { score: member.score, name: Piece::from(member.name()) }
     }
 
     fn with_row<R>(self, action: impl FnOnce(Row<'_>) -> R) -> R {
@@ -125,7 +118,7 @@ impl SortedSet {
     pub fn at(&self, rank: usize) -> Option<Ranked<'_>> {
         match &self.0 {
             Form::Packed(packed) => packed.rows().after(rank).next().map(Ranked::of_row),
-            Form::Tree(tree) => tree.order().get(rank).map(Ranked::of_ordered),
+            Form::Tree(tree) => tree.range(rank..usize::MAX).next(),
         }
     }
 
@@ -137,7 +130,7 @@ impl SortedSet {
                 members.extend(packed.rows().after(ranks.start).take(ranks.len()).map(Ranked::of_row));
                 Either::Packed(members.into_iter())
             }
-            Form::Tree(tree) => Either::Unpacked(tree.order().range(ranks).map(Ranked::of_ordered)),
+            Form::Tree(tree) => Either::Unpacked(tree.range(ranks)),
         }
     }
 
@@ -150,7 +143,7 @@ impl SortedSet {
     pub fn partition_point(&self, before: impl Fn(Ranked<'_>) -> bool) -> usize {
         match &self.0 {
             Form::Packed(packed) => packed.partition_point(|row| before(Ranked::of_row(row))),
-            Form::Tree(tree) => tree.order().partition_point(|member| before(Ranked::of_ordered(member))),
+            Form::Tree(tree) => tree.partition_point(before),
         }
     }
 
@@ -160,7 +153,7 @@ impl SortedSet {
             Form::Packed(packed) => {
                 Either::Packed(by_position(packed).into_iter().skip(index).map(|(_, it)| it))
             }
-            Form::Tree(tree) => Either::Unpacked(tree.members().iter_from(index).map(Ranked::of_scored)),
+            Form::Tree(tree) => Either::Unpacked(tree.scanned_from(index)),
         }
     }
 
@@ -173,10 +166,7 @@ impl SortedSet {
                 let weighed = members.map(|(at, it)| (at, weight::of_content(it.name.as_slice().len()), it));
                 scan_step(weighed, count, max_bytes)
             }
-            Form::Tree(tree) => {
-                let (found, next) = tree.members().scan(position, count, max_bytes);
-                (found.into_iter().map(Ranked::of_scored).collect(), next)
-            }
+            Form::Tree(tree) => tree.scan(position, count, max_bytes),
         }
     }
 
@@ -231,7 +221,7 @@ impl SortedSet {
 
     /// Appends a decoded member; call [`SortedSet::pack`] after the last. Returns `false` if it
     /// does not follow all others in the order of snapshots.
-    pub(super) fn push(&mut self, member: Scored) -> bool {
+    pub(super) fn push(&mut self, member: Ranked<'_>) -> bool {
         self.unpack().push(member)
     }
 
@@ -248,7 +238,7 @@ impl SortedSet {
     }
 
     fn pack_if_shrunk(&mut self) {
-        if matches!(&self.0, Form::Tree(tree) if has_shrunk(tree.len(), tree.members().weight())) {
+        if matches!(&self.0, Form::Tree(tree) if has_shrunk(tree.len(), tree.weight())) {
             self.pack();
         }
     }
@@ -257,7 +247,7 @@ impl SortedSet {
     pub(super) fn pack(&mut self) {
         let Form::Tree(tree) = &self.0 else { return };
         let totals = Totals { sum: self.sum(), weight: self.weight() };
-        let members = tree.order().iter().map(Ranked::of_ordered);
+        let members = tree.range(0..usize::MAX);
         if let Some(packed) = Packed::of(members, totals, None, |member, put| member.with_row(put)) {
             self.0 = Form::Packed(packed);
         }
@@ -267,7 +257,7 @@ impl SortedSet {
     pub(super) fn sum(&self) -> u128 {
         match &self.0 {
             Form::Packed(packed) => packed.totals().sum,
-            Form::Tree(tree) => tree.members().sum(),
+            Form::Tree(tree) => tree.sum(),
         }
     }
 
@@ -275,12 +265,16 @@ impl SortedSet {
     pub(super) fn weight(&self) -> u64 {
         match &self.0 {
             Form::Packed(packed) => packed.weight(),
-            Form::Tree(tree) => tree.members().weight(),
+            Form::Tree(tree) => tree.weight(),
         }
     }
 
-    pub(super) fn is_packed(&self) -> bool {
-        matches!(self.0, Form::Packed(_))
+    pub(super) fn of_packed(members: Packed<Scored>) -> SortedSet {
+        SortedSet(Form::Packed(members))
+    }
+
+    pub(super) fn packed(&self) -> Option<&Packed<Scored>> {
+        if let Form::Packed(packed) = &self.0 { Some(packed) } else { None }
     }
 
     /// The memory that the members occupy.
@@ -296,6 +290,15 @@ impl SortedSet {
         if let Form::Packed(packed) = &self.0 { packed.unpacking_bytes(members, bytes) } else { 0 }
     }
 
+    /// See `Value::relocate`.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        match &mut self.0 {
+            Form::Packed(packed) => packed.relocate(effort),
+            Form::Tree(tree) => return relocated(tree, from)?.relocate(from, effort),
+        }
+        None
+    }
+
     /// Returns the tree nodes for lazy freeing, unless something else still holds them.
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
         let Form::Tree(tree) = self.0 else { return Vec::new() };
@@ -304,9 +307,10 @@ impl SortedSet {
 
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self) {
-        if let Form::Packed(packed) = &self.0 {
-            packed.check_invariants();
-            assert!(self.iter().is_sorted_by(|one, next| one < next), "packed members are out of order");
+        match &self.0 {
+            Form::Packed(packed) => packed.check_invariants(),
+            Form::Tree(tree) => return tree.check_invariants(),
         }
+        assert!(self.iter().is_sorted_by(|one, next| one < next), "packed members are out of order");
     }
 }

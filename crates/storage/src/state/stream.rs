@@ -7,6 +7,7 @@
 //! consumer groups, `stream_part` the encoding, and `datatypes` the commands.
 
 use super::blob::Blob;
+use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use super::rope::Rope;
 use super::stream_entry::{Entry, EntryView};
@@ -274,6 +275,11 @@ impl Stream {
     /// Appends the parts of a continuation record to this stream.
     pub(super) fn join(&mut self, more: &Stream) -> bool {
         more.unjoined.iter().all(|part| self.push(part.clone()))
+    }
+
+    /// See `Value::relocate`.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        self.entries.relocate(from, effort)
     }
 
     /// Returns the tree nodes for lazy freeing.

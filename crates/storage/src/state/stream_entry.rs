@@ -3,7 +3,7 @@
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
 use super::either::Either;
-use super::elements::put_piece;
+use super::item_encoding::put_piece;
 use super::piece::Piece;
 use super::weight;
 use bytes::{BufMut, BytesMut};

@@ -13,6 +13,7 @@
 
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
+use super::compaction::{Effort, relocate_vec};
 use super::either::Either;
 use super::rope::{Digest, LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::stream_entry::{Entry, EntryView};
@@ -247,6 +248,16 @@ impl Leaf for StreamLeaf {
         self.weight -= weight;
         let removed = bytes.len() - from.rest.0.len()..bytes.len() - rest.0.len();
         splice(bytes, removed, &id);
+    }
+
+    fn relocate(&mut self, effort: &mut Effort) {
+        match &mut self.content {
+            Content::Packed(bytes) => {
+                effort.spend(bytes.len());
+                relocate_vec(bytes);
+            }
+            Content::Whole(entry) => entry.content.relocate(effort),
+        }
     }
 
     fn can_absorb(&self, next: &StreamLeaf) -> bool {

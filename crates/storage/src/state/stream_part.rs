@@ -14,8 +14,8 @@
 //! ```
 
 use super::blob::Blob;
-use super::elements::put_piece;
-use super::item::{ItemError, number, piece};
+use super::item_decoding::{ItemError, number, piece};
+use super::item_encoding::put_piece;
 use super::stream::Counters;
 use super::stream_entry::{ENTRY_TAG, Entry};
 use super::stream_group::PendingEntry;

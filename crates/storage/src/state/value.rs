@@ -7,12 +7,14 @@
 
 use super::allocation;
 use super::blob::Blob;
+use super::compaction::{Effort, relocated};
 use super::hash::Hash;
 use super::lazy_free::IncrementalFree;
 use super::list::List;
 use super::set::Set;
 use super::sorted_set::SortedSet;
 use super::stream::Stream;
+use super::text::Text;
 use super::weight;
 use std::convert::identity;
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     /// Bytes.
-    String(Blob),
+    String(Text),
     /// Members without order.
     Set(Set),
     /// Fields with values.
@@ -35,6 +37,11 @@ pub enum Value {
 }
 
 impl Value {
+    /// A plain string. Copies the content.
+    pub fn string(content: &[u8]) -> Value {
+        Value::String(Blob::from(content).into())
+    }
+
     /// The name of the type, as TYPE returns it.
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -64,10 +71,21 @@ impl Value {
         }
     }
 
-    /// The contribution of a collection's elements to the digest of its item.
-    pub(super) fn elements_sum(&self) -> u128 {
+    /// The number of elements or chunks, which is about the work of freeing it.
+    #[inline]
+    pub(super) fn parts(&self) -> usize {
+        if let Value::String(text) = self {
+            text.chunks().map_or(0, |it| it.stored())
+        } else {
+            self.elements()
+        }
+    }
+
+    /// The contribution of a collection's elements or a long string's chunks to the digest of its
+    /// item.
+    pub(super) fn sum(&self) -> u128 {
         match self {
-            Value::String(_) => 0,
+            Value::String(text) => text.summary().map_or(0, |(_, sum)| sum),
             Value::Set(set) => set.0.sum(),
             Value::Hash(hash) => hash.sum(),
             Value::List(list) => list.sum(),
@@ -105,10 +123,10 @@ impl Value {
     /// Whether every change copies the whole value, and not only a path in a tree.
     pub fn is_in_one_piece(&self) -> bool {
         match self {
-            Value::String(_) => true,
+            Value::String(text) => text.chunks().is_none(),
             Value::Set(set) => set.0.packed().is_some(),
             Value::Hash(hash) => hash.fields().packed().is_some(),
-            Value::SortedSet(sorted) => sorted.is_packed(),
+            Value::SortedSet(sorted) => sorted.packed().is_some(),
             Value::List(_) | Value::Stream(_) => false,
         }
     }
@@ -134,6 +152,19 @@ impl Value {
         }
     }
 
+    /// Moves the value to new allocations, from a part on (`compaction`). Returns the part at which
+    /// to continue, if there is one.
+    pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
+        match self {
+            Value::String(text) => text.relocate(from, effort),
+            Value::Set(set) => set.0.relocate(from, effort),
+            Value::Hash(hash) => hash.relocate(from, effort),
+            Value::SortedSet(sorted) => sorted.relocate(from, effort),
+            Value::List(list) => relocated(list, from)?.relocate(from, effort),
+            Value::Stream(stream) => relocated(stream, from)?.relocate(from, effort),
+        }
+    }
+
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self) {
         assert!(!self.is_empty_collection(), "an empty collection is stored");
@@ -143,14 +174,14 @@ impl Value {
             Value::SortedSet(sorted) => sorted.check_invariants(),
             Value::List(list) => list.check_invariants(),
             Value::Stream(stream) => stream.check_invariants(),
-            Value::String(_) => {}
+            Value::String(text) => text.check_invariants(),
         }
     }
 
-    /// The parts of a collection, to be freed. None if something else still holds the collection.
+    /// Its parts, to be freed. None if something else still holds the value.
     pub(super) fn dismantle(self) -> Vec<Box<dyn IncrementalFree>> {
         match self {
-            Value::String(_) => Vec::new(),
+            Value::String(text) => text.into_nodes(),
             Value::Set(set) => set.0.into_nodes(),
             Value::Hash(hash) => hash.into_nodes(),
             Value::List(list) => Arc::into_inner(list).map(List::into_nodes).into_iter().collect(),
@@ -169,13 +200,13 @@ pub trait Collection: Clone + Default {
     /// Wraps the collection in a value.
     fn into_value(self) -> Value;
 
-    /// An empty collection for a new key. `orders_fields` is
-    /// [`ShardState::orders_fields`](super::ShardState::orders_fields).
-    fn created(orders_fields: bool) -> Self;
+    /// An empty collection for a new key. `uses_later_kinds` is
+    /// [`ShardState::uses_later_kinds`](super::ShardState::uses_later_kinds).
+    fn created(uses_later_kinds: bool) -> Self;
 }
 
 /// Each type is followed by the functions that open and wrap the content of its variant, and by the
-/// one that creates it in a state that orders fields.
+/// one that creates it in a state that uses later kinds.
 macro_rules! collections {
     ($($shape:ident: $open:expr, $wrap:expr, $ordered:expr;)*) => {
         $(impl Collection for $shape {
@@ -191,8 +222,8 @@ macro_rules! collections {
                 Value::$shape($wrap(self))
             }
 
-            fn created(orders_fields: bool) -> Self {
-                if orders_fields { $ordered() } else { Self::default() }
+            fn created(uses_later_kinds: bool) -> Self {
+                if uses_later_kinds { $ordered() } else { Self::default() }
             }
         })*
     };

@@ -10,6 +10,8 @@
 pub(super) const KEY: u64 = 80;
 /// What a key adds to the weight of its shard beyond its own weight.
 pub(super) const KEY_IN_SHARD: u64 = 8;
+/// What an expiry adds to the weight of its shard.
+pub(super) const EXPIRY: u64 = 40;
 /// A collection, without its elements.
 pub(super) const COLLECTION: u64 = 128;
 /// A member of a set, without its name.
@@ -30,6 +32,7 @@ pub(super) const GROUP_OR_CONSUMER: u64 = 256;
 pub(super) const PENDING_ENTRY: u64 = 104;
 
 /// What a name or value of this length adds to the weight of its key or element.
+#[inline]
 pub(super) fn of_content(bytes: usize) -> u64 {
     if bytes <= 22 { 0 } else { (bytes as u64 + 16).next_multiple_of(16) }
 }
@@ -56,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_weights_of_keys_and_strings_are_fixed() {
-        let string = |bytes: usize| Value::String(Blob::from(vec![b'x'; bytes]));
+        let string = |bytes: usize| Value::string(&vec![b'x'; bytes]);
         assert_eq!([0, 22, 23, 32, 33].map(|bytes| weight_of(b"k", string(bytes))), [80, 80, 128, 128, 144]);
         assert_eq!([22, 23].map(|bytes| weight_of(&vec![b'k'; bytes], string(0))), [80, 128]);
         let mut state = ShardState::sparse(Timestamp(1));

@@ -6,7 +6,7 @@ use crate::transfer::words;
 use proto::score::Score;
 use quartet_client::Bytes;
 use std::collections::BTreeMap;
-use storage::state::{Piece, ShardState, Value};
+use storage::state::{Piece, ShardState, TextRef, Value};
 
 /// `BITOP DIFF|DIFF1|ANDOR|ONE target key…` as a command that stores the result. `None` for the
 /// other operations.
@@ -20,12 +20,8 @@ pub(super) fn bits(arguments: &[Bytes], state: &ShardState) -> Option<Vec<Vec<By
         b"one" => |first, any, several| (first ^ any) & !several,
         _ => return None,
     };
-    let content = |key: &Bytes| match state.get(key).map(|item| &item.value) {
-        Some(Value::String(content)) => Some(content.as_slice()),
-        Some(_) => None,
-        None => Some(&[][..]),
-    };
-    let sources: Vec<&[u8]> = keys.iter().map(content).collect::<Option<_>>()?;
+    let text = |key: &Bytes| state.get(key).map_or(Some(TextRef::EMPTY), |item| item.value.text());
+    let sources: Vec<_> = keys.iter().map(|key| text(key)?.up_to(usize::MAX)).collect::<Option<_>>()?;
     let byte = |at: usize| {
         let mut bytes = sources.iter().map(|source| source.get(at).copied().unwrap_or(0));
         let first = bytes.next().unwrap_or(0);
@@ -56,8 +52,9 @@ pub(super) fn counts(arguments: &[Bytes], needs_all: bool, state: &ShardState) -
         return None;
     }
     let mut members: BTreeMap<Piece<'_>, (usize, f64)> = BTreeMap::new();
-    for (key, weight) in keys.iter().zip(weights) {
-        let names: Vec<Piece<'_>> = match state.get(key).map(|item| &item.value) {
+    let values: Vec<_> = keys.iter().map(|key| state.get(key).map(|item| item.value.open())).collect();
+    for (value, weight) in values.iter().zip(weights) {
+        let names: Vec<Piece<'_>> = match value.as_deref() {
             Some(Value::Set(set)) => set.iter().collect(),
             Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name).collect(),
             Some(_) => return None,

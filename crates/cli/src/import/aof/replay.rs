@@ -148,13 +148,13 @@ impl Replay {
         }
         Ok(self.databases.entry(database).or_insert_with(|| {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
-            state.order_fields();
+            state.use_later_kinds();
             state
         }))
     }
 
     fn copy(&mut self, from: (u64, &Bytes), to: (u64, &Bytes)) -> Result<(), String> {
-        let item = self.state(from.0)?.get(from.1).cloned().ok_or("the source key is missing")?;
+        let item = self.state(from.0)?.get(from.1).ok_or("the source key is missing")?.to_item();
         // This checks the name of the key too.
         self.write(to.0, &words(&[b"DEL", to.1]))?;
         self.state(to.0)?.put(to.1, item);
@@ -209,7 +209,7 @@ impl Replay {
             for (_, slot) in state.freeze() {
                 for (key, item) in slot.iter() {
                     values::emit(database, key, item, sink)?;
-                    if Stream::of(&item.value).is_some() && self.with_producers.contains(key) {
+                    if Stream::of(&item.value.open()).is_some() && self.with_producers.contains(key) {
                         sink(Subject::new(database, &Bytes::copy_from_slice(key)).has_producers())?;
                     }
                 }

@@ -58,7 +58,7 @@ fn set_fields(key: &Bytes, mut rest: &[Bytes], state: &ShardState) -> Option<Vec
         expiry = Some((command, rest.first()?));
         rest = &rest[1..];
     }
-    let hash = state.get(key).and_then(|item| Hash::of(&item.value)).filter(|_| keeps_expiry);
+    let hash = state.get(key).and_then(|item| Hash::of(item.value.outside_page()?)).filter(|_| keeps_expiry);
     let mut commands = vec![[&words(&[b"HSET", key])[..], pairs].concat()];
     for field in pairs.iter().step_by(2) {
         let expire = |command: &[u8], time: &[u8]| words(&[command, key, time, b"FIELDS", b"1", field]);

@@ -59,7 +59,7 @@ impl Trimming {
 }
 
 fn edit(state: &mut ShardState, key: &[u8], change: impl FnOnce(&mut Stream)) {
-    if state.get(key).is_some_and(|item| Stream::of(&item.value).is_some()) {
+    if state.get(key).is_some_and(|item| Stream::of(&item.value.open()).is_some()) {
         state.edit(key, FROZEN, |value| (Stream::of_mut(value).map(change), true));
     }
 }
@@ -139,7 +139,7 @@ pub(super) fn release(state: &mut ShardState, arguments: &[Bytes]) -> Result<(),
             return Err(malformed());
         }
     }
-    let stream = state.get(key).and_then(|item| Stream::of(&item.value));
+    let stream = state.get(key).and_then(|item| Stream::of(item.value.outside_page()?));
     stream.and_then(|stream| stream.group(name)).ok_or("the stream or its group is missing")?;
     edit(state, key, |stream| {
         for id in ids {

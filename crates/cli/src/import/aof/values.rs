@@ -4,20 +4,27 @@ use crate::import::collector::{Collector, KeyInfo};
 use crate::import::item::Sink;
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
+use proto::limits::MAX_VALUE_BYTES;
 use quartet_client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};
-use storage::state::{Group, Item, Piece, Value};
+use storage::state::{Group, ItemRef, Piece, Value};
 
 fn text(piece: Piece<'_>) -> Text {
     Text::Whole(piece.to_bytes())
 }
 
-pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) -> Result<(), Failure> {
+pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let expires_at_ms = item.expires_at_ms().map(|at| at.min(i64::MAX.unsigned_abs()));
     let owner = KeyInfo { database, key: Bytes::copy_from_slice(key), expires_at_ms };
     let mut collector;
-    match &item.value {
-        Value::String(content) => return sink(owner.part(1, Content::String(content.to_bytes()))),
+    match &*item.value.open() {
+        Value::String(content) => {
+            let text = content.view();
+            return match text.to_bytes(MAX_VALUE_BYTES) {
+                Some(bytes) => sink(owner.part(1, Content::String(bytes))),
+                None => owner.emit_long(text.len(), text.runs(0..text.len()), sink),
+            };
+        }
         Value::List(list) => {
             collector = Collector::new(Some(owner), Kind::List, sink);
             list.iter().try_for_each(|element| collector.add(text(element), None))?;

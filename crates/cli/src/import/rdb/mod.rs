@@ -10,7 +10,7 @@ use super::collector::{Collector, KeyInfo};
 use super::item::{ImportItem, Issue, Sink};
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use rdb::{Dialect, Input, SUPPORTED, Text, foreign};
 use std::io::BufRead;
 
@@ -220,14 +220,17 @@ impl<R: BufRead> Reader<'_, '_, R> {
     }
 
     fn string(&mut self, owner: Option<KeyInfo>) -> Result<(), Failure> {
-        let max_bytes = if owner.is_some() { MAX_VALUE_BYTES } else { 0 };
+        let max_bytes = if owner.is_some() { MAX_STRING_BYTES } else { 0 };
         let value = self.input.string(max_bytes)?;
         let Some(owner) = owner else { return Ok(()) };
         (self.sink)(match value {
+            Text::Whole(value) if value.len() > MAX_VALUE_BYTES => {
+                return owner.emit_long(value.len(), [(0, &value[..])].into_iter(), self.sink);
+            }
             Text::Whole(value) => owner.part(1, Content::String(value)),
             Text::TooLong(length) => owner
                 .subject()
-                .skipped(&format!("skipped: its value has {length} bytes (the limit is {MAX_VALUE_BYTES})")),
+                .skipped(&format!("skipped: its value has {length} bytes (the limit is {MAX_STRING_BYTES})")),
         })
     }
 

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The cached count is never read. PFADD keeps the header of a dense sketch, and every other write
-//! marks the count as stale.
+//! marks the count as stale. A long sketch remembers its count outside of the replicated state.
 //!
 //! PFADD and the PFCOUNT of one key work on the encoded body. Only a union, and a sparse sketch
 //! that becomes dense, are expanded into [`Registers`].
@@ -21,13 +21,14 @@ mod sparse;
 #[cfg(test)]
 mod tests;
 
-use super::{put_hyperloglog, string};
+use super::put_hyperloglog;
 use crate::writer::Writer;
 use bytes::Bytes;
 use estimate::{Histogram, REGISTERS, cardinality, register_of};
+use proto::limits::MAX_VALUE_BYTES;
 use proto::reply::Reply;
 use sparse::{Corrupted, Encoder, Raises};
-use storage::state::ShardState;
+use storage::state::{ShardState, TextRef};
 
 const HEADER_BYTES: usize = 16;
 const DENSE_HEADER: &[u8; HEADER_BYTES] = b"HYLL\0\0\0\0\0\0\0\0\0\0\0\x80";
@@ -49,14 +50,14 @@ enum Sketch<'a> {
 }
 
 impl<'a> Sketch<'a> {
-    /// The sketch of a key; `None` if the key is absent.
-    fn of(state: &'a ShardState, key: &[u8]) -> Result<Option<Sketch<'a>>, Reply> {
-        let bytes = string(state, key)?;
-        if bytes.is_empty() && state.get(key).is_none() {
-            return Ok(None);
-        }
-        let not_one = || Reply::error("WRONGTYPE Key is not a valid HyperLogLog string value.");
-        Sketch::parse(bytes).map(Some).ok_or_else(not_one)
+    /// Calls `action` with the sketch in a string.
+    fn with<R>(
+        text: TextRef<'_>,
+        action: impl FnOnce(Sketch<'_>) -> Result<R, Corrupted>,
+    ) -> Result<R, Reply> {
+        let (bytes, not_one) =
+            (text.up_to(MAX_VALUE_BYTES), "WRONGTYPE Key is not a valid HyperLogLog string value.");
+        Ok(action(bytes.as_deref().and_then(Sketch::parse).ok_or_else(|| Reply::error(not_one))?)?)
     }
 
     fn parse(bytes: &'a [u8]) -> Option<Sketch<'a>> {
@@ -94,6 +95,11 @@ impl<'a> Sketch<'a> {
     }
 }
 
+/// The string of a key; `None` if the key is absent.
+fn stored<'a>(state: &'a ShardState, key: &[u8]) -> Result<Option<TextRef<'a>>, Reply> {
+    state.get(key).map(|item| item.value.text().ok_or_else(Reply::wrong_type)).transpose()
+}
+
 /// The sketch with the raised registers of a sparse body. It is sparse if they allow it.
 fn raise_sparse(body: &[u8], raises: &Raises) -> Result<Vec<u8>, Corrupted> {
     let mut encoder = Encoder::after(SPARSE_HEADER);
@@ -119,8 +125,8 @@ impl Registers {
     fn union<'a>(state: &ShardState, keys: impl Iterator<Item = &'a [u8]>) -> Result<Registers, Reply> {
         let mut all = Registers::empty();
         for key in keys {
-            if let Some(sketch) = Sketch::of(state, key)? {
-                all.join(sketch)?;
+            if let Some(text) = stored(state, key)? {
+                Sketch::with(text, |sketch| all.join(sketch))?;
             }
         }
         Ok(all)
@@ -159,8 +165,8 @@ impl Registers {
 
 pub(super) fn add(state: &mut Writer<'_>, key: &[u8], elements: &[Bytes]) -> Result<Reply, Reply> {
     let raises = elements.iter().map(|element| register_of(element));
-    let changed = match Sketch::of(state, key)? {
-        Some(sketch) => sketch.raised(raises)?,
+    let changed = match stored(state, key)? {
+        Some(text) => Sketch::with(text, |sketch| sketch.raised(raises))?,
         None => Some(raise_sparse(EMPTY_BODY, &Raises::new(raises.collect()))?),
     };
     let Some(bytes) = changed else { return Ok(Reply::Int(0)) };
@@ -175,9 +181,11 @@ pub(super) fn merge(state: &mut Writer<'_>, to: &[u8], keys: &[Bytes]) -> Result
 }
 
 pub(super) fn count(state: &ShardState, keys: &[Bytes]) -> Result<Reply, Reply> {
-    let histogram = match keys {
-        [key] => Sketch::of(state, key)?.unwrap_or(Sketch::Sparse(EMPTY_BODY)).histogram()?,
-        _ => Registers::union(state, keys.iter().map(|key| &key[..]))?.histogram(),
+    let count = match keys {
+        [key] => stored(state, key)?.map_or(Ok(0), |text| {
+            text.memo(|| Sketch::with(text, |sketch| Ok(cardinality(&sketch.histogram()?))))
+        })?,
+        _ => cardinality(&Registers::union(state, keys.iter().map(|key| &key[..]))?.histogram()),
     };
-    Ok(Reply::Int(cardinality(&histogram) as i64))
+    Ok(Reply::Int(count as i64))
 }

@@ -3,7 +3,7 @@
 //! It defines the bytes and replies of released log entries, so its results must never change.
 
 use super::estimate::{REGISTERS, cardinality, register_of};
-use crate::bitmaps::{put_hyperloglog, string};
+use crate::bitmaps::put_hyperloglog;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::reply::Reply;
@@ -126,6 +126,10 @@ impl HyperLogLog {
         self.0.iter().for_each(|value| with[usize::from(*value)] += 1);
         cardinality(&with)
     }
+}
+
+pub(super) fn string<'a>(state: &'a ShardState, key: &[u8]) -> Result<&'a [u8], Reply> {
+    crate::bitmaps::string(state, key).map(|text| text.as_slice().expect("no sketch was edited"))
 }
 
 fn sketch(state: &ShardState, key: &[u8]) -> Result<Option<HyperLogLog>, Reply> {

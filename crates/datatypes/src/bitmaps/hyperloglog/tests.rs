@@ -5,7 +5,7 @@ use super::*;
 use crate::Report;
 use crate::random::SeededRandom;
 use proto::ids::Slot;
-use storage::state::{Blob, Item, Value};
+use storage::state::{Item, Value};
 
 const KEYS: [&[u8]; 3] = [b"a", b"b", b"c"];
 const MAX_SPARSE_BYTES: usize = 3_000;
@@ -29,7 +29,7 @@ impl Store {
 
     fn set(&mut self, key: &[u8], bytes: &[u8]) {
         let expires_at_ms = Some(u64::MAX >> 20);
-        self.state.put(key, Item::new(Value::String(Blob::from(bytes)), self.state.last(), expires_at_ms));
+        self.state.put(key, Item::new(Value::string(bytes), self.state.last(), expires_at_ms));
     }
 
     /// The reply, the events, and all keys afterwards.
@@ -45,7 +45,7 @@ impl Store {
             (Command::Count(keys), false) => count(state, keys),
             (Command::Count(keys), true) => model::count(state, keys),
         };
-        (reply, format!("{report:?}"), KEYS.map(|key| self.state.get(key).cloned()))
+        (reply, format!("{report:?}"), KEYS.map(|key| self.state.get(key).map(|item| item.to_item())))
     }
 }
 
@@ -140,13 +140,13 @@ fn a_sketch_becomes_dense_at_the_same_element_as_in_the_model() {
     for numbers in std::iter::once(0..1_550).chain((1_550..1_800).map(|number| number..number + 1)) {
         let command = Command::Add(KEYS[0], elements(numbers.clone()));
         assert!(store.run(&command) == model.run(&command), "{numbers:?}");
-        let bytes = string(&store.state, KEYS[0]).expect("a string");
+        let bytes = model::string(&store.state, KEYS[0]).expect("a string");
         if bytes.starts_with(SPARSE_HEADER) {
             longest_sparse = longest_sparse.max(bytes.len());
         }
     }
     assert!(longest_sparse > MAX_SPARSE_BYTES - 3, "{longest_sparse}");
-    assert!(string(&store.state, KEYS[0]).is_ok_and(|bytes| bytes.starts_with(DENSE_HEADER)));
+    assert!(model::string(&store.state, KEYS[0]).is_ok_and(|bytes| bytes.starts_with(DENSE_HEADER)));
 }
 
 /// Elements reach neither high values nor chosen registers, so this test raises registers directly.

@@ -5,13 +5,14 @@
 //! or stops renewing it.
 
 use crate::core::Core;
-use crate::group::point_in_time::PointInTimeSnapshot;
+use crate::group::point_in_time::{CapturedState, PointInTimeSnapshot, StoredFile};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, ShardId};
 use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The times of the requested or retained snapshots, and when each lease expires.
@@ -35,9 +36,31 @@ impl Core {
     /// Releases the state as of this time.
     pub(in crate::core) fn release_point_in_time(&mut self, at: Timestamp) {
         self.point_in_time_leases.remove(&at);
-        self.groups
-            .values_mut()
-            .for_each(|group| group.point_in_time_snapshots.retain(|snapshot| snapshot.at() != at));
+        for group in self.groups.values_mut() {
+            for snapshot in group.point_in_time_snapshots.extract_if(.., |snapshot| snapshot.at() == at) {
+                if let PointInTimeSnapshot::Kept(kept) = snapshot {
+                    kept.content.slots.into_iter().for_each(|(_, slot)| self.remains.take_slot(slot));
+                }
+            }
+        }
+    }
+
+    /// A captured state that is still in memory, with its group.
+    pub fn point_in_time_in_memory(&self) -> Option<(GroupId, &CapturedState)> {
+        let groups = self.groups.iter().filter(|_| !self.point_in_time_leases.is_empty());
+        let mut all = groups.flat_map(|(id, group)| group.point_in_time_snapshots.iter().map(|it| (*id, it)));
+        all.find_map(|(id, snapshot)| match snapshot {
+            PointInTimeSnapshot::Kept(kept) if kept.stored.is_none() => Some((id, &**kept)),
+            _ => None,
+        })
+    }
+
+    /// Frees a captured state that the driver has written to this file.
+    pub fn store_point_in_time(&mut self, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
+        let mut all = self.groups.get_mut(&group).into_iter().flat_map(|it| &mut it.point_in_time_snapshots);
+        if let Some(PointInTimeSnapshot::Kept(kept)) = all.find(|snapshot| snapshot.at() == at) {
+            kept.store(file).slots.into_iter().for_each(|(_, slot)| self.remains.take_slot(slot));
+        }
     }
 
     /// Releases expired snapshots, and asks the leaders of idle shards for an entry after the time

@@ -29,7 +29,6 @@ use proto::slots::slot_of;
 use proto::time::Now;
 use std::time::Duration;
 use storage::log::Log;
-use storage::state::Value;
 
 /// The state of one group, for the invariants of the simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -470,10 +469,7 @@ impl Core {
                 version: machine.state.version_of(key).0,
                 version_text: machine.state.version_of(key).0.to_string(),
                 expires_at_ms: item.and_then(|item| item.expires_at_ms()),
-                value_bytes: item.and_then(|item| match &item.value {
-                    Value::String(content) => Some(content.as_slice().len()),
-                    _ => None,
-                }),
+                value_bytes: item.and_then(|item| item.value.text()).map(|text| text.len()),
             })
         });
         KeyLocation {

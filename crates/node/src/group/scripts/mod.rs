@@ -138,8 +138,8 @@ impl Sandbox {
     /// An empty sandbox for keys of any shard.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(at);
-        if protocol >= Versions::ORDERED_FIELDS {
-            state.order_fields();
+        if protocol >= Versions::LATER_KINDS {
+            state.use_later_kinds();
         }
         Sandbox::on(state, protocol)
     }
@@ -376,7 +376,7 @@ impl Run<'_> {
         // As in Redis, a script gets a set in lexical order even from a SORT that keeps the order.
         if let Step::Read(Read::Selection(SelectionRead::Sorted { key, query })) = &mut step
             && query.by.as_ref().is_some_and(|pattern| !pattern.contains(&b'*'))
-            && self.sandbox.state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)))
+            && self.sandbox.state.get(key).is_some_and(|item| matches!(*item.value.open(), Value::Set(_)))
         {
             (query.by, query.as_text) = (None, true);
         }

@@ -21,7 +21,7 @@ use proto::ops::{
 };
 use proto::reply::Reply;
 use proto::shipped::{Call, CallResult};
-use storage::state::{Blob, Item, Value, encode_item};
+use storage::state::{Item, Value, encode_item};
 
 impl Run<'_> {
     fn originals(&mut self) -> &mut dyn Originals {
@@ -146,7 +146,7 @@ const MIN_OPERAND_BYTES: u64 = 1024;
 
 /// Stands for the old value of a key that a write overwrites. No real item has its version.
 fn stub() -> Item {
-    Item::new(Value::String(Blob::from(&[][..])), Timestamp::ZERO, None)
+    Item::new(Value::string(&[]), Timestamp::ZERO, None)
 }
 
 /// The key whose old value has no bearing on a write's reply or result.

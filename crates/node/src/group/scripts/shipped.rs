@@ -11,13 +11,13 @@ use proto::hlc::Timestamp;
 use proto::ops::Step;
 use proto::shipped::{Call, CallResult};
 use proto::versions::Versions;
-use storage::state::{Item, ShardState, decode_item};
+use storage::state::{ItemRef, ShardState, decode_item};
 
 impl Sandbox {
     /// A sandbox with a clone of one item, which shares its memory.
-    pub(crate) fn with_item(key: &Bytes, item: &Item, at: Timestamp) -> Sandbox {
+    pub(crate) fn with_item(key: &Bytes, item: ItemRef<'_>, at: Timestamp) -> Sandbox {
         let mut sandbox = Sandbox::empty(at, Versions::SHIPPED_CALLS);
-        sandbox.state.load(key, item.clone());
+        sandbox.state.load(key, item.to_item());
         sandbox
     }
 

@@ -7,7 +7,7 @@ use storage::state::{ShardState, Value};
 
 /// Whether a key's collection has this element.
 pub(crate) fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
-    state.get(key).is_some_and(|item| match &item.value {
+    state.get(key).is_some_and(|item| match &*item.value.open() {
         Value::Set(set) => set.contains(name),
         Value::Hash(hash) => hash.contains(name),
         Value::SortedSet(sorted) => sorted.score(name).is_some(),

@@ -23,7 +23,7 @@ use proto::lifetime::{Lifetime, ValueCopy};
 use proto::ops::{HashWrite, SetExpiry, StringWrite, WeakSemantics, Write, single_key};
 use proto::tentative::{Operation, Stamp, SupersedeReason};
 use std::borrow::Cow;
-use storage::state::{Item, Past, ShardState, encode_item};
+use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
 
 /// The answer when a write needs a copy of its value.
 pub(crate) enum Supply {
@@ -241,7 +241,7 @@ impl Resolver<'_> {
         let (operation, key) = (self.operation, self.key);
         let is_transaction = operation.writes().nth(1).is_some();
         if is_transaction {
-            let item = copy.as_ref().map(|copy| &copy.item).or_else(|| self.state.get(key));
+            let item = copy.as_ref().map(|copy| copy.item.view()).or_else(|| self.state.get(key));
             if let Some(rejection) = self.rejection(item) {
                 return rejection;
             }
@@ -290,10 +290,10 @@ impl Resolver<'_> {
     }
 
     /// The result for a transaction of which a write would return an error on this value.
-    fn rejection(&self, item: Option<&Item>) -> Option<Resolution> {
+    fn rejection(&self, item: Option<ItemRef<'_>>) -> Option<Resolution> {
         let (mut trial, at) = (ShardState::sparse(Timestamp::ZERO), Timestamp::ZERO);
         if let Some(item) = item {
-            trial.put(self.key, item.clone());
+            trial.put(self.key, item.to_item());
         }
         let writes = || self.operation.writes();
         let reply =
@@ -325,7 +325,7 @@ impl Resolver<'_> {
         let item = self.state.get(self.key);
         let is_present = item.is_some();
         // A single server would have started a new value with the later changes.
-        let is_late = |item: &&Item| {
+        let is_late = |item: &ItemRef<'_>| {
             // Its origin's earlier writes came in time, however late the log applies them.
             let Operation { dot, time, .. } = *self.operation;
             let history =

@@ -21,7 +21,7 @@ use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
 use proto::tentative::{Dot, Dots, Operation};
 use std::collections::BTreeSet;
-use storage::state::{Expired, Item, ShardState, Value, decode_item, encode_item};
+use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
 
 /// The time of the state to which writes are added. No expiry is that early.
 const STANDSTILL: Timestamp = Timestamp(1);
@@ -46,13 +46,13 @@ type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BT
 impl KeptValue {
     /// A key's committed value, even if it is overdue.
     pub(crate) fn of(shard: &ShardMachine, key: &[u8]) -> Option<KeptValue> {
-        let item = shard.state.stored(key)?.clone();
+        let item = shard.state.stored(key)?.to_item();
         Some(KeptValue::of_item(&shard.arbitration, key, item, shard.state.last()))
     }
 
     /// A key's committed value before the entry that is being applied at this time.
     pub(crate) fn before_entry(shard: &ShardMachine, key: &[u8], at: Timestamp) -> Option<KeptValue> {
-        let item = shard.state.get(key)?.clone();
+        let item = shard.state.get(key)?.to_item();
         Some(KeptValue::of_item(&shard.arbitration, key, item, Timestamp(at.0 - 1)))
     }
 
@@ -60,9 +60,10 @@ impl KeptValue {
     pub(crate) fn earlier(committed: Committed<'_>, key: &[u8], includes: Dots) -> KeptValue {
         let as_of = committed.time.max(super::strong_time(committed, key));
         match committed.state.stored(key) {
-            Some(item) => {
-                KeptValue { includes, ..KeptValue::of_item(committed.arbitration, key, item.clone(), as_of) }
-            }
+            Some(item) => KeptValue {
+                includes,
+                ..KeptValue::of_item(committed.arbitration, key, item.to_item(), as_of)
+            },
             None => KeptValue::absent(as_of, includes),
         }
     }
@@ -133,7 +134,7 @@ impl KeptValue {
     ) -> Vec<Item> {
         let mut state = ShardState::sparse(STANDSTILL);
         state.record_births();
-        state.order_fields();
+        state.use_later_kinds();
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }
@@ -166,7 +167,7 @@ impl KeptValue {
                 self.duplicates.insert(operation.dot);
             }
         }
-        self.item = state.get(key).cloned();
+        self.item = state.get(key).map(ItemRef::to_item);
         self.history = arbitration.keys.take(key).unwrap_or_default();
         self.includes.join(complete);
         self.duplicates.retain(|dot| dot.number > self.includes.of(dot.origin));
@@ -191,7 +192,7 @@ impl KeptValue {
 
     /// The copy for a write, once the writes that it held are added.
     pub(crate) fn into_copy(self, operation: &Operation) -> Option<ValueCopy<Item>> {
-        let item = self.item.filter(|item| !has_ended(item, operation))?;
+        let item = self.item.filter(|item| !has_ended(item.view(), operation))?;
         let KeyHistory { dots, folded, .. } = self.history;
         Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
     }
@@ -209,9 +210,7 @@ impl KeptValue {
                 let mut rest = other.iter();
                 own.iter().all(|element| rest.any(|it| it == element))
             }
-            (Value::String(own), Value::String(text)) if !text.as_slice().starts_with(own.as_slice()) => {
-                false
-            }
+            (Value::String(own), Value::String(text)) if !text.view().starts_with(own.view()) => false,
             _ => item.past.born_ms() == other.past.born_ms(),
         }
     }
@@ -239,7 +238,7 @@ impl KeptValue {
 }
 
 /// Whether this value had expired for a write's origin.
-fn has_ended(item: &Item, operation: &Operation) -> bool {
+fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
     item.expires_at_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms())
         && operation.found().is_none_or(|found| found.born_ms != item.past.born_ms())
 }

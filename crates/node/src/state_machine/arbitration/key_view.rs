@@ -27,7 +27,7 @@ use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Stamp};
 use std::collections::BTreeSet;
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ItemRef, ShardState};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Supplies the copy that a write needs.
@@ -41,7 +41,7 @@ pub(crate) struct KeyView {
     key: Bytes,
     state: ShardState,
     history: Arbitration,
-    /// The size of the committed value, which the view shares.
+    /// The size of the committed value. The view shares it unless it is in one piece.
     shared_bytes: u64,
     /// The writes that it has, and how many of them are unresolved.
     included: Dots,
@@ -84,7 +84,7 @@ impl KeyView {
         state.record_births();
         let mut view = KeyView {
             key: key.clone(),
-            shared_bytes: state.bytes(),
+            shared_bytes: state.allocated_bytes(),
             state,
             history: shard.arbitration.excerpt(key),
             included: Dots::NONE,
@@ -172,7 +172,7 @@ impl KeyView {
         let verdict = self.resolve(shard, held, supply);
         let until_ms = match held.lifetime {
             Some(lifetime) => lifetime.until_ms,
-            None => self.item().and_then(Item::expires_at_ms),
+            None => self.item().and_then(ItemRef::expires_at_ms),
         };
         // A change of the expiry moves the lifetimes of the writes that it held.
         let sets_lifetimes =
@@ -254,7 +254,7 @@ impl KeyView {
     }
 
     /// The visible value.
-    pub(crate) fn item(&self) -> Option<&Item> {
+    pub(crate) fn item(&self) -> Option<ItemRef<'_>> {
         self.state.get(&self.key)
     }
 
@@ -317,8 +317,10 @@ impl KeyView {
 
     /// About how much memory it occupies beyond the committed value.
     pub(crate) fn bytes(&self) -> u64 {
-        let own = self.state.bytes().saturating_sub(self.shared_bytes) + self.history.bytes();
-        VIEW_BYTES + own + 16 * self.ids.len() as u64
+        let is_shared =
+            self.item().and_then(|item| item.value.outside_page()).is_some_and(|it| !it.is_in_one_piece());
+        let own = self.state.allocated_bytes().saturating_sub(if is_shared { self.shared_bytes } else { 0 });
+        VIEW_BYTES + own + self.history.bytes() + 16 * self.ids.len() as u64
     }
 
     /// Frees what the view's writes have replaced.

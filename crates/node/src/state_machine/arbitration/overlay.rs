@@ -118,7 +118,7 @@ fn visible(
     let committed = keys.iter().filter(|key| !has_view(views, key)).map(|key| (*key, shard.state.get(key)));
     for (key, item) in committed.chain(views.iter().map(|(key, view)| (*key, view.item()))) {
         if let Some(item) = item.filter(|item| item.expires_at_ms().is_none_or(|at| at > now.wall_ms())) {
-            state.put(key, item.clone());
+            state.put(key, item.to_item());
         }
     }
     // Like a log entry, a read removes only a limited number of fields.

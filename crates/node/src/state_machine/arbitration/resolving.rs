@@ -17,11 +17,12 @@ use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::lifetime::{Lifetime, Supplied};
+use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::single_key;
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
-use storage::state::{Value, decode_item};
+use storage::state::decode_item;
 
 /// What a write's request ID says about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,10 +109,8 @@ fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
     if *reply != REPLY_IS_VALUE {
         return Some(reply.clone());
     }
-    match &shard.state.get(single_key(&operation.write)?).map(|item| &item.value) {
-        Some(Value::String(content)) => Some(Reply::Bulk(content.to_bytes())),
-        _ => Some(Reply::Nil),
-    }
+    let text = shard.state.get(single_key(&operation.write)?).and_then(|item| item.value.text());
+    Some(text.and_then(|text| text.to_bytes(MAX_POPPED_BYTES)).map_or(Reply::Nil, Reply::Bulk))
 }
 
 /// Resolves a tentative write that was committed at this timestamp.

@@ -33,7 +33,7 @@ use proto::sequencer::HOME;
 use serde::{Deserialize, Serialize};
 use staged::StagedValues;
 use std::collections::BTreeMap;
-use storage::state::{Item, ShardState, Value};
+use storage::state::{Item, ItemRef, ShardState, Value};
 
 /// A shard's replicated state about batches.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -149,7 +149,7 @@ impl Batches {
         for key in prepared.locks.named() {
             if let Some(item) = state.get(key).filter(|item| is_due(item.changes_at_ms())) {
                 reached(Mark::LockedKeyExpired);
-                prepared.saved.entry(key.clone()).or_insert_with(|| item.clone());
+                prepared.saved.entry(key.clone()).or_insert_with(|| item.to_item());
             }
         }
         prepared.find_next_expiry(state);
@@ -164,8 +164,8 @@ impl Batches {
 
 impl PreparedPart {
     /// The item that a key had when it was locked.
-    pub(crate) fn original<'a>(&'a self, state: &'a ShardState, key: &[u8]) -> Option<&'a Item> {
-        self.saved.get(key).or_else(|| state.get(key))
+    pub(crate) fn original<'a>(&'a self, state: &'a ShardState, key: &[u8]) -> Option<ItemRef<'a>> {
+        self.saved.get(key).map(Item::view).or_else(|| state.get(key))
     }
 
     fn find_next_expiry(&mut self, state: &ShardState) {
@@ -177,7 +177,7 @@ impl PreparedPart {
 
 impl ShardMachine {
     /// The item of a key as a batch sees it: expiries under the lock have not happened.
-    pub(crate) fn original(&self, key: &[u8]) -> Option<&Item> {
+    pub(crate) fn original(&self, key: &[u8]) -> Option<ItemRef<'_>> {
         match self.batches.prepared() {
             Some(prepared) => prepared.original(&self.state, key),
             None => self.state.get(key),
@@ -217,7 +217,8 @@ impl ShardMachine {
         prepared.locks.add(&part);
         if self.batches.expired_ms > part.time.wall_ms() {
             let may_have_expired = |key: &Bytes| {
-                let can_expire = self.state.get(key).is_none_or(|item| matches!(item.value, Value::Hash(_)));
+                let can_expire =
+                    self.state.get(key).is_none_or(|item| matches!(*item.value.open(), Value::Hash(_)));
                 can_expire && self.state.version_of(key) > part.time
             };
             if prepared.locks.named().iter().any(|key| !earlier.names(key) && may_have_expired(key)) {
@@ -309,7 +310,7 @@ impl Batches {
             assert!(prepared.locks.names(key), "a part has saved a key that it has not locked");
         }
         for key in prepared.locks.named().iter().filter(|key| !prepared.saved.contains_key(*key)) {
-            let Some(expiry_ms) = state.get(key).and_then(Item::changes_at_ms) else { continue };
+            let Some(expiry_ms) = state.get(key).and_then(ItemRef::changes_at_ms) else { continue };
             let is_noticed = prepared.next_expiry_ms.is_some_and(|next_ms| next_ms <= expiry_ms);
             assert!(is_noticed, "a locked item could expire without being saved");
         }

@@ -16,7 +16,7 @@ use proto::batch::Effect;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyWrite, Step, Write};
 use proto::tentative::Dots;
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ItemRef, ShardState};
 
 impl ShardMachine {
     pub(super) fn apply_part(&mut self, at: Timestamp, prepared: &PreparedPart) {
@@ -81,7 +81,7 @@ impl ShardMachine {
         }
         let quiet =
             self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(copies, key));
-        let modified_at = quiet.map(Item::modified_at);
+        let modified_at = quiet.map(ItemRef::modified_at);
         self.state.put(key, with_version(item, at));
         if let Some(version) = modified_at {
             self.state.set_modified_at(key, version);
@@ -104,10 +104,10 @@ impl ShardMachine {
     }
 }
 
-fn has_expired(item: &Item, at: Timestamp) -> bool {
+fn has_expired(item: ItemRef<'_>, at: Timestamp) -> bool {
     item.expires_at_ms().is_some_and(|ms| ms <= at.wall_ms())
 }
 
-fn with_version(item: &Item, version: Timestamp) -> Item {
-    Item::new(item.value.clone(), version, item.expires_at_ms())
+fn with_version(item: ItemRef<'_>, version: Timestamp) -> Item {
+    Item::new(item.value.to_value(), version, item.expires_at_ms())
 }

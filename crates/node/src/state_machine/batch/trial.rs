@@ -16,7 +16,7 @@ use proto::limits::MAX_VOTE_REPLY_BYTES;
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write};
 use proto::reply::Reply;
 use proto::watch::ItemSummary;
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ItemRef, ShardState};
 
 /// A trial run in progress.
 pub(in crate::state_machine) struct Trial<'a> {
@@ -38,11 +38,11 @@ impl<'a> Trial<'a> {
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
         if shard.state.records_births() {
             copies.record_births();
-            copies.order_fields();
+            copies.use_later_kinds();
         }
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {
-                copies.load(key, item.clone());
+                copies.load(key, item.to_item());
             }
         }
         Trial { shard, prepared, copies, whole: None, pending: Vec::new() }
@@ -106,9 +106,9 @@ impl<'a> Trial<'a> {
         }
         for key in keys {
             match self.copies.get(key) {
-                Some(item) => state.put(key, Item::new(item.value.clone(), at, None)),
-                None => state.remove(key, at),
-            };
+                Some(item) => state.put(key, Item::new(item.value.to_value(), at, None)),
+                None => drop(state.remove(key, at)),
+            }
         }
         state
     }
@@ -128,7 +128,7 @@ impl ShardMachine {
     pub(crate) fn vote(&self) -> Option<Vote> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
-        let is_live = |item: &&Item| item.expires_at_ms().is_none_or(|ms| ms > part.time.wall_ms());
+        let is_live = |item: &ItemRef<'_>| item.expires_at_ms().is_none_or(|ms| ms > part.time.wall_ms());
         let version = |key: &Bytes| Some(prepared.original(&self.state, key).filter(is_live)?.version);
         let changed = (0..).zip(&part.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
         let mut vote = Vote {
@@ -182,7 +182,7 @@ impl ShardMachine {
                 Step::Publish(_) => Some(Reply::Int(0)),
             };
             if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
-                let version = |item: Option<&Item>| item.map(|item| item.version);
+                let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
                 let is_written = |key: &Bytes| {
                     version(trial.copies.get(key)) != version(prepared.original(&self.state, key))
                 };
@@ -197,7 +197,7 @@ impl ShardMachine {
             bytes += reply.weight_bytes();
             vote.replies.push(reply);
         }
-        let version = |item: Option<&Item>| item.map(|item| item.version);
+        let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
         let is_unwritten = |key: &Bytes| {
             version(trial.copies.get(key)) == version(prepared.original(&self.state, key))
                 || is_changed_only_quietly(&trial.copies, key)

@@ -56,13 +56,13 @@ impl Before {
 
 fn look(state: &ShardState, key: &Bytes, write: &Write) -> Option<KeyState> {
     let item = state.get(key)?;
-    let has_consumer = match (&item.value, consumer(write)) {
-        (Value::Stream(stream), Some((group, consumer))) => {
+    let has_consumer = match (item.value.outside_page(), consumer(write)) {
+        (Some(Value::Stream(stream)), Some((group, consumer))) => {
             stream.group(group).is_some_and(|group| group.consumer(consumer).is_some())
         }
         _ => false,
     };
-    let entries = if let Value::Stream(stream) = &item.value { stream.len() } else { 0 };
+    let entries = if let Some(Value::Stream(stream)) = item.value.outside_page() { stream.len() } else { 0 };
     let content = (item.version == state.last()).then(|| item.digest(key));
     Some(KeyState {
         version: item.version,

@@ -86,7 +86,7 @@ impl ChangeHistory {
     /// still have it, so the others must not serve a watcher that is between its two times.
     fn move_dropped_expiries(&mut self, prepared: &PreparedPart, now: Timestamp) {
         for (key, item) in prepared.saved.iter().filter(|_| self.rules == Rules::Accounts) {
-            if item.changes_at_ms().is_some_and(|ms| ms <= now.wall_ms()) {
+            if item.view().changes_at_ms().is_some_and(|ms| ms <= now.wall_ms()) {
                 self.scopes.update_containing(key, |recording| {
                     if recording.complete_after > prepared.locked_at {
                         recording.drop_change(now);
@@ -196,7 +196,7 @@ impl ShardMachine {
         // Protocol 13 finds a write by its key's version, which may be the batch's time already.
         for key in prepared.locks.named().iter().filter(|_| history.rules == Rules::OneQueue) {
             if let Some(item) = trial.copies.get(key).filter(|item| item.version == part.time) {
-                let earlier = Item::new(item.value.clone(), Timestamp::ZERO, item.expires_at_ms());
+                let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
                 trial.copies.put(key, earlier);
             }
         }
@@ -222,6 +222,7 @@ impl ShardMachine {
 /// Whether a change is the expiry of a locked item that was still unexpired at the batch's time.
 fn is_unseen_expiry(prepared: &PreparedPart, change: &StoredChange) -> bool {
     prepared.saved.get(&change.key).is_some_and(|item| {
-        change.at > item.version && item.changes_at_ms().is_some_and(|ms| ms > prepared.part.time.wall_ms())
+        change.at > item.version
+            && item.view().changes_at_ms().is_some_and(|ms| ms > prepared.part.time.wall_ms())
     })
 }

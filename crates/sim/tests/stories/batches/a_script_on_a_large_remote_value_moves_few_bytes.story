@@ -2,7 +2,8 @@
 # Failure: each script copies the megabyte.
 nodes 5 shards=16 cores=2 settle=1s
 run 8s quietly
-3: SETRANGE c 999999 x
+3: SETBIT "{c}0" 7999999 0
+3: BITOP NOT c "{c}0"
 run 1s quietly
 mark
 3: APPEND c y

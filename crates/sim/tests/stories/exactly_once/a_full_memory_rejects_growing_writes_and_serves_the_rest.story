@@ -3,7 +3,8 @@
 # Failure: a write returns UNKNOWN instead of OOM, a read is rejected, or a node stays full.
 nodes 3 memory=150000
 fill 1 keys=125 bytes=1000
-1: SETRANGE pad 12000 x
+1: SETBIT "{pad}0" 95999 0
+1: BITOP NOT pad "{pad}0"
 run 100ms
 1: SET k v
 2: SET k v

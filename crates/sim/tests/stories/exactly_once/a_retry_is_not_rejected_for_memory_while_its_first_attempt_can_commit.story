@@ -7,7 +7,8 @@ fill 1 keys=125 bytes=1000
 hold append from 1
 3: WITH k linearizable DEADLINE 5000 DO SET k v [later]
 run 10ms
-2: SETRANGE x 12000 y
+2: SETBIT "{x}0" 95999 0
+2: BITOP NOT x "{x}0"
 run 2s
 deliver
 run 200ms

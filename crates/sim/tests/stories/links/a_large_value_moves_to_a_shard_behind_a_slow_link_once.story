@@ -2,7 +2,8 @@
 # Failure: the value is sent again, or the batch is aborted and starts again.
 nodes 3 shards=2
 where k x
-1: SETRANGE k 2500000 v
+1: SETBIT "{k}0" 20000007 0
+1: BITOP NOT k "{k}0"
 run 1s
 link 2 rtt=300ms rate=10Mbit
 run 2s

@@ -1,14 +1,6 @@
-//! The items of one slot, ordered by (position, key), where a position is a 48-bit hash of the key.
-//!
-//! Up to a few hundred items are one sorted vector. More form a persistent radix trie over the bits
-//! of their positions, whose leaves are short sorted vectors with little spare capacity. Positions
-//! are spread evenly, so the trie needs no balancing. While a snapshot holds it, a write copies
-//! only one path.
-//!
-//! The shape depends on the history, but no result depends on the shape.
+//! Items in a radix trie over their positions, ordered by (position, key).
 
-use super::blob::Blob;
-use super::item::Item;
+use crate::state::{Blob, Item};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -17,21 +9,21 @@ const POSITION_BITS: u32 = 48;
 const DIGIT_BITS: u32 = 4;
 const FAN: usize = 1 << DIGIT_BITS;
 /// The capacity of a trie that is a single leaf.
-pub(super) const ROOT_ITEMS: usize = 512;
+pub(in crate::state) const ROOT_ITEMS: usize = 512;
 /// The capacity of any other leaf.
 const LEAF_ITEMS: usize = 64;
 
 /// A key with its item.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) position: u64,
-    pub(super) key: Blob,
-    pub(super) item: Item,
+pub(in crate::state) struct Entry {
+    pub(in crate::state) position: u64,
+    pub(in crate::state) key: Blob,
+    pub(in crate::state) item: Item,
 }
 
 /// A trie or a part of one. All positions below a node agree in their first bits, its *prefix*.
 #[derive(Clone, Debug)]
-pub(super) enum ItemTrie {
+pub(in crate::state) enum ItemTrie {
     Leaf(Vec<Entry>),
     Branch { len: usize, children: Box<[Arc<ItemTrie>; FAN]> },
 }
@@ -99,7 +91,7 @@ impl ItemTrie {
         ItemTrie::Branch { len, children: Box::new(children) }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::state) fn len(&self) -> usize {
         match self {
             ItemTrie::Leaf(entries) => entries.len(),
             ItemTrie::Branch { len, .. } => *len,
@@ -118,34 +110,13 @@ impl ItemTrie {
         }
     }
 
-    pub(super) fn get(&self, position: u64, key: &[u8]) -> Option<&Item> {
+    pub(in crate::state) fn get(&self, position: u64, key: &[u8]) -> Option<&Item> {
         let (entries, prefix_bits) = self.leaf(position);
         find(entries, prefix_bits, position, key).ok().map(|at| &entries[at].item)
     }
 
-    pub(super) fn get_mut(&mut self, position: u64, key: &[u8]) -> Option<&mut Item> {
-        let (mut node, mut prefix_bits) = (self, 0);
-        loop {
-            match node {
-                ItemTrie::Leaf(entries) => {
-                    return find(entries, prefix_bits, position, key).ok().map(|at| &mut entries[at].item);
-                }
-                ItemTrie::Branch { children, .. } => {
-                    node = Arc::make_mut(&mut children[digit(position, prefix_bits)]);
-                }
-            }
-            prefix_bits += DIGIT_BITS;
-        }
-    }
-
-    /// The entries at which a search for this position begins.
-    pub(super) fn around(&self, position: u64) -> impl Iterator<Item = &Entry> {
-        let (entries, prefix_bits) = self.leaf(position);
-        entries[guess(entries, prefix_bits, position).saturating_sub(1)..].iter().take(3)
-    }
-
     /// The entries from a position to the end of its leaf, and the first position of the next leaf.
-    pub(super) fn rest_of_leaf(&self, position: u64) -> (&[Entry], u64) {
+    pub(in crate::state) fn rest_of_leaf(&self, position: u64) -> (&[Entry], u64) {
         let (entries, prefix_bits) = self.leaf(position);
         let (Ok(at) | Err(at)) = find(entries, prefix_bits, position, &[]);
         let suffix_bits = POSITION_BITS - prefix_bits;
@@ -153,7 +124,7 @@ impl ItemTrie {
     }
 
     /// The entries from a position on.
-    pub(super) fn iter_from(&self, position: u64) -> impl Iterator<Item = &Entry> {
+    pub(in crate::state) fn iter_from(&self, position: u64) -> impl Iterator<Item = &Entry> {
         let mut next = position;
         let leaves = std::iter::from_fn(move || {
             let entries;
@@ -164,7 +135,7 @@ impl ItemTrie {
     }
 
     /// The entry with this index.
-    pub(super) fn nth(&self, mut index: usize) -> Option<&Entry> {
+    pub(in crate::state) fn nth(&self, mut index: usize) -> Option<&Entry> {
         let children = match self {
             ItemTrie::Leaf(entries) => return entries.get(index),
             ItemTrie::Branch { children, .. } => children,
@@ -179,7 +150,7 @@ impl ItemTrie {
     }
 
     /// Stores an item, and returns the one that it replaces.
-    pub(super) fn insert(&mut self, position: u64, key: &[u8], item: Item) -> Option<Item> {
+    pub(in crate::state) fn insert(&mut self, position: u64, key: &[u8], item: Item) -> Option<Item> {
         self.insert_below(0, position, key, item)
     }
 
@@ -208,7 +179,7 @@ impl ItemTrie {
         }
     }
 
-    pub(super) fn remove(&mut self, position: u64, key: &[u8]) -> Option<Item> {
+    pub(in crate::state) fn remove(&mut self, position: u64, key: &[u8]) -> Option<Item> {
         self.remove_below(0, position, key)
     }
 
@@ -234,67 +205,12 @@ impl ItemTrie {
     }
 
     /// All entries, in order. Each leaf is freed when the iterator has passed it.
-    pub(super) fn into_entries(self) -> Box<dyn Iterator<Item = Entry> + Send> {
+    pub(in crate::state) fn into_entries(self) -> Box<dyn Iterator<Item = Entry> + Send> {
         match self {
             ItemTrie::Leaf(entries) => Box::new(entries.into_iter()),
             ItemTrie::Branch { children, .. } => {
                 Box::new((*children).into_iter().flat_map(|child| Arc::unwrap_or_clone(child).into_entries()))
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::slot::position_of;
-    use super::*;
-    use proto::hlc::Timestamp;
-    use std::collections::BTreeMap;
-
-    type Model = BTreeMap<(u64, Vec<u8>), Item>;
-
-    fn check(trie: &ItemTrie, model: &Model) {
-        let plain = |entry: &Entry| ((entry.position, entry.key.as_slice().to_vec()), entry.item.clone());
-        assert_eq!(trie.len(), model.len());
-        assert!(trie.iter_from(0).map(plain).eq(model.clone()));
-        assert!((0..).map_while(|index| trie.nth(index)).map(plain).eq(model.clone()));
-        for ((position, key), item) in model {
-            assert_eq!(trie.get(*position, key), Some(item));
-            let next = model.range((position + 1, Vec::new())..).next().map(|(place, _)| place.0);
-            assert_eq!(trie.iter_from(position + 1).next().map(|entry| entry.position), next);
-        }
-    }
-
-    #[test]
-    fn a_trie_and_its_clones_match_a_sorted_map_even_if_positions_collide() {
-        // Bits that are set in every position.
-        for common in [0, 0xffff_ffff_0000, 0x0fff_ffff_ffff, 0xffff_ffff_ffff] {
-            let (mut trie, mut model, mut clones) = (ItemTrie::default(), Model::new(), Vec::new());
-            for step in 0..8_000_u64 {
-                let key = (step % 2_000).to_string().into_bytes();
-                let (position, item) = (position_of(&key) | common, Item::string(b"v", Timestamp(step)));
-                match step / 2_000 {
-                    0 | 1 => {
-                        assert_eq!(
-                            trie.insert(position, &key, item.clone()),
-                            model.insert((position, key), item)
-                        );
-                    }
-                    2 => {
-                        *trie.get_mut(position, &key).unwrap() = item.clone();
-                        model.insert((position, key), item);
-                    }
-                    _ => {
-                        assert_eq!(trie.remove(position, &key), model.remove(&(position, key.clone())));
-                        assert_eq!((trie.remove(position, &key), trie.get(position, &key)), (None, None));
-                    }
-                }
-                if step % 790 == 0 {
-                    clones.push((trie.clone(), model.clone()));
-                }
-            }
-            assert!(matches!(&trie, ItemTrie::Leaf(entries) if entries.is_empty()));
-            clones.iter().for_each(|(trie, model)| check(trie, model));
         }
     }
 }

@@ -11,7 +11,8 @@
 //! backup as stored, for the metrics.
 
 use crate::frontends::resp::state::context::Context;
-use bytes::{Bytes, BytesMut};
+use crate::workers::backup_files::next_bytes;
+use bytes::Bytes;
 use metadata::state::PROTOCOL_SETTING;
 use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use node::io::Input;
@@ -23,7 +24,6 @@ use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
-use storage::disk::DiskOp;
 use storage::snapshot::SnapshotWriter;
 
 /// How far in the future a backup's timestamp is, so that all nodes are notified in time.
@@ -158,8 +158,8 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         });
         if let PointInTimeSnapshot::Kept(kept) = cut {
             shown["index"] = kept.point.index.0.into();
-            shown["keys"] = kept.content.keys().into();
-            shown["digest"] = format!("{:032x}", kept.content.digest()).into();
+            shown["keys"] = kept.keys().into();
+            shown["digest"] = format!("{:032x}", kept.digest()).into();
             shown["left_out"] = node.of(place.shard.group()).writes_missing_at(place.shard, at).into();
         }
         Some(shown)
@@ -190,6 +190,11 @@ fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -
     };
     lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
     context.shared.core_inputs.push(Input::KeepPointInTime { at });
+    if let Some(stored) = &kept.stored {
+        lease.reading = None;
+        let failed = |why| Reply::error(format!("ERR cannot read this shard's file for the backup: {why}"));
+        return stored.file.read(offset, CHUNK_BYTES).map_or_else(failed, Reply::Bulk);
+    }
     let is_at_start =
         lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.chunk.0 == 0);
     if offset == 0 && !is_at_start {
@@ -203,22 +208,11 @@ fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -
     };
     let next = reading.chunk.0 + reading.chunk.1.len() as u64;
     if offset == next {
-        reading.chunk = (next, written(&mut reading.writer));
+        reading.chunk = (next, next_bytes(&mut reading.writer, CHUNK_BYTES));
     } else if offset != reading.chunk.0 {
         return Reply::error(format!(
             "ERR this shard was read up to {next}; continue at that offset, or restart at offset 0"
         ));
     }
     Reply::Bulk(reading.chunk.1.clone())
-}
-
-/// The next bytes of the file.
-fn written(writer: &mut SnapshotWriter) -> Bytes {
-    let mut bytes = BytesMut::new();
-    for op in writer.next(CHUNK_BYTES).into_iter().flatten() {
-        if let DiskOp::Write { data, .. } = op {
-            bytes.extend_from_slice(&data);
-        }
-    }
-    bytes.freeze()
 }

@@ -1,0 +1,146 @@
+//! Returns freed memory to the operating system.
+//!
+//! Once a second, each worker compares the resident memory of the process with the size of the
+//! node's data. If it is much larger, and something has changed since the last pass, the worker
+//! compacts its shards in short steps (`node::core::compaction`).
+//!
+//! The allocator returns empty pages only while it is in use, so an idle worker prompts it.
+
+use node::core::Core;
+use node::core::compaction::CompactionCursor;
+use proto::time::Mono;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+const MIB: u64 = 1024 * 1024;
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A step copies this many bytes, which takes less than a millisecond.
+const STEP_BYTES: usize = 1024 * 1024;
+const STEP_INTERVAL: Duration = Duration::from_millis(3);
+/// The memory that a node needs beyond its data and a tenth of that.
+const OVERHEAD_BYTES: u64 = 32 * MIB;
+/// The time between two passes, if data was deleted, and if only the unused memory has grown.
+const REST_AFTER_DELETIONS: Duration = Duration::from_secs(3);
+const REST: Duration = Duration::from_secs(60);
+/// Freeing a block of this size frees an allocator page, which makes the allocator check the others.
+const PROMPT_BYTES: usize = 1024 * 1024;
+
+/// The size of the data of all workers.
+static DATA_BYTES: AtomicU64 = AtomicU64::new(0);
+static PASSES: AtomicU64 = AtomicU64::new(0);
+
+/// The passes that the workers of this process have completed.
+pub(crate) fn passes() -> u64 {
+    PASSES.load(Relaxed)
+}
+
+/// Decides when a pass is worth its CPU time.
+#[derive(Debug, Default)]
+struct Trigger {
+    /// The most data since the last pass began.
+    most_data_bytes: u64,
+    /// The least unused memory since then.
+    least_unused_bytes: u64,
+    last_pass_ended: Option<Mono>,
+}
+
+impl Trigger {
+    /// Whether a pass begins now.
+    fn check(&mut self, now: Mono, resident_bytes: u64, data_bytes: u64) -> bool {
+        let unused_bytes = resident_bytes.saturating_sub(data_bytes);
+        self.most_data_bytes = self.most_data_bytes.max(data_bytes);
+        self.least_unused_bytes = self.least_unused_bytes.min(unused_bytes);
+        let has_rested = |rest: Duration| self.last_pass_ended.is_none_or(|ended| now - ended >= rest);
+        let has_shrunk = self.most_data_bytes - data_bytes >= (data_bytes / 16).max(4 * MIB);
+        let has_spread = unused_bytes - self.least_unused_bytes >= (data_bytes / 8).max(OVERHEAD_BYTES);
+        let is_due = unused_bytes > data_bytes / 10 + OVERHEAD_BYTES
+            && (has_shrunk && has_rested(REST_AFTER_DELETIONS) || has_spread && has_rested(REST));
+        if is_due {
+            (self.most_data_bytes, self.least_unused_bytes) = (data_bytes, unused_bytes);
+        }
+        is_due
+    }
+}
+
+/// The compaction of one worker's shards.
+#[derive(Debug, Default)]
+pub(super) struct Compactor {
+    trigger: Trigger,
+    /// This worker's part of `DATA_BYTES`.
+    data_bytes: u64,
+    pass: Option<CompactionCursor>,
+    next_turn: Mono,
+}
+
+impl Compactor {
+    pub(super) fn next_deadline(&self) -> Mono {
+        self.next_turn
+    }
+
+    /// Runs a check or a step, if one is due.
+    #[inline]
+    pub(super) fn poll(&mut self, core: &mut Core, now: Mono) {
+        if now >= self.next_turn {
+            self.pass = match self.pass {
+                Some(cursor) => self.step(core, cursor, now),
+                None => self.check(core, now).then(CompactionCursor::default),
+            };
+            self.next_turn = now + if self.pass.is_some() { STEP_INTERVAL } else { CHECK_INTERVAL };
+        }
+    }
+
+    fn step(&mut self, core: &mut Core, cursor: CompactionCursor, now: Mono) -> Option<CompactionCursor> {
+        let next = core.compact_memory(cursor, STEP_BYTES);
+        if next.is_none() {
+            self.trigger.last_pass_ended = Some(now);
+            PASSES.fetch_add(1, Relaxed);
+        }
+        next
+    }
+
+    fn check(&mut self, core: &Core, now: Mono) -> bool {
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(PROMPT_BYTES)));
+        let own_bytes = core.allocated_bytes() + core.unresolved_bytes();
+        let change = own_bytes.wrapping_sub(std::mem::replace(&mut self.data_bytes, own_bytes));
+        let data_bytes = DATA_BYTES.fetch_add(change, Relaxed).wrapping_add(change);
+        self.trigger.check(now, crate::os::memory::resident().now_bytes, data_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds at which passes begin. Each second has its resident memory and its data, in MiB.
+    fn passes_during(seconds: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
+        let mut trigger = Trigger::default();
+        let passes = (0..).zip(seconds).filter(|(second, (resident, data))| {
+            let now = Mono::default() + Duration::from_secs(*second);
+            let is_due = trigger.check(now, resident * MIB, data * MIB);
+            trigger.last_pass_ended = is_due.then_some(now).or(trigger.last_pass_ended);
+            is_due
+        });
+        passes.map(|(second, _)| second).collect()
+    }
+
+    #[test]
+    fn a_growing_store_is_not_compacted() {
+        assert_eq!(passes_during((0..200).map(|second| (20 + second * 21, second * 20))), [0; 0]);
+    }
+
+    #[test]
+    fn a_pass_follows_the_last_deletions() {
+        let data = [1_000, 700, 400, 100].into_iter().chain([100; 100]);
+        assert_eq!(passes_during(data.map(|data| (1_050, data))), [1, 4]);
+    }
+
+    #[test]
+    fn memory_that_no_pass_returns_causes_one_pass() {
+        assert_eq!(passes_during([(500, 100); 300].into_iter()), [0]);
+    }
+
+    #[test]
+    fn buffers_that_come_and_go_cause_few_passes() {
+        assert_eq!(passes_during((0..150).map(|second| (150 + second % 2 * 100, 100))), [0, 61, 121]);
+    }
+}

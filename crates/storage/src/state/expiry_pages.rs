@@ -1,0 +1,92 @@
+//! The expiries of a shard's items, in order, as records in pages (`page_tree`).
+//!
+//! A record is the big-endian bytes of a [`Due`], so records compare as their expiries do.
+
+use super::allocation;
+use super::compaction::Effort;
+use super::page::{INDEX_BYTES, NewRecord, Record};
+use super::page_tree::{Order, PageTree, Pages};
+use std::ops::Range;
+
+/// An expiry in milliseconds, a slot, and a position in the slot.
+pub(super) type Due = (u64, u16, u64);
+
+const RECORD_BYTES: usize = 16;
+
+fn encode((at_ms, slot, position): Due) -> [u8; RECORD_BYTES] {
+    (u128::from(at_ms) << 64 | u128::from(slot) << 48 | u128::from(position)).to_be_bytes()
+}
+
+#[inline]
+fn decode(record: Record<'_, ()>) -> Due {
+    let all = u128::from_be_bytes(record.bytes.try_into().expect("all records have one size"));
+    ((all >> 64) as u64, (all >> 48) as u16, all as u64 & ((1 << 48) - 1))
+}
+
+#[derive(Clone, Debug)]
+struct ByTime;
+
+impl Order for ByTime {
+    type Held = ();
+
+    #[inline]
+    fn rank(record: Record<'_, ()>) -> u64 {
+        decode(record).0
+    }
+}
+
+/// Expiries in order. Keys with the same position may give it the same one twice.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ExpiryPages(PageTree<ByTime>);
+
+impl ExpiryPages {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.len() as u64 * allocation::in_pages(INDEX_BYTES + RECORD_BYTES)
+    }
+
+    pub(super) fn insert(&mut self, due: Due) {
+        let (spot, _) = self.0.place(due.0, |record| decode(record).cmp(&due));
+        self.0.insert(spot, NewRecord { tag: 0, parts: &[&encode(due)], held: None });
+    }
+
+    /// Removes an expiry once, if it is there.
+    pub(super) fn remove(&mut self, due: Due) {
+        if let (spot, Some(_)) = self.0.place(due.0, |record| decode(record).cmp(&due)) {
+            self.0.remove(spot);
+        }
+    }
+
+    #[inline]
+    pub(super) fn first(&self) -> Option<Due> {
+        self.0.first().map(decode)
+    }
+
+    /// The number of expiries up to this millisecond.
+    pub(super) fn count_by(&self, ms: u64) -> usize {
+        ms.checked_add(1).map_or(self.len(), |next| self.0.count_below(next))
+    }
+
+    /// The expiries with these indexes.
+    pub(super) fn range(&self, range: Range<usize>) -> impl Iterator<Item = Due> {
+        self.0.range(range).map(decode)
+    }
+
+    /// Moves pages to new allocations, from an index on (`compaction`).
+    pub(super) fn relocate(&mut self, mut index: usize, effort: &mut Effort) -> Option<usize> {
+        while effort.remains() {
+            effort.spend_on_record();
+            self.0.relocate(index, true);
+            index = self.0.next_to_relocate(index)?;
+        }
+        Some(index)
+    }
+
+    /// The pages, to be freed.
+    pub(super) fn into_pages(self) -> Pages<()> {
+        self.0.into_pages()
+    }
+}
