@@ -132,8 +132,8 @@ def test_limits_of_keys_and_values(cluster):
     with Wire(cluster.resp(1)) as wire:
         same(wire.do("CONSISTENCY", "linearizable", "DEADLINE", "60000"), Simple("OK"))
         same(wire.do("GET", "wire:large") == value, True)
-        refusal(wire.do("APPEND", "wire:large", "v"), "ERR")
-        refusal(wire.do("SETRANGE", "wire:large", len(value), "v"), "ERR")
+        same(wire.do("APPEND", "wire:large", "v"), len(value) + 1)
+        refusal(wire.do("SETRANGE", "wire:large", 512 * 1024 * 1024, "v"), "ERR")
         same(wire.do("DEL", "wire:large"), 1)
 
 

@@ -92,7 +92,10 @@ fn rust_tests() -> Vec<Step> {
         Step {
             name: "instructions",
             tools: &[PYTHON, Tool::Program("valgrind")],
-            commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
+            commands: &[
+                "python3 tests/instructions/run.py {target}/debug/examples/hot_paths",
+                "python3 tests/instructions/scaling.py {target}/debug/examples/command_costs",
+            ],
             ..Step::TEST
         },
         Step {
@@ -136,6 +139,7 @@ fn external_tests() -> Vec<Step> {
                 "python3 tests/differential/self_test.py",
                 "python3 tests/differential/command_table.py",
                 "python3 tests/differential/config_values.py",
+                "python3 tests/differential/exact_replies.py",
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
                 "python3 tests/differential/offline.py --seed 1 --windows 3",

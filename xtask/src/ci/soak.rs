@@ -81,6 +81,7 @@ fn release_binary() -> Vec<Step> {
                 "python3 tests/upgrade/run.py",
                 "python3 tests/upgrade/run.py --nodes 5",
                 "python3 tests/upgrade/below_13.py",
+                "python3 tests/upgrade/mixed.py",
             ],
             ..RELEASE
         },

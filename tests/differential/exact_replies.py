@@ -1,0 +1,58 @@
+"""Compares replies with Redis's without any normalization: the order of small collections, and strings beyond 8 MiB.
+
+    QUARTET_BIN=target/debug/quartet python3 tests/differential/exact_replies.py
+"""
+
+import argparse
+import sys
+from collections.abc import Iterator
+from random import Random
+
+import servers
+from resp import Connection, words
+from run import parse_with_server_options
+
+MIB = 1024 * 1024
+STEPS = 300
+
+
+def small_collections(random: Random) -> Iterator[str]:
+    for _ in range(STEPS):
+        number = random.randrange(-40, 40)
+        adds = [f"HSET h f{number} {random.random()}", f"SADD s {number**3}", f"ZADD z {random.randrange(9)} m{number}"]
+        yield from adds if random.random() < 0.7 else [f"HDEL h f{number}", f"SREM s {number**3}", f"ZREM z m{number}"]
+        yield random.choice(["HGETALL h", "HKEYS h", "HVALS h", "HSCAN h 0 COUNT 3", "SMEMBERS s", "SSCAN s 0 COUNT 3", "ZSCAN z 0 COUNT 3"])
+
+
+def long_strings(random: Random) -> Iterator[str]:
+    """The keys are in different shards."""
+    places = [random.randrange(12 * MIB) for _ in range(4)]
+    for _ in range(STEPS):
+        key, byte = random.choice("ab"), random.choice(places) + random.randrange(3000)
+        bit = 8 * byte + random.randrange(8)
+        yield random.choice([f"SETBIT {key} {bit} 1", f"SETBIT {key} {bit} 0", f"SETRANGE {key} {byte} text", f"APPEND {key} end", f"BITFIELD {key} INCRBY i64 {bit} -3"])
+        yield random.choice([f"GETRANGE {key} {byte} {byte + 2000}", f"BITPOS {key} 1 {byte}", f"BITPOS {key} 0 {bit} -1 BIT", f"BITCOUNT {key} {bit} -9 BIT", f"STRLEN {key}"])
+    for operation in ("AND c a b", "OR c a b", "XOR c a b", "NOT c a"):
+        yield from (f"BITOP {operation}", "DIGEST c", "BITCOUNT c")
+    yield from ("RENAME a d", "COPY d b REPLACE", "DIGEST b", "OBJECT ENCODING b", "GET d")
+    yield from (f"SETBIT e {2**32 - 1} 1", "STRLEN e", "BITPOS e 1", f"SETBIT e {2**32} 1", f"SETRANGE e {2**29} x")
+
+
+def main() -> int:
+    options = parse_with_server_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
+    failures = 0
+    with servers.start(options.redis, options.quartet, 3, options.ports) as running:
+        both = [Connection(running.redis), Connection(running.standalone[0])]
+        for commands in (small_collections, long_strings):
+            lines = list(commands(Random(1)))
+            redis, quartet = (connection.pipeline([words(*line.split()) for line in lines]) for connection in both)
+            different = [case for case in zip(lines, redis, quartet, strict=True) if case[1] != case[2]]
+            for line, expected, found in different[:3]:
+                print(f"FAILED {line}\n  Redis:   {str(expected)[:300]}\n  Quartet: {str(found)[:300]}")
+            failures += bool(different)
+    print(f"{2 - failures} passed, {failures} failed")
+    return int(failures > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
