@@ -22,7 +22,7 @@ def counts(program: str, size: int) -> dict[str, int]:
         options = [f"--zero-before={MEASURED}", f"--dump-after={MEASURED}", f"--callgrind-out-file={directory}/case"]
         cases = subprocess.check_output(["valgrind", "-q", "--tool=callgrind", *options, program, str(size)], text=True).splitlines()
         profiles = [Path(directory, f"case.{number}").read_text() for number in range(1, len(cases) + 1)]
-    return {case: int(re.findall(r"^totals: (\d+)", profile, re.MULTILINE)[0]) for case, profile in zip(cases, profiles, strict=True)}
+    return {case: int(re.findall(r"^summary: (\d+)", profile, re.MULTILINE)[0]) for case, profile in zip(cases, profiles, strict=True)}
 
 
 def main(program: str) -> int:

@@ -14,8 +14,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
-sys.path[:0] = [str(Path(__file__).resolve().parent.parent / "clients")]
-sys.path += [str(Path(__file__).resolve().parent.parent / "differential")]
+sys.path.extend(str(Path(__file__).resolve().parent.parent / name) for name in ("differential", "clients"))
 
 from generator import Generator
 from nodes import Node, build_release

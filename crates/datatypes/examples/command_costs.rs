@@ -35,11 +35,11 @@ const FIXED: &str = "
     SETBIT @bits # 1; GETBIT @bits #; BITFIELD @bits INCRBY u8 # 1; BITFIELD_RO @bits GET u8 #
     BITCOUNT @bits # #; BITPOS @bits 1; PFADD @sketch 7; PFCOUNT @sketch
     DEL @hash; DEL @bits; UNLINK @list; EXISTS @set; TOUCH @set; TYPE @zset; RENAME @bits @new; RENAMENX @list @new
-    COPY @text @new; COPY @hash @new; MOVE @absent 1; DESCRIBE @text; DBSIZE; RANDOMKEY; SCAN 0 COUNT 10
+    COPY @text @new; COPY @hash @new; MOVE @hash 1; DESCRIBE @text; DBSIZE; RANDOMKEY; SCAN 0 COUNT 10
     EXPIRE @text 9; EXPIRE @bits 9; PEXPIRE @hash 9; EXPIREAT @list 9999999999; PEXPIREAT @stream 9999999999999
     PERSIST @key#; TTL @key#; PTTL @key#; EXPIRETIME @key#; PEXPIRETIME @key#; MEMORY USAGE @zset
     OBJECT ENCODING @bits; OBJECT ENCODING @zset; OBJECT IDLETIME @set; OBJECT REFCOUNT @text
-    CLUSTER COUNTKEYSINSLOT 15891; CLUSTER GETKEYSINSLOT 15891 10
+    CLUSTER COUNTKEYSINSLOT 1510; CLUSTER GETKEYSINSLOT 1510 10
     HSET @hash m# v; HSET @hash new v; HMSET @hash m# v; HSETNX @hash new v; HDEL @hash m#; HGET @hash m#
     HMGET @hash m#; HEXISTS @hash m#; HSTRLEN @hash m#; HLEN @hash; HINCRBY @hash m# 1; HINCRBYFLOAT @hash m# 0.5
     HRANDFIELD @hash 3; HSCAN @hash 1 COUNT 10; HGETDEL @hash FIELDS 1 m#; HGETEX @timed EX 9 FIELDS 1 m#
@@ -70,10 +70,16 @@ const FIXED: &str = "
     XGROUP SETID @stream g 0; XGROUP DESTROY @stream fresh; XGROUP CREATECONSUMER @stream g new
     XGROUP DELCONSUMER @stream g absent";
 
+/// Filling in order leaves pages full. The first insertion makes room for many later ones, so it is
+/// not the one that is measured.
+const FIRST_INSERTIONS: &str = "EXPIRE @key1 9; LINSERT @list AFTER m1 first";
+
+/// The hash tag of all keys. Its slot is that of database 1.
+const TAG: &str = "{agaf}";
 const NOW: Timestamp = Timestamp(1 << 56);
 
 fn step_of(line: &str) -> Step {
-    let words: Vec<Bytes> = line.split_whitespace().map(|word| word.replace('@', "{t}").into()).collect();
+    let words: Vec<Bytes> = line.split_whitespace().map(|word| word.replace('@', TAG).into()).collect();
     let mut command = parse(&words).unwrap_or_else(|error| panic!("{line}: {error:?}"));
     command.revise(Versions::OURS.newest);
     if let Command::Blocking(blocking) = &command {
@@ -105,7 +111,7 @@ fn measured(state: &mut ShardState, line: &str) {
 /// One slot with `size` keys, and a value of each type with `size` elements or 50 times that many
 /// bytes.
 fn filled(size: usize) -> ShardState {
-    let mut state = ShardState::new(slot_of(b"t"), 1);
+    let mut state = ShardState::new(slot_of(TAG.as_bytes()), 1);
     state.record_births();
     state.use_later_kinds();
     let mut fill = |start: &str, element: &dyn Fn(usize) -> String| {
@@ -130,7 +136,7 @@ fn filled(size: usize) -> ShardState {
         "SET @text {text}; SETRANGE @bits 0 {text}; SADD @few m1 m2 other; PFCOUNT @sketch; XGROUP CREATE @stream g 0
         XGROUP CREATE @stream fresh 0; XREADGROUP GROUP g c STREAMS @stream >"
     );
-    lines(&rest).for_each(|line| run(&mut state, line));
+    lines(&rest).chain(lines(FIRST_INSERTIONS)).for_each(|line| run(&mut state, line));
     state
 }
 

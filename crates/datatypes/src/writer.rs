@@ -158,7 +158,8 @@ impl<'a> Writer<'a> {
     }
 
     /// Changes a key's string in place, or makes one. Zeros first extend it to `min_len`. `change`
-    /// also returns whether Redis counts it as a change. The string is marked as edited in any case.
+    /// also returns whether Redis counts it as a change. The string is marked as edited in any
+    /// case.
     ///
     /// # Panics
     /// If the key holds something else.

@@ -42,7 +42,7 @@ for name, library in pairs(libraries) do
   copiers[name] = loadstring("local library = ... return function() return {" .. table.concat(fields, ", ") .. "} end")(library)
 end
 
--- Names that are not in `plain` are looked up by the running script's `find`.
+-- Names that are not in `plain` are looked up by `find`.
 local find
 setmetatable(plain, { __index = function(_, name) return find(name) end })
 
@@ -101,87 +101,92 @@ local function registration(...)
   return words
 end
 
+-- The state of the running script. It is here, so that a run need not create the closures below.
+local environment, call, protected_call, seconds, seed, functions, is_loading
+
+local function of_redis()
+  local library = copiers.redis()
+  library.call, library.pcall = call, protected_call
+  if is_loading then
+    library.register_function = function(...)
+      if not is_loading then
+        error("redis.register_function can only be called on FUNCTION LOAD command", 2)
+      end
+      local words = registration(...)
+      if functions[words.function_name] then
+        error("Function already exists in the library", 2)
+      end
+      functions[words.function_name] = words
+      functions[#functions + 1] = words
+    end
+  end
+  return library
+end
+
+local function loadstring(text, name)
+  if type(text) ~= "string" and type(text) ~= "number" then
+    error("bad argument #1 to 'loadstring' (string expected, got " .. type(text) .. ")", 2)
+  end
+  text = tostring(text)
+  local loaded, why = compile(text, name or text, COMPILE_UNITS)
+  if loaded then
+    setfenv(loaded, environment)
+  end
+  return loaded, why
+end
+
+local function load(next_piece, name)
+  if type(next_piece) ~= "function" then
+    error("bad argument #1 to 'load' (function expected, got " .. type(next_piece) .. ")", 2)
+  end
+  local pieces = {}
+  while true do
+    local is_ok, piece = plain.pcall(next_piece)
+    if not is_ok then
+      return nil, piece
+    elseif piece == nil or piece == "" then
+      break
+    end
+    pieces[#pieces + 1] = piece
+  end
+  return loadstring(libraries.table.concat(pieces), name or "=(load)")
+end
+
+function find(name)
+  local value
+  if name == "redis" or name == "server" then
+    value = of_redis()
+  elseif name == "loadstring" then
+    value = loadstring
+  elseif name == "load" then
+    value = load
+  elseif libraries[name] then
+    value = copiers[name]()
+    if name == "math" then
+      seed_random(seed)
+    elseif name == "os" then
+      value.clock = function() return seconds end
+    end
+  else
+    -- Level 2 is the tail call from the metamethod.
+    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 3)
+  end
+  rawset(environment, name, value)
+  return value
+end
+
 -- Runs a compiled script. Returns whether it succeeded, its result or error, and the error's line.
 -- `called` is set if the source is a library, and names the function to call. If it is empty, the
 -- result is the library's declarations.
-local function run(body, call, protected_call, keys, arguments, seconds, seed, called)
-  local environment = called and {} or { KEYS = keys, ARGV = arguments }
+local function run(body, keys, arguments, called, ...)
+  call, protected_call, seconds, seed = ...
+  -- With a third field, the table has room for a fourth, which is usually `redis`.
+  environment = called and {} or { KEYS = keys, ARGV = arguments, _G = false }
   environment._G = environment
-  local functions, is_loading = {}, called ~= nil
+  functions, is_loading = called and {}, called ~= nil
   failed_line, short_strings.environment = nil, environment
   if short_strings.is_on then
     short_strings.off()
-  end
-
-  local function of_redis()
-    local library = copiers.redis()
-    library.call, library.pcall = call, protected_call
-    if is_loading then
-      library.register_function = function(...)
-        if not is_loading then
-          error("redis.register_function can only be called on FUNCTION LOAD command", 2)
-        end
-        local words = registration(...)
-        if functions[words.function_name] then
-          error("Function already exists in the library", 2)
-        end
-        functions[words.function_name] = words
-        functions[#functions + 1] = words
-      end
-    end
-    return library
-  end
-
-  local function loadstring(text, name)
-    if type(text) ~= "string" and type(text) ~= "number" then
-      error("bad argument #1 to 'loadstring' (string expected, got " .. type(text) .. ")", 2)
-    end
-    text = tostring(text)
-    local loaded, why = compile(text, name or text, COMPILE_UNITS)
-    if loaded then
-      setfenv(loaded, environment)
-    end
-    return loaded, why
-  end
-
-  local function load(next_piece, name)
-    if type(next_piece) ~= "function" then
-      error("bad argument #1 to 'load' (function expected, got " .. type(next_piece) .. ")", 2)
-    end
-    local pieces = {}
-    while true do
-      local is_ok, piece = plain.pcall(next_piece)
-      if not is_ok then
-        return nil, piece
-      elseif piece == nil or piece == "" then
-        break
-      end
-      pieces[#pieces + 1] = piece
-    end
-    return loadstring(libraries.table.concat(pieces), name or "=(load)")
-  end
-
-  function find(name)
-    local value
-    if name == "redis" or name == "server" then
-      value = of_redis()
-    elseif name == "loadstring" then
-      value = loadstring
-    elseif name == "load" then
-      value = load
-    elseif libraries[name] then
-      value = copiers[name]()
-      if name == "math" then
-        seed_random(seed)
-      elseif name == "os" then
-        value.clock = function() return seconds end
-      end
-    else
-      -- Level 2 is the tail call from the metamethod.
-      error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 3)
-    end
-    rawset(environment, name, value)
-    return value
   end
 
   setmetatable(environment, guarded)
@@ -198,7 +203,7 @@ local function run(body, call, protected_call, keys, arguments, seconds, seed, c
     is_ok, result = protect(function() return functions[called].callback(keys, arguments) end, locate)
   end
   -- Neither the cached script nor this file may keep the run's values alive.
-  find, short_strings.environment = nil, nil
+  environment, call, protected_call, functions, short_strings.environment = nil, nil, nil, nil, nil
   setfenv(body, NOTHING)
   if not is_ok then
     return false, catch(result), failed_line

@@ -137,7 +137,7 @@ impl Machine {
                         .map_err(|error| errors::raised(lua, meter, error))
                 })
             };
-            self.run.call((body, command(false)?, command(true)?, keys, arguments, seconds, seed, called))
+            self.run.call((body, keys, arguments, called, command(false)?, command(true)?, seconds, seed))
         })?;
         if is_ok {
             return FromLua { meter, version: session.version(), weight_bytes: 0 }.reply(&result, 0);
@@ -148,12 +148,8 @@ impl Machine {
     }
 
     fn table_of(&self, words: &[Bytes]) -> mlua::Result<Table> {
-        let table = self.lua.create_table_with_capacity(words.len(), 0)?;
-        for (word, index) in words.iter().zip(1..) {
-            self.meter.value(word.len())?;
-            table.raw_seti(index, self.lua.create_string(word)?)?;
-        }
-        Ok(table)
+        words.iter().try_for_each(|word| self.meter.value(word.len()))?;
+        self.lua.create_sequence_from(words.iter().map(mlua::LuaString::wrap))
     }
 
     /// The compiled script, or the error reply of one that does not compile.

@@ -3,10 +3,11 @@
 //! All parts of a key go through one lane, in order. A lane is a thread with a short queue. When
 //! the lanes are full, the reader blocks.
 //!
-//! A string of up to 8 MiB is one write. A longer one is emptied, a collection is deleted, and both are then filled, so other clients briefly see it
-//! missing or incomplete. Its expiry is set after each part, so it still expires if the import is
-//! interrupted. Small commands, such as stream entries, are batched in a script, because a script
-//! can carry a request ID and is then applied once.
+//! A string of up to 8 MiB is one write. A longer one is emptied, a collection is deleted, and both
+//! are then filled, so other clients briefly see it missing or incomplete. Its expiry is set after
+//! each part, so it still expires if the import is interrupted. Small commands, such as stream
+//! entries, are batched in a script, because a script can carry a request ID and is then applied
+//! once.
 
 use super::commands::{self, Step};
 use super::item::Subject;

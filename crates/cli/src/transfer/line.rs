@@ -8,8 +8,9 @@
 //! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its consumer groups, in
 //! a separate line of type `groups` (`super::groups` describes the lists). A line of type
 //! `counters` ends a stream. A line of type `expiries` has the field expiries of the preceding
-//! hash. A line of type `ranges` has offsets of the preceding string with their bytes. A line of type `library` has no key: its value is a function library. `db` is omitted for
-//! database 0. `"more":true` marks each line of a key but its last.
+//! hash. A line of type `ranges` has offsets of the preceding string with their bytes. A line of
+//! type `library` has no key: its value is a function library. `db` is omitted for database 0.
+//! `"more":true` marks each line of a key but its last.
 //!
 //! A key that is not UTF-8 is written as base64 in `key_base64`. Likewise for `value_base64`, in
 //! which all keys and strings are base64. So text is never mistaken for encoded bytes.

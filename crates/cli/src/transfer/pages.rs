@@ -2,9 +2,9 @@
 //! requests and parses the replies. The caller sends them, so it chooses the connection, level and
 //! pipelining.
 //!
-//! A collection or a long string that changes during the read is not a snapshot. An element that stays in a set,
-//! hash or sorted set throughout is returned at least once. List elements may be duplicated or
-//! missed.
+//! A collection or a long string that changes during the read is not a snapshot. An element that
+//! stays in a set, hash or sorted set throughout is returned at least once. List elements may be
+//! duplicated or missed.
 
 use super::{Content, Kind, ReadError, is_unknown_command, ranges};
 use crate::terminal::exit::Failure;

@@ -3,13 +3,13 @@
 use super::words;
 use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::BitOperation;
-use storage::state::{Blob, CHUNK_BYTES, Text, TextEditor, TextRef};
+use storage::state::{CHUNK_BYTES, Text, TextEditor, TextRef};
 
 /// The result of BITOP. See [`words::combine`].
-pub(super) fn combine(operation: BitOperation, sources: &[TextRef<'_>]) -> Text {
+pub(super) fn combine(operation: BitOperation, sources: &[TextRef<'_>], uses_later_kinds: bool) -> Text {
     let len = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     if let Some(slices) = sources.iter().map(|source| source.as_slice()).collect::<Option<Vec<_>>>() {
-        return Blob::from(words::combine(operation, &slices)).into();
+        return Text::of_vec(words::combine(operation, &slices), uses_later_kinds);
     }
     let fills = operation == BitOperation::Not;
     let is_dense = fills || sources.iter().map(|source| source.stored_bytes()).sum::<usize>() >= len / 2;
@@ -53,7 +53,7 @@ mod tests {
             for operation in [BitOperation::And, BitOperation::Or, BitOperation::Xor, BitOperation::Not] {
                 let count = if operation == BitOperation::Not { 1 } else { 3 };
                 let expected = words::combine(operation, &bytes.each_ref().map(|bytes| &bytes[..])[..count]);
-                let result = combine(operation, &texts.each_ref().map(Text::view)[..count]);
+                let result = combine(operation, &texts.each_ref().map(Text::view)[..count], true);
                 assert!(result.view().equals(&expected), "seed {seed}: {operation:?}");
             }
         }

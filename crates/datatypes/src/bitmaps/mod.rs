@@ -183,7 +183,7 @@ fn combine(
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let sources = keys.iter().map(|key| string(state, key)).collect::<Result<Vec<_>, _>>()?;
-    let result = combining::combine(operation, &sources);
+    let result = combining::combine(operation, &sources, state.uses_later_kinds());
     let len = result.view().len();
     if len == 0 {
         state.remove(to, Event::DEL);

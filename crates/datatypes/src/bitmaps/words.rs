@@ -8,8 +8,30 @@ use proto::ops::BitOperation;
 /// The bytes that a search compares in one step.
 const BLOCK_BYTES: usize = 64;
 
+/// Adds three words bit by bit, and returns the high and the low digits.
+fn add(a: u64, b: u64, c: u64) -> (u64, u64) {
+    (a & b | (a ^ b) & c, a ^ b ^ c)
+}
+
 /// The number of bits that are set.
+///
+/// Counting a word takes a dozen instructions, because not every CPU has one for it. So seven words
+/// are first added up to three, which hold the binary digits of their sums.
 pub(super) fn count_ones(bytes: &[u8]) -> u64 {
+    let row_len = bytes.len() / (7 * 8);
+    let (words, rest) = bytes.split_at(row_len * 7 * 8);
+    let rows: [&[[u8; 8]]; 7] = std::array::from_fn(|row| &words.as_chunks().0[row * row_len..][..row_len]);
+    let in_column = |at: usize| {
+        let [a, b, c, d, e, f, g] = rows.map(|row| u64::from_ne_bytes(row[at]));
+        let (first, second) = (add(a, b, c), add(d, e, f));
+        let (carries, ones) = add(first.1, second.1, g);
+        let (fours, twos) = add(first.0, second.0, carries);
+        4 * u64::from(fours.count_ones()) + 2 * u64::from(twos.count_ones()) + u64::from(ones.count_ones())
+    };
+    (0..row_len).map(in_column).fold(count_by_words(rest), u64::wrapping_add)
+}
+
+fn count_by_words(bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks::<8>();
     let in_words = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones());
     let in_rest = rest.iter().map(|byte| byte.count_ones());
@@ -76,6 +98,16 @@ mod tests {
             }
         }
         result
+    }
+
+    #[test]
+    fn bits_are_counted_at_every_length() {
+        let mut random = SeededRandom::new(1);
+        for len in 0..400 {
+            let bytes: Vec<u8> = (0..len).map(|_| random.below(256) as u8).collect();
+            assert_eq!(count_ones(&bytes), bytes.iter().map(|byte| u64::from(byte.count_ones())).sum());
+            assert_eq!(count_ones(&vec![0xff; len]), 8 * len as u64);
+        }
     }
 
     #[test]

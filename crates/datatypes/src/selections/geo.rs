@@ -191,10 +191,7 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
 
 /// The ranks of the members in the cells that a search visits.
 fn ranks(sorted: &SortedSet, center: (f64, f64), query: &GeoQuery) -> impl Iterator<Item = Range<usize>> {
-    let rank = |number: u64| {
-        let score = Score::new(number as f64).expect("a number");
-        sorted.partition_point(|ranked| ranked.score < score)
-    };
+    let rank = |number: u64| sorted.count_below(Score::new(number as f64).expect("a number"));
     let areas = Area::around(center, query.shape);
     // A position on the eastern or northern edge has a score beyond those of all cells.
     let reaches_edge =

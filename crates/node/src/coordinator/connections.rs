@@ -126,7 +126,7 @@ struct GroupActivity {
     weak_order: Option<Level>,
     /// The number of the newest weak write.
     last_weak: u64,
-    /// The pending linearizable reads, in arrival order.
+    /// The pending linearizable reads, in arrival order, which is also the order of their IDs.
     read_queue: SmallVec<[PartId; 1]>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
     /// reflects.
@@ -156,6 +156,13 @@ pub(crate) enum ReplyOrder {
 }
 
 impl GroupActivity {
+    fn remove_read(&mut self, read: PartId) {
+        if let Ok(at) = self.read_queue.binary_search(&read) {
+            self.read_queue.remove(at);
+        }
+        self.early.retain(|(early, _)| *early != read);
+    }
+
     /// The read whose buffered reply waits for nothing any more.
     fn take_due_reply(&mut self) -> Option<PartId> {
         let first = self.read_queue.first().filter(|_| self.writes == 0)?;
@@ -342,7 +349,7 @@ impl Connection {
             Some(busy) if as_of < busy.shown => ReplyOrder::Old,
             Some(busy)
                 if (busy.writes > 0 || busy.read_queue.first() != Some(&read))
-                    && busy.read_queue.contains(&read) =>
+                    && busy.read_queue.binary_search(&read).is_ok() =>
             {
                 ReplyOrder::Early
             }
@@ -361,8 +368,7 @@ impl Connection {
             return ReadQueueUpdate::default();
         };
         busy.shown = busy.shown.max(as_of.unwrap_or_default());
-        busy.read_queue.retain(|waiting| *waiting != read);
-        busy.early.retain(|(early, _)| *early != read);
+        busy.remove_read(read);
         // Resend all stale reads together. One at a time, each would make the next one stale.
         let again =
             busy.early.extract_if(.., |(_, shows)| *shows < busy.shown).map(|(read, _)| read).collect();
@@ -386,8 +392,7 @@ impl Connection {
     /// treat it like a strong write.
     pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) {
         let busy = self.activity_at(group);
-        busy.read_queue.retain(|waiting| *waiting != read);
-        busy.early.retain(|(early, _)| *early != read);
+        busy.remove_read(read);
         (busy.reads, busy.writes, busy.last_write) = (busy.reads - 1, busy.writes + 1, number);
     }
 

@@ -177,7 +177,7 @@ fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut Request
         Operation::Read(Read::Key(
             KeyRead::Versions { .. } | KeyRead::Conflicts { .. } | KeyRead::Items { .. },
         )) => false,
-        Operation::Read(read) => query::keys_of(read).is_some(),
+        Operation::Read(read) => query::has_keys(read),
         Operation::Write(write) => keys_of_write(write).is_some(),
         Operation::Together(EntryAction::Together(several)) => {
             several.steps.iter().all(|step| keys_of_step(step).is_some())

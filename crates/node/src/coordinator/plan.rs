@@ -92,8 +92,10 @@ pub fn plan(
             (Gather::Single, vec![(group_of(*slot), Operation::Write(write.clone().seeded(seed)))])
         }
         Command::MGet { keys } => {
-            let (mut places, mut parts) = (Vec::new(), Vec::new());
-            for (group, (part_places, keys)) in by_group(keys) {
+            let groups = by_group(keys);
+            let (mut places, mut parts) =
+                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
+            for (group, (part_places, keys)) in groups {
                 places.push(part_places);
                 parts.push((group, Operation::Read(Read::String(StringRead::MGet { keys }))));
             }
@@ -166,16 +168,20 @@ pub fn plan(
             (Gather::AllOk, everywhere(Operation::Write(Write::Key(write))))
         }
         Command::Watch { keys } => {
-            let (mut places, mut parts) = (Vec::new(), Vec::new());
-            for (group, (part_places, keys)) in by_group(keys) {
+            let groups = by_group(keys);
+            let (mut places, mut parts) =
+                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
+            for (group, (part_places, keys)) in groups {
                 places.push(part_places);
                 parts.push((group, Operation::Read(Read::Key(KeyRead::Versions { keys }))));
             }
             (Gather::Places(places), parts)
         }
         Command::Items { keys, part } => {
-            let (mut places, mut parts) = (Vec::new(), Vec::new());
-            for (group, (part_places, keys)) in by_group(keys) {
+            let groups = by_group(keys);
+            let (mut places, mut parts) =
+                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
+            for (group, (part_places, keys)) in groups {
                 places.push(part_places);
                 let read = KeyRead::Items { keys, part: part.clone() };
                 parts.push((group, Operation::Read(Read::Key(read))));
@@ -252,7 +258,8 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
     if let Gather::Streams(merge) = &how {
         merge.keep_delivered(&mut outcomes);
     }
-    let (mut replies, mut failures, mut certificate) = (Vec::new(), Vec::new(), Certificate::default());
+    let mut replies = Vec::with_capacity(outcomes.len());
+    let (mut failures, mut certificate) = (Vec::new(), Certificate::default());
     for outcome in outcomes {
         match outcome {
             Outcome::Done { reply, certificate: part } => {

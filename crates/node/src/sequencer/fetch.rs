@@ -194,7 +194,7 @@ impl Fetcher {
         for (key, fetched) in items {
             self.page_bytes += 64 + key.len() + fetched.weight_bytes();
             match item_of(&fetched, &mut pinned).filter(|_| image.state.covers(slot_of(&key))) {
-                Some(item) => drop(image.state.put(&key, item)),
+                Some(item) => image.state.put(&key, item),
                 None => self.is_exhausted = true,
             }
         }

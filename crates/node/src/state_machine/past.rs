@@ -140,7 +140,7 @@ impl ShardMachine {
                 Some(ms) if ms <= self.state.last().wall_ms() => {
                     state.put_with_past(&image.key, with_expiry(item, None));
                 }
-                _ => drop(state.put_with_past(&image.key, item)),
+                _ => state.put_with_past(&image.key, item),
             }
         }
         Some(PastState { state, arbitration: self.arbitration.without_keys() })

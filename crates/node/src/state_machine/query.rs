@@ -82,6 +82,11 @@ pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what
     ReadResult { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
 }
 
+/// Whether a read accesses given keys, as opposed to the keyspace.
+pub fn has_keys(read: &Read) -> bool {
+    !matches!(scope_of(read), ReadScope::KeySpace)
+}
+
 /// The keys that a read accesses; `None` for a keyspace read.
 pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
     match scope_of(read) {

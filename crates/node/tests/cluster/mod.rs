@@ -464,7 +464,7 @@ impl Cluster {
     }
 
     pub(crate) fn send(&mut self, at: usize, line: &str) -> u64 {
-        let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+        let argv = lines::words(line);
         let body = proto::commands::parse_request(&argv).expect("a data command").request;
         self.send_request(at, body)
     }

@@ -701,7 +701,8 @@ fn a_value_that_the_log_restored_after_the_cut_is_shown_whole() {
     client.ask(cluster, "PEXPIRE@causal {a}cart 1500");
     client.ask(cluster, "RPUSH@causal {a}cart new");
     cluster.pass(400);
-    // The leader gets these two writes after the expiry, and waits for a copy until they have expired.
+    // The leader gets these two writes after the expiry, and waits for a copy until they have
+    // expired.
     cluster.lost = Some(Box::new(|message| matches!(message, Message::Copies { .. })));
     assert_eq!(cluster.call(A, "EXISTS {a}cart"), Reply::Int(0));
     cluster.pass(700);

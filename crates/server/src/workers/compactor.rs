@@ -22,7 +22,8 @@ const OVERHEAD_BYTES: u64 = 32 * MIB;
 /// The time between two passes, if data was deleted, and if only the unused memory has grown.
 const REST_AFTER_DELETIONS: Duration = Duration::from_secs(3);
 const REST: Duration = Duration::from_secs(60);
-/// Freeing a block of this size frees an allocator page, which makes the allocator check the others.
+/// Freeing a block of this size frees an allocator page, which makes the allocator check the
+/// others.
 const PROMPT_BYTES: usize = 1024 * 1024;
 
 /// The size of the data of all workers.

@@ -1,8 +1,8 @@
 //! Splits a slot into pieces, and reassembles it.
 //!
 //! The first piece starts with the slot's newest deletion (u64, little-endian). The records of its
-//! items follow in the slot's order (`state::item_encoding`), continuing across pieces. A record is never
-//! split. A large collection consists of many records, so its pieces are bounded too.
+//! items follow in the slot's order (`state::item_encoding`), continuing across pieces. A record is
+//! never split. A large collection consists of many records, so its pieces are bounded too.
 //!
 //! Invariant: the same content is always split in the same way, so its pieces are identical on
 //! every node.

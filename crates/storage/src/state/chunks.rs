@@ -1,7 +1,7 @@
 //! A long string as chunks of 1 KiB. A chunk of zeros is not stored.
 //!
-//! The digest of a long string is the sum of the hashes of its stored chunks, so an edit hashes only
-//! the chunks that it touches. A clone shares all chunks.
+//! The digest of a long string is the sum of the hashes of its stored chunks, so an edit hashes
+//! only the chunks that it touches. A clone shares all chunks.
 //!
 //! Invariants: the chunks are ordered by index, each has a byte that is not zero, and all bytes
 //! beyond the length are zero.

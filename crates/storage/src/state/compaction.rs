@@ -1,8 +1,8 @@
 //! Compaction: moves a shard's data to new allocations, so that the allocator can return memory.
 //!
-//! After many deletions, the remaining values are spread thinly over the allocator's pages, and each
-//! keeps its page resident. The allocator fills one page before it uses the next, so a pass that
-//! copies every value leaves few pages full and the others empty.
+//! After many deletions, the remaining values are spread thinly over the allocator's pages, and
+//! each keeps its page resident. The allocator fills one page before it uses the next, so a pass
+//! that copies every value leaves few pages full and the others empty.
 //!
 //! A pass runs in short steps, and changes no content, digest or version. It skips what a snapshot
 //! or a reply shares, because a copy would free nothing. Writes between two steps may make it miss

@@ -6,8 +6,8 @@
 //! long element            | position u64 |                     it holds its name and value
 //! ```
 //!
-//! The tree maintains the sum of its elements' hashes and their sizes, so changing one element costs
-//! O(log n), including the digest and the memory accounting.
+//! The tree maintains the sum of its elements' hashes and their sizes, so changing one element
+//! costs O(log n), including the digest and the memory accounting.
 
 use super::allocation::{self, block_bytes};
 use super::blob::Blob;
@@ -15,7 +15,8 @@ use super::compaction::Effort;
 use super::elements::{Element, Pair, scan_step};
 use super::insertion_order::InsertionOrder;
 use super::page::{INDEX_BYTES, NewRecord, Record};
-use super::page_tree::{Order, PageTree, Pages, Spot};
+use super::page_nodes::{Order, Spot};
+use super::page_tree::{PageTree, Pages};
 use super::piece::Piece;
 use super::slot::position_of;
 use std::marker::PhantomData;

@@ -5,7 +5,8 @@
 use super::allocation;
 use super::compaction::Effort;
 use super::page::{INDEX_BYTES, NewRecord, Record};
-use super::page_tree::{Order, PageTree, Pages};
+use super::page_nodes::Order;
+use super::page_tree::{PageTree, Pages};
 use std::ops::Range;
 
 /// An expiry in milliseconds, a slot, and a position in the slot.

@@ -13,11 +13,11 @@
 //!
 //! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, and 6 a stream. Kind 7 is a
 //! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Kinds 8 and 9
-//! are 3 and 7 with the fields in their insertion order. Kinds 10 and 11 are the flat and the chunked
-//! form of a long string (`text`). Chunks of zeros are left out.
+//! are 3 and 7 with the fields in their insertion order. Kinds 10 and 11 are the flat and the
+//! chunked form of a long string (`text`). Chunks of zeros are left out.
 //!
-//! Flag 1: the item has an expiry. Flag 2: the value was edited in place (`TextRef::is_edited`). Flag 4:
-//! the record continues the value of the previous record. The other flags hold the item's
+//! Flag 1: the item has an expiry. Flag 2: the value was edited in place (`TextRef::is_edited`).
+//! Flag 4: the record continues the value of the previous record. The other flags hold the item's
 //! `Past`. Flag 8: the time of birth follows. Flag 16: it is the time of the version. Flag 32: the
 //! key is open. Flag 64: its history was compacted. Flag 128: the stream's version is quiet.
 //!
@@ -25,8 +25,8 @@
 //! without them reject them.
 //!
 //! A string in one piece is one record. Another value takes as many as it needs: a record ends with
-//! the element or chunk that brings its size to `RECORD_BYTES`. An item therefore has exactly one encoding, and no
-//! record is larger than two command arguments.
+//! the element or chunk that brings its size to `RECORD_BYTES`. An item therefore has exactly one
+//! encoding, and no record is larger than two command arguments.
 //!
 //! The digest of a plain string is the hash of its encoding. That of another value is the hash of
 //! its header, its length or element count, and the sum of hashes that the value maintains.

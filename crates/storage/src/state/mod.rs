@@ -57,6 +57,7 @@ mod packed;
 #[cfg(test)]
 mod packed_tests;
 mod page;
+mod page_nodes;
 #[cfg(test)]
 mod page_tests;
 mod page_tree;

@@ -4,7 +4,8 @@ use super::item_pages::ItemPages;
 use super::models::item_trie::ItemTrie;
 use super::packed_tests::Rng;
 use super::page::{NewRecord, Record};
-use super::page_tree::{Order, PageTree};
+use super::page_nodes::Order;
+use super::page_tree::PageTree;
 use super::slot::position_of;
 use super::{Collection, Hash, Item, List, ListEnd, Past, Place, Set, ShardState, SortedSet, Value};
 use proto::hlc::Timestamp;
@@ -90,7 +91,8 @@ fn a_tree_and_its_clones_match_a_sorted_vector() {
 #[test]
 fn pages_stay_full_whatever_the_order_of_insertions_and_removals() {
     let fill = |tree: &PageTree<Numbered>| tree.len() * 50 * 100 / tree.room();
-    let orders: [(fn(u32) -> u32, usize); 3] =
+    type NumberAt = fn(u32) -> u32;
+    let orders: [(NumberAt, usize); 3] =
         [(|step| step, 97), (|step| 20_000 - step, 75), (|step| step.wrapping_mul(2_654_435_761), 86)];
     for (number_at, least) in orders {
         let (mut tree, mut rng) = (PageTree::default(), Rng(1));

@@ -147,6 +147,14 @@ impl SortedSet {
         }
     }
 
+    /// The number of members with a lower score.
+    pub fn count_below(&self, score: Score) -> usize {
+        match &self.0 {
+            Form::Packed(_) => self.partition_point(|ranked| ranked.score < score),
+            Form::Tree(tree) => tree.count_below(score),
+        }
+    }
+
     /// The members in the order of scans and snapshots, from an index on.
     pub fn scanned_from(&self, index: usize) -> impl Iterator<Item = Ranked<'_>> {
         match &self.0 {

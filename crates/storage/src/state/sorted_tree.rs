@@ -3,8 +3,8 @@
 //! An [`ElementTree`] holds the members by name, with the digest and size; scans and snapshots use
 //! this order. A second tree holds them by (score, name), so that ranks, and ranges by rank, score
 //! or name, cost O(log n). Its records are the score and the name, or the score alone if they share
-//! a long element with the first tree. It is derived from the first, so it is not part of digests or
-//! snapshots.
+//! a long element with the first tree. It is derived from the first, so it is not part of digests
+//! or snapshots.
 //!
 //! Invariant: both trees have the same members with the same scores.
 
@@ -14,7 +14,8 @@ use super::element_tree::{ElementTree, Long, relocate};
 use super::elements::{Pair, Scored};
 use super::lazy_free::IncrementalFree;
 use super::page::{INDEX_BYTES, NewRecord, Record};
-use super::page_tree::{Order, PageTree, Spot};
+use super::page_nodes::{Order, Spot};
+use super::page_tree::PageTree;
 use super::piece::Piece;
 use super::sorted_set::Ranked;
 use proto::score::Score;
@@ -114,6 +115,11 @@ impl SortedTree {
     /// The number of members for which `before` holds. They must have the lowest ranks.
     pub(super) fn partition_point(&self, before: impl Fn(Ranked<'_>) -> bool) -> usize {
         self.order.partition_point(|record| before(ranked_in(record)))
+    }
+
+    /// The number of members with a lower score. Inner nodes have scores, so this reads one page.
+    pub(super) fn count_below(&self, score: Score) -> usize {
+        self.order.count_below(rank_of(score.get().to_bits()))
     }
 
     /// The members in the order of scans, from an index on.

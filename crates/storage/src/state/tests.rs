@@ -415,7 +415,7 @@ fn overwrite_in_place_equals_put_and_preserves_snapshots() {
         || Item::string(&[1; 100], Timestamp(1)),
         || Item::string(&[1; 50], Timestamp(1)),
         || Item::string(&[1; 100], Timestamp(1)).edited(),
-        || Item::new(Value::string(&vec![1; 100]), Timestamp(1), Some(5_000)),
+        || Item::new(Value::string(&[1; 100]), Timestamp(1), Some(5_000)),
     ];
     let seen = |state: &ShardState| {
         (

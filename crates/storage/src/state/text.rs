@@ -8,7 +8,7 @@
 //!
 //! The form is part of the replicated state: each has its own kind of item (`item_encoding`).
 
-use super::allocation::block_bytes;
+use super::allocation::{self, block_bytes};
 use super::blob::Blob;
 use super::chunks::{CHUNK_BYTES, Chunks, hash_of};
 use super::compaction::Effort;
@@ -21,21 +21,18 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
 use std::sync::OnceLock;
-use triomphe::{Arc, ThinArc};
+use triomphe::Arc;
 
-/// What is known about a flat string.
+/// The bytes are a separate allocation, because a header would move a value of 4 KiB, or of another
+/// power of two, to the next size class of the allocator.
 #[derive(Debug)]
-struct Summary {
+struct Flat {
+    bytes: Box<[u8]>,
     sum: [u8; 16],
     stored: u32,
     /// See [`TextRef::memo`].
     memo: OnceLock<u64>,
 }
-
-type Flat = ThinArc<Summary, u8>;
-
-/// The reference count, the header and the length of a flat string.
-const FLAT_HEAD_BYTES: usize = 2 * size_of::<usize>() + size_of::<Summary>();
 
 /// The content of a string value. A clone shares it.
 #[derive(Clone)]
@@ -44,7 +41,7 @@ pub struct Text(Form);
 #[derive(Clone)]
 enum Form {
     Plain(Blob),
-    Flat(Flat),
+    Flat(Arc<Flat>),
     Chunked { chunks: Arc<Chunks>, is_edited: bool },
 }
 
@@ -71,21 +68,29 @@ impl Text {
         Text::from(Blob::from(content).mark())
     }
 
+    /// A string that was not edited, in the form that a state with or without the later kinds of
+    /// items would give it. This saves the copies of a conversion.
+    pub fn of_vec(content: Vec<u8>, uses_later_kinds: bool) -> Text {
+        let is_long = uses_later_kinds && content.len() > CHUNK_BYTES;
+        if is_long { Text::long(content) } else { Text::from(Blob::from(content)) }
+    }
+
     /// A long string that was not edited.
-    pub(super) fn long(content: &[u8]) -> Text {
-        let hashes = content.chunks(CHUNK_BYTES).enumerate().filter_map(|(index, it)| hash_of(index, it));
+    pub(super) fn long(content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
+        let bytes = content.as_ref();
+        let hashes = bytes.chunks(CHUNK_BYTES).enumerate().filter_map(|(index, it)| hash_of(index, it));
         let (stored, sum) =
             hashes.fold((0, 0_u128), |(stored, sum), hash| (stored + 1, sum.wrapping_add(hash)));
-        if is_dense(content.len(), stored) {
-            Text::flat(content, stored, sum)
+        if is_dense(bytes.len(), stored) {
+            Text::flat(content.into(), stored, sum)
         } else {
-            Text::of_chunks(Chunks::of(content), false)
+            Text::of_chunks(Chunks::of(bytes), false)
         }
     }
 
-    fn flat(content: &[u8], stored: usize, sum: u128) -> Text {
-        let summary = Summary { sum: sum.to_le_bytes(), stored: stored as u32, memo: OnceLock::new() };
-        Text(Form::Flat(ThinArc::from_header_and_slice(summary, content)))
+    fn flat(bytes: Box<[u8]>, stored: usize, sum: u128) -> Text {
+        let flat = Flat { bytes, sum: sum.to_le_bytes(), stored: stored as u32, memo: OnceLock::new() };
+        Text(Form::Flat(Arc::new(flat)))
     }
 
     /// A long string in chunks, whatever its content.
@@ -97,7 +102,7 @@ impl Text {
     pub(super) fn long_of_chunks(chunks: Chunks) -> Text {
         let (len, stored, sum) = (chunks.len(), chunks.stored(), chunks.sum());
         let text = Text::of_chunks(chunks, false);
-        if is_dense(len, stored) { Text::flat(&text.view().slice(0..len), stored, sum) } else { text }
+        if is_dense(len, stored) { Text::flat(text.view().slice(0..len).into(), stored, sum) } else { text }
     }
 
     /// Makes a plain string long if it has more than one chunk.
@@ -129,7 +134,7 @@ impl Text {
     pub(super) fn into_chunks(self) -> Chunks {
         match self.0 {
             Form::Plain(blob) => Chunks::of(blob.as_slice()),
-            Form::Flat(flat) => Chunks::of(&flat.slice),
+            Form::Flat(flat) => Chunks::of(&flat.bytes),
             Form::Chunked { chunks, .. } => Arc::unwrap_or_clone(chunks),
         }
     }
@@ -138,9 +143,7 @@ impl Text {
     pub(super) fn summary(&self) -> Option<(usize, u128)> {
         match &self.0 {
             Form::Plain(_) => None,
-            Form::Flat(flat) => {
-                Some((flat.header.header.stored as usize, u128::from_le_bytes(flat.header.header.sum)))
-            }
+            Form::Flat(flat) => Some((flat.stored as usize, u128::from_le_bytes(flat.sum))),
             Form::Chunked { chunks, .. } => Some((chunks.stored(), chunks.sum())),
         }
     }
@@ -160,7 +163,7 @@ impl Text {
     pub(super) fn allocated_bytes(&self) -> u64 {
         match &self.0 {
             Form::Plain(blob) => blob.allocated_bytes(),
-            Form::Flat(flat) => block_bytes(FLAT_HEAD_BYTES + flat.slice.len()) as u64,
+            Form::Flat(flat) => allocation::of_arc::<Flat>() + block_bytes(flat.bytes.len()) as u64,
             Form::Chunked { chunks, .. } => Chunks::allocated_bytes_for(chunks.stored()),
         }
     }
@@ -169,9 +172,8 @@ impl Text {
     pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
         match &mut self.0 {
             Form::Plain(blob) => blob.relocate(effort),
-            Form::Flat(flat) if Flat::strong_count(flat) == 1 && effort.moves(flat.slice.len()) => {
-                let Summary { sum, stored, .. } = flat.header.header;
-                *self = Text::flat(&flat.slice, stored as usize, u128::from_le_bytes(sum));
+            Form::Flat(flat) if flat.is_unique() && effort.moves(flat.bytes.len()) => {
+                *self = Text::flat(flat.bytes.clone(), flat.stored as usize, u128::from_le_bytes(flat.sum));
             }
             Form::Flat(_) => {}
             Form::Chunked { chunks, .. } => return Arc::get_mut(chunks)?.relocate(from, effort),
@@ -225,11 +227,11 @@ enum View<'a> {
 }
 
 /// Lets [`Bytes`] share a flat string.
-struct Owner(Flat);
+struct Owner(Arc<Flat>);
 
 impl AsRef<[u8]> for Owner {
     fn as_ref(&self) -> &[u8] {
-        &self.0.slice
+        &self.0.bytes
     }
 }
 
@@ -248,7 +250,7 @@ impl<'a> TextRef<'a> {
         match self.0 {
             View::Plain { bytes, .. } => Ok(bytes),
             View::Whole(Text(Form::Plain(blob))) => Ok(blob.as_slice()),
-            View::Whole(Text(Form::Flat(flat))) => Ok(&flat.slice),
+            View::Whole(Text(Form::Flat(flat))) => Ok(&flat.bytes),
             View::Whole(Text(Form::Chunked { chunks, .. })) => Err(chunks),
         }
     }
@@ -366,7 +368,7 @@ impl<'a> TextRef<'a> {
     /// Those of `compute`.
     pub fn memo<E>(self, compute: impl FnOnce() -> Result<u64, E>) -> Result<u64, E> {
         let View::Whole(Text(Form::Flat(flat))) = self.0 else { return compute() };
-        let memo = &flat.header.header.memo;
+        let memo = &flat.memo;
         memo.get().map_or_else(|| compute().map(|number| *memo.get_or_init(|| number)), |number| Ok(*number))
     }
 }

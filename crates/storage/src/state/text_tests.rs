@@ -45,7 +45,7 @@ fn an_edited_string_and_its_clones_match_a_vector() {
             whole.lengthen();
             assert_eq!(item(&whole).digest(b"k"), item(&text).digest(b"k"), "the history does not count");
             let new = TextEditor::new(text, 0, true).finish_as_new();
-            assert!(model.len() <= CHUNK_BYTES || new == Text::long(&model));
+            assert!(model.len() <= CHUNK_BYTES || new == Text::long(&model[..]));
             check(&new, &model);
         }
     }
@@ -58,14 +58,14 @@ fn zeros_take_neither_memory_nor_weight() {
     assert!(text.allocated_bytes() < 1_200 && encode_item(b"k", &item(&text)).len() < 1_100);
     let cleared = written(text, MAX_STRING_BYTES - 1, &[0]);
     assert_eq!(decode_item(&encode_item(b"k", &item(&cleared))), Ok(item(&cleared)));
-    assert!(cleared.allocated_bytes() < 100 && Text::long(&[0; 100_000]).allocated_bytes() < 100);
+    assert!(cleared.allocated_bytes() < 100 && Text::long([0; 100_000]).allocated_bytes() < 100);
 }
 
 #[test]
 fn a_long_string_without_zeros_has_the_weight_of_a_plain_one() {
     let content = [7; 5_000];
-    let edited = written(Text::long(&content), 0, &[8]);
-    assert_eq!([Text::long(&content).weight(), edited.weight()], [Value::string(&content).weight(); 2]);
+    let edited = written(Text::long(content), 0, &[8]);
+    assert_eq!([Text::long(content).weight(), edited.weight()], [Value::string(&content).weight(); 2]);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn the_bytes_of_long_strings_are_fixed() {
     assert_eq!(encode_item(b"k", &chunked)[..], expected);
     expected[24] = 3;
     assert_eq!(decode_item(&expected), Err(ItemError::Order), "the chunk is beyond the end");
-    let flat = item(&Text::long(&[7; 1_025]));
+    let flat = item(&Text::long([7; 1_025]));
     assert_eq!(encode_item(b"k", &flat)[..21], *b"\x01\x0a\0\x02\0\0\0\0\0\0\0\x01\0\0\0k\x01\x04\0\0\x07");
     assert_eq!(
         [chunked.digest(b"k"), flat.digest(b"k")],

@@ -430,7 +430,8 @@ impl World {
         for pending in all.pending.values_mut().filter(|pending| pending.node == node) {
             pending.earliest_ms = readings_ms.into_iter().fold(pending.earliest_ms, u64::min);
         }
-        // The log then does not show the time at which a write ran, or the wall clock that of a read.
+        // The log then does not show the time at which a write ran, or the wall clock that of a
+        // read.
         let ignores_clock =
             core.cores().all(|core| core.latest_time().wall_ms + IGNORED_LEAD_MS < readings_ms[0]);
         if ignores_clock || core.cores().any(|core| core.operation_lead_ms() > 0) {

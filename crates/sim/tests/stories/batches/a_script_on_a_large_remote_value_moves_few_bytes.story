@@ -12,8 +12,9 @@ mark
 2: EVAL tail 2 c a "GETRANGE c -2 -1" "APPEND c z" "INCR a"
 at-most bytes=60kB
 ---
-3: SETRANGE c 999999 x → 1000000
+3: SETBIT {c}0 7999999 0 → 0
+3: BITOP NOT c {c}0 → 1000000
 3: APPEND c y → 1000001
-2: EVAL tail 2 c a GETRANGE c -2 -1 APPEND c z INCR a → ["xy", 1000002, 1]
+2: EVAL tail 2 c a GETRANGE c -2 -1 APPEND c z INCR a → ["\xffy", 1000002, 1]
 3: APPEND c y → 1000003
 2: EVAL tail 2 c a GETRANGE c -2 -1 APPEND c z INCR a → ["zy", 1000004, 2]

@@ -3,7 +3,7 @@
 # Failure: a write returns UNKNOWN instead of OOM, a read is rejected, or a node stays full.
 nodes 3 memory=150000
 fill 1 keys=125 bytes=1000
-1: SETBIT "{pad}0" 95999 0
+1: SETBIT "{pad}0" 127999 0
 1: BITOP NOT pad "{pad}0"
 run 100ms
 1: SET k v
@@ -15,7 +15,8 @@ empty 1 keys=80
 run 100ms
 2: SET k v
 ---
-1: SETRANGE pad 12000 x → 12001
+1: SETBIT {pad}0 127999 0 → 0
+1: BITOP NOT pad {pad}0 → 16000
 the memory of 2 is full
 the memory of 3 is full
 the memory of 1 is full
@@ -24,7 +25,7 @@ the memory of 1 is full
 1: STRLEN filling:0 → 1000
 1: SET@causal k v → OOM
 1: WITH k linearizable ID carol:1 DO SET k v → OOM
+the memory of 1 has room again
 the memory of 2 has room again
 the memory of 3 has room again
-the memory of 1 has room again
 2: SET k v → OK

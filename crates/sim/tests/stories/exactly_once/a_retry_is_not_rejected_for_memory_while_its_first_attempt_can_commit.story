@@ -7,7 +7,7 @@ fill 1 keys=125 bytes=1000
 hold append from 1
 3: WITH k linearizable DEADLINE 5000 DO SET k v [later]
 run 10ms
-2: SETBIT "{x}0" 95999 0
+2: SETBIT "{x}0" 127999 0
 2: BITOP NOT x "{x}0"
 run 2s
 deliver
@@ -16,7 +16,8 @@ run 200ms
 ---
 k is in shard 0, at 1 2 3
 x is in shard 1, at 2 3 1
-2: SETRANGE x 12000 y → 12001
+2: SETBIT {x}0 127999 0 → 0
+2: BITOP NOT x {x}0 → 16000
 the memory of 1 is full
 the memory of 3 is full
 the memory of 2 is full

@@ -3,7 +3,7 @@
 # Failure: a write returns UNKNOWN, or takes effect.
 nodes 3 memory=150000
 fill 1 keys=125 bytes=1000
-1: SETBIT "{pad}0" 95999 0
+1: SETBIT "{pad}0" 127999 0
 1: BITOP NOT pad "{pad}0"
 run 100ms
 hold forward-write from 2
@@ -15,7 +15,8 @@ deliver
 run 200ms
 2: EXISTS a b c
 ---
-1: SETRANGE pad 12000 x → 12001
+1: SETBIT {pad}0 127999 0 → 0
+1: BITOP NOT pad {pad}0 → 16000
 the memory of 2 is full
 the memory of 3 is full
 the memory of 1 is full

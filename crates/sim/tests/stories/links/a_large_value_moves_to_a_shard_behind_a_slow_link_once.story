@@ -15,6 +15,7 @@ at-most elections=0 bytes=8MB time=15s
 ---
 k is in shard 0, at 1 2 3
 x is in shard 1, at 2 3 1
-1: SETRANGE k 2500000 v → 2500001
+1: SETBIT {k}0 20000007 0 → 0
+1: BITOP NOT k {k}0 → 2500001
 1: WITH k linearizable DEADLINE 30000 DO RENAME k x → OK
 1: WITH x linearizable DEADLINE 5000 DO STRLEN x → 2500001
