@@ -12,7 +12,7 @@ use crate::sorted_sets::{self, unions};
 use crate::strings::content_of;
 use crate::strings::edits::max_len;
 use bytes::Bytes;
-use proto::ops::{RangeQuery, SetOperation, SortQuery, Write, single_key};
+use proto::ops::{BitOperation, BitmapWrite, RangeQuery, SetOperation, SortQuery, Write, single_key};
 use storage::state::{CHUNK_BYTES, ShardState, TextEditor, TextRef};
 
 /// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
@@ -112,6 +112,16 @@ pub fn allocation<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
         }
         growth @ (Growth::Made { .. } | Growth::Moved { .. } | Growth::Nothing) => growth,
     }
+}
+
+/// The bytes that a write is certain to create from zeros, which take no memory. No other write can
+/// need much more memory than its arguments and sources have.
+pub fn filled_bytes(state: &ShardState, write: &Write) -> u64 {
+    let Write::Bitmap(BitmapWrite::Combine { keys, operation: BitOperation::Not, .. }) = write else {
+        return 0;
+    };
+    let texts = keys.iter().map(|key| content_of(state, key));
+    texts.map(|text| text.len().saturating_sub(text.stored_bytes()) as u64).sum()
 }
 
 /// What a write may allocate because it adds elements to a packed collection.

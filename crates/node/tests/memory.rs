@@ -85,6 +85,23 @@ fn replicas_keep_entries_only_while_another_lacks_them() {
 }
 
 #[test]
+fn the_entries_for_an_absent_node_do_not_grow_with_the_number_of_shards() {
+    let mut cluster = Cluster::new(3, 32).upgraded();
+    cluster.kill(2);
+    cluster.pass(5_000);
+    for number in 0..400 {
+        assert_eq!(cluster.call(0, &format!("SET key{number} <100000B>")), Reply::OK);
+    }
+    cluster.pass(1_000);
+    for core in cluster.cores.iter().flatten() {
+        assert!(core.tail_bytes() <= proto::limits::MAX_SHARED_TAIL_BYTES, "{}", core.tail_bytes());
+    }
+    cluster.start(2);
+    cluster
+        .until("the node has all keys", |cluster| cluster.cores.iter().flatten().all(|it| it.keys() == 400));
+}
+
+#[test]
 fn request_ids_are_counted_and_never_fill_the_store() {
     let limit_bytes = 256 * KIB;
     let mut cluster = Cluster::with_memory(1, 1, Some(limit_bytes)).upgraded();

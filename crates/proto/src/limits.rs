@@ -268,6 +268,9 @@ pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 /// Entries of one group that a replica keeps in memory for followers. A follower that needs older
 /// entries gets a snapshot. Responsive followers can hold back eight times as much.
 pub const MAX_TAIL_BYTES_PER_GROUP: usize = 2 * 1024 * 1024;
+/// The same for all shards together. A shard may exceed its share up to a sixteenth of its data,
+/// because its snapshot is then expensive.
+pub const MAX_SHARED_TAIL_BYTES: usize = 16 * 1024 * 1024;
 /// By how much the data of a node may exceed its memory limit, or a sixteenth of the limit if that
 /// is less.
 pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;

@@ -36,6 +36,15 @@ fn a_bitmap_of_512_mib_passes_through_shards_exports_and_backups() {
     }
     assert!(socket.error("MGET a bits b").contains("33554432"));
     assert!(socket.error("APPEND bits x").contains("exceeds maximum allowed size"));
+    for line in
+        ["BITOP NOT other bits", r#"EVAL "return redis.call('BITOP', 'NOT', KEYS[1], KEYS[1])" 1 bits"#]
+    {
+        assert!(socket.error(line).contains("134217728"), "{line}");
+    }
+    for node in 1..=3 {
+        let peak_bytes = Socket::connect(&cluster.node(node).resp).info("used_memory_peak");
+        assert!(peak_bytes < 1 << 29, "node {node} has built a rejected value");
+    }
     socket.call("SETBIT empty 23999999 0");
     socket.call("BITOP NOT dense empty");
     socket.call("SETBIT dense 0 1");

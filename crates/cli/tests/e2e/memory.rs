@@ -51,4 +51,6 @@ fn a_node_at_its_limit_serves_a_backup_from_files_and_compacts_after_deletions()
         .for_each(|number| _ = socket.call(&format!("DEL key:{number}")));
     until("a compaction", || passes() > before);
     assert_eq!(socket.call("GET key:10"), Reply::bulk(value(10)));
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
+    assert!(status.contains("THP_enabled:\t0"), "huge pages would take the memory again");
 }

@@ -549,11 +549,17 @@ impl Core {
     }
 
     /// Keeps the in-memory entries within their limit. Active followers that still need an entry
-    /// may retain up to eight times that much.
+    /// may retain up to eight times the highest limit.
     fn compact(&mut self, id: GroupId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         let bytes = group.replica_ref().tail_bytes();
-        if bytes <= self.config.tail_bytes || group.replica_ref().frozen() {
+        let share = proto::limits::MAX_SHARED_TAIL_BYTES / self.routing.map().shards.len().max(1);
+        let is_worth_keeping = || {
+            group.machine.as_shard().is_none_or(|shard| bytes as u64 <= shard.state.allocated_bytes() / 16)
+        };
+        if bytes <= self.config.tail_bytes && (bytes <= share || is_worth_keeping())
+            || group.replica_ref().frozen()
+        {
             return;
         }
         let mut to = group.view().applied;

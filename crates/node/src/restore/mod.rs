@@ -132,7 +132,11 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
         }
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),
-            Text::TooLong(_) => return Err(none()),
+            Text::TooLong(_) => {
+                return Err(Reply::error(format!(
+                    "ERR the string is longer than {MAX_VALUE_BYTES} bytes, the limit of RESTORE; copy it with `quartet import`"
+                )));
+            }
         },
         _ => rdb::read(&mut input, byte, &mut builder).map_err(bad)?,
     }

@@ -27,7 +27,7 @@ pub fn read(database: Database, key: &Bytes) -> Result<Command, Reply> {
 
 fn too_large() -> Reply {
     Reply::error(format!(
-        "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
+        "ERR the value is larger than {MAX_COPIED_BYTES} bytes, the limit of DUMP; copy it with `quartet export`"
     ))
 }
 

@@ -1,4 +1,4 @@
-//! How much memory the process occupies, as the operating system counts it.
+//! How much memory the process occupies, as the operating system counts it, and its huge pages.
 
 /// Resident memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,6 +12,18 @@ pub(crate) struct Resident {
 /// Read from `/proc`, which only Linux has; zeros elsewhere.
 pub(crate) fn resident() -> Resident {
     parsed(&std::fs::read_to_string("/proc/self/status").unwrap_or_default())
+}
+
+/// Stops or resumes the creation of transparent huge pages. Returns whether that changed anything.
+#[cfg(target_os = "linux")]
+pub(crate) fn allow_huge_pages(allows: bool) -> bool {
+    use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+    transparent_huge_pages_are_disabled() == Ok(allows) && disable_transparent_huge_pages(!allows).is_ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn allow_huge_pages(_allows: bool) -> bool {
+    false
 }
 
 /// From `status`, which counts in kibibytes everywhere. `statm` counts pages, whose size differs

@@ -5,7 +5,11 @@
 //! compacts its shards in short steps (`node::core::compaction`).
 //!
 //! The allocator returns empty pages only while it is in use, so an idle worker prompts it.
+//!
+//! Linux turns any 2 MiB that are partly in use into a huge page, and so would take the returned
+//! memory again. A pass therefore pauses huge pages until the data has outgrown its earlier size.
 
+use crate::os::memory;
 use node::core::Core;
 use node::core::compaction::CompactionCursor;
 use proto::time::Mono;
@@ -28,6 +32,8 @@ const PROMPT_BYTES: usize = 1024 * 1024;
 
 /// The size of the data of all workers.
 static DATA_BYTES: AtomicU64 = AtomicU64::new(0);
+/// The size of the data at which paused huge pages resume.
+static HUGE_PAGES_FROM_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 static PASSES: AtomicU64 = AtomicU64::new(0);
 
 /// The passes that the workers of this process have completed.
@@ -104,7 +110,15 @@ impl Compactor {
         let own_bytes = core.allocated_bytes() + core.unresolved_bytes();
         let change = own_bytes.wrapping_sub(std::mem::replace(&mut self.data_bytes, own_bytes));
         let data_bytes = DATA_BYTES.fetch_add(change, Relaxed).wrapping_add(change);
-        self.trigger.check(now, crate::os::memory::resident().now_bytes, data_bytes)
+        let most_data_bytes = self.trigger.most_data_bytes.max(data_bytes);
+        let is_due = self.trigger.check(now, memory::resident().now_bytes, data_bytes);
+        if is_due && memory::allow_huge_pages(false) {
+            HUGE_PAGES_FROM_BYTES.store(most_data_bytes + most_data_bytes / 8 + OVERHEAD_BYTES, Relaxed);
+        } else if data_bytes >= HUGE_PAGES_FROM_BYTES.load(Relaxed) {
+            HUGE_PAGES_FROM_BYTES.store(u64::MAX, Relaxed);
+            memory::allow_huge_pages(true);
+        }
+        is_due
     }
 }
 

@@ -543,8 +543,16 @@ impl Run<'_> {
             Step::Write(write) => write,
         };
         let before = self.sandbox.state.bytes();
+        // The limits are otherwise checked afterwards, when the memory has been allocated.
+        let fills_too_much =
+            datatypes::growth::filled_bytes(&self.sandbox.state, &write) > MAX_SCRIPT_GROWTH_BYTES;
         let reply = match self.originals.as_ref().filter(|originals| spans_shards(&write, &***originals)) {
+            Some(_) if fills_too_much => self.exceed(MAX_SCRIPT_GROWTH_BYTES as usize),
             Some(originals) => self.execute_split(&write, originals.chunk_bytes()),
+            None if fills_too_much => {
+                self.budget.exceed(Exceeded::Growth);
+                self.budget.error().unwrap_or(Reply::Nil)
+            }
             None => {
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
