@@ -189,33 +189,49 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
     }
 }
 
-/// The ranks of the members in the cells that a search visits.
-fn ranks(sorted: &SortedSet, center: (f64, f64), query: &GeoQuery) -> impl Iterator<Item = Range<usize>> {
-    let rank = |number: u64| sorted.count_below(Score::new(number as f64).expect("a number"));
+/// The ranges of scores that a search visits, in ascending order.
+fn scores(center: (f64, f64), query: &GeoQuery) -> Vec<Range<u64>> {
     let areas = Area::around(center, query.shape);
     // A position on the eastern or northern edge has a score beyond those of all cells.
     let reaches_edge =
         |area: &Area| area.longitudes.1 >= geo::LONGITUDES.1 || area.latitudes.1 >= geo::LATITUDES.1;
     let has_edges = query.any.is_revised() && areas.iter().any(reaches_edge);
-    let edges = has_edges.then_some(1 << (2 * geo::STEPS)..1 << (2 * geo::STEPS + 2));
-    cells(&areas).into_iter().chain(edges).map(move |range| rank(range.start)..rank(range.end))
+    let mut ranges = cells(&areas);
+    ranges.extend(has_edges.then_some(1 << (2 * geo::STEPS)..1 << (2 * geo::STEPS + 2)));
+    ranges
+}
+
+/// The ranks of the members with these scores.
+fn ranks(sorted: &SortedSet, scores: Range<u64>) -> Range<usize> {
+    let rank = |number: u64| sorted.count_below(Score::new(number as f64).expect("a number"));
+    rank(scores.start)..rank(scores.end)
 }
 
 /// The maximum number of members that a search visits.
 pub(crate) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> usize {
     /// Finding the cells costs as much as a small search.
     const FEW: usize = 1_000;
+    /// Counting the members of each cell costs as much as visiting this many.
+    const FEW_NEARBY: usize = 32;
     let Ok(Some(sorted)) = look::<SortedSet>(state, key) else { return 0 };
     if sorted.len() <= FEW {
         return sorted.len();
     }
-    center_of(&sorted, query).map_or(0, |center| ranks(&sorted, center, query).map(|ranks| ranks.len()).sum())
+    let ranges = center_of(&sorted, query).map_or(Vec::new(), |center| scores(center, query));
+    let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return 0 };
+    match ranks(&sorted, first.start..last.end).len() {
+        nearby @ ..=FEW_NEARBY => nearby,
+        _ => ranges.into_iter().map(|scores| ranks(&sorted, scores).len()).sum(),
+    }
 }
 
 fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a>>, Reply> {
     let center =
         center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
-    let members = ranks(sorted, center, query).flat_map(|ranks| sorted.range(ranks));
+    let members = scores(center, query)
+        .into_iter()
+        .map(|scores| ranks(sorted, scores))
+        .flat_map(|ranks| sorted.range(ranks));
     let found = members.filter_map(|ranked| {
         let position = geo::decode(geohash_of(ranked.score)?);
         let distance_m = distance(center, position);

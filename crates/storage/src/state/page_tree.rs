@@ -122,17 +122,14 @@ impl<O: Order> PageTree<O> {
 
     /// The number of records before a spot.
     pub(super) fn index_of(&self, mut spot: Spot) -> usize {
-        let sum =
-            |some: &[Child<O::Held>]| some.iter().fold(0_u32, |sum, it| sum.wrapping_add(it.len)) as usize;
-        let (mut children, mut len, mut passed) = (&self.root[..], self.len, 0);
+        let (mut children, mut passed) = (&self.root[..], 0);
         loop {
             let at;
             (at, spot) = spot.step();
-            let (before, rest) = children.split_at(at);
-            passed += if before.len() <= rest.len() { sum(before) } else { len - sum(rest) };
-            match rest.first().map(|child| (&child.node, child.len)) {
-                Some((Node::Inner(below), below_len)) => (children, len) = (below, below_len as usize),
-                Some((Node::Page(_), _)) | None => return passed + spot.index,
+            passed += children[..at].iter().map(|child| child.len as usize).sum::<usize>();
+            match children.get(at).map(|child| &child.node) {
+                Some(Node::Inner(below)) => children = below,
+                Some(Node::Page(_)) | None => return passed + spot.index,
             }
         }
     }
