@@ -14,7 +14,7 @@ use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPE
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
 use std::borrow::Cow;
-use storage::state::{Collection, Item, ItemRef, List, Piece, ShardState, Stream};
+use storage::state::{Collection, Item, ItemRef, Piece, ShardState, Stream};
 
 /// The collection of a key; `None` if the key is absent, and an error if it holds something else.
 pub(crate) fn look<'a, C: Collection + 'a>(
@@ -27,15 +27,9 @@ pub(crate) fn look<'a, C: Collection + 'a>(
     }
 }
 
-/// A type of collection that is never copied out of a page, so that it can be borrowed.
-pub(crate) trait Rope: Collection {}
-
-impl Rope for List {}
-impl Rope for Stream {}
-
-/// Like [`look`], for a list or a stream.
-pub(crate) fn borrow<'a, C: Rope>(state: &'a ShardState, key: &[u8]) -> Result<Option<&'a C>, Reply> {
-    let collection = |item: ItemRef<'a>| item.value.outside_page().and_then(C::of);
+/// Like [`look`], for a stream, which is never copied out of a page.
+pub(crate) fn borrow<'a>(state: &'a ShardState, key: &[u8]) -> Result<Option<&'a Stream>, Reply> {
+    let collection = |item: ItemRef<'a>| item.value.outside_page().and_then(Stream::of);
     state.get(key).map(|item| collection(item).ok_or_else(Reply::wrong_type)).transpose()
 }
 

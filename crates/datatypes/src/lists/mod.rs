@@ -3,7 +3,7 @@
 pub(crate) mod cost;
 pub(crate) mod footprint;
 
-use crate::collection::{borrow, bounded, bounded_pops, bulk, count, either};
+use crate::collection::{bounded, bounded_pops, bulk, count, either, look};
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -38,26 +38,26 @@ pub(crate) fn read(state: &ShardState, read: &ListRead) -> Reply {
 fn answer(state: &ShardState, read: &ListRead) -> Result<Reply, Reply> {
     match read {
         ListRead::Range { key, start, stop } => {
-            let Some(list) = borrow::<List>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
+            let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
             bounded(list.range(between(*start, *stop, list.len())).map(bulk)).map(Reply::Array)
         }
-        ListRead::Len { key } => Ok(count(borrow(state, key)?.map_or(0, List::len))),
+        ListRead::Len { key } => Ok(count(look::<List>(state, key)?.map_or(0, |list| list.len()))),
         ListRead::Index { key, index } => {
-            let Some(list) = borrow::<List>(state, key)? else { return Ok(Reply::Nil) };
+            let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Nil) };
             Ok(at(*index, list.len()).and_then(|index| list.get(index)).map_or(Reply::Nil, bulk))
         }
         ListRead::Position { key, value, rank, count: wanted, max_len } => {
-            let Some(list) = borrow::<List>(state, key)? else {
+            let Some(list) = look::<List>(state, key)? else {
                 return Ok(if wanted.is_some() { Reply::Array(Vec::new()) } else { Reply::Nil });
             };
-            positions(list, value, *rank, *wanted, *max_len)
+            positions(&list, value, *rank, *wanted, *max_len)
         }
     }
 }
 
 /// The length of a list; 0 for anything else.
 pub(crate) fn len(state: &ShardState, key: &[u8]) -> usize {
-    borrow::<List>(state, key).ok().flatten().map_or(0, List::len)
+    look::<List>(state, key).ok().flatten().map_or(0, |list| list.len())
 }
 
 /// `[key, [element]]` as `[key, element]`.
@@ -110,7 +110,7 @@ fn push(
     end: End,
     only_if_present: bool,
 ) -> Result<Reply, Reply> {
-    if borrow::<List>(state, key)?.is_none() && only_if_present {
+    if look::<List>(state, key)?.is_none() && only_if_present {
         return Ok(Reply::Int(0));
     }
     Ok(count(state.edit(key, &[push_event(end)], |list: &mut List| {
@@ -142,10 +142,10 @@ fn take(state: &mut Writer<'_>, key: &[u8], end: End, taken: usize, len: usize) 
 }
 
 fn pop(state: &mut Writer<'_>, key: &[u8], end: End, wanted: Option<u64>) -> Result<Reply, Reply> {
-    let Some(list) = borrow::<List>(state, key)? else {
+    let Some(list) = look::<List>(state, key)? else {
         return Ok(if wanted.is_some() { Reply::NilArray } else { Reply::Nil });
     };
-    let mut popped = ahead(list, end, wanted.unwrap_or(1))?;
+    let mut popped = ahead(&list, end, wanted.unwrap_or(1))?;
     let len = list.len();
     take(state, key, end, popped.len(), len);
     Ok(if wanted.is_some() { Reply::Array(popped) } else { popped.remove(0) })
@@ -153,8 +153,8 @@ fn pop(state: &mut Writer<'_>, key: &[u8], end: End, wanted: Option<u64>) -> Res
 
 fn multi_pop(state: &mut Writer<'_>, keys: &[Bytes], end: End, wanted: u64) -> Result<Reply, Reply> {
     for key in keys {
-        let Some(list) = borrow::<List>(state, key)? else { continue };
-        let popped = ahead(list, end, wanted)?;
+        let Some(list) = look::<List>(state, key)? else { continue };
+        let popped = ahead(&list, end, wanted)?;
         let len = list.len();
         take(state, key, end, popped.len(), len);
         return Ok(Reply::Array(vec![Reply::Bulk(key.slice_ref(plain(key))), Reply::Array(popped)]));
@@ -163,14 +163,14 @@ fn multi_pop(state: &mut Writer<'_>, keys: &[Bytes], end: End, wanted: u64) -> R
 }
 
 fn set(state: &mut Writer<'_>, key: &[u8], index: i64, value: &[u8]) -> Result<Reply, Reply> {
-    let list = borrow::<List>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
+    let list = look::<List>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
     let index = at(index, list.len()).ok_or_else(|| Reply::error("ERR index out of range"))?;
     state.edit(key, &[Event::list("lset")], |list: &mut List| (list.set(index, value), true));
     Ok(Reply::OK)
 }
 
 fn remove(state: &mut Writer<'_>, key: &[u8], wanted: i64, value: &[u8]) -> Result<Reply, Reply> {
-    let Some(list) = borrow::<List>(state, key)? else { return Ok(Reply::Int(0)) };
+    let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Int(0)) };
     let most = match wanted {
         0 => usize::MAX,
         wanted => usize::try_from(wanted.unsigned_abs()).unwrap_or(usize::MAX),
@@ -191,7 +191,7 @@ fn remove(state: &mut Writer<'_>, key: &[u8], wanted: i64, value: &[u8]) -> Resu
 }
 
 fn trim(state: &mut Writer<'_>, key: &[u8], start: i64, stop: i64) -> Result<Reply, Reply> {
-    let Some(list) = borrow::<List>(state, key)? else { return Ok(Reply::OK) };
+    let Some(list) = look::<List>(state, key)? else { return Ok(Reply::OK) };
     let kept = between(start, stop, list.len());
     if kept.is_empty() {
         state.remove_elements(key, TRIM);
@@ -213,7 +213,7 @@ fn insert(
     pivot: &[u8],
     value: &[u8],
 ) -> Result<Reply, Reply> {
-    let Some(list) = borrow::<List>(state, key)? else { return Ok(Reply::Int(0)) };
+    let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Int(0)) };
     let Some(index) = list.iter().position(|element| element.as_slice() == pivot) else {
         return Ok(Reply::Int(-1));
     };
@@ -231,8 +231,8 @@ fn move_element(
     from_end: End,
     to_end: End,
 ) -> Result<Reply, Reply> {
-    let Some(source) = borrow::<List>(state, from)? else { return Ok(Reply::Nil) };
-    borrow::<List>(state, to)?;
+    let Some(source) = look::<List>(state, from)? else { return Ok(Reply::Nil) };
+    look::<List>(state, to)?;
     let index = if from_end == End::Left { 0 } else { source.len() - 1 };
     let element = source.get(index).expect("no list is empty").to_blob();
     let push = |list: &mut List| (list.push(end_of(to_end), element.clone()), true);

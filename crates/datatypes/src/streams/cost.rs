@@ -11,7 +11,7 @@ use storage::state::{ShardState, Stream};
 const MAX_DELIVERED_ENTRIES: u64 = 1_000;
 
 pub(crate) fn effort(state: &ShardState, read: &StreamRead) -> usize {
-    let entries = |key: &Bytes| borrow::<Stream>(state, key).ok().flatten().map_or(0, Stream::len);
+    let entries = |key: &Bytes| borrow(state, key).ok().flatten().map_or(0, Stream::len);
     let most = |count: u64| match count {
         0 => read.keys().iter().map(entries).sum(),
         count => count as usize,

@@ -33,7 +33,7 @@ pub(super) fn of_group<'a>(
     key: &[u8],
     group: &[u8],
 ) -> Result<(&'a Stream, &'a Group), Reply> {
-    let stream = borrow::<Stream>(state, key)?.ok_or_else(needs_stream)?;
+    let stream = borrow(state, key)?.ok_or_else(needs_stream)?;
     let known = stream.group(group).ok_or_else(|| {
         let (group, key) = (text(group), text(key));
         Reply::error(format!("NOGROUP No such consumer group '{group}' for key name '{key}'"))
@@ -48,7 +48,7 @@ pub(super) fn of_both<'a>(
     group: &[u8],
     suffix: &str,
 ) -> Result<(&'a Stream, &'a Group), Reply> {
-    let stream = borrow::<Stream>(state, key)?;
+    let stream = borrow(state, key)?;
     let both = stream.and_then(|stream| stream.group(group).map(|group| (stream, group)));
     both.ok_or_else(|| {
         let (group, key) = (text(group), text(key));
@@ -98,7 +98,7 @@ pub(super) fn create(
     entries_read: Option<u64>,
     make_stream: bool,
 ) -> Result<Reply, Reply> {
-    let stream = borrow::<Stream>(state, key)?;
+    let stream = borrow(state, key)?;
     if stream.is_none() && !make_stream {
         return Err(needs_stream());
     }
@@ -126,7 +126,7 @@ pub(super) fn set_id(
 }
 
 pub(super) fn destroy(state: &mut Writer<'_>, (key, group): (&[u8], &[u8])) -> Result<Reply, Reply> {
-    borrow::<Stream>(state, key)?.ok_or_else(needs_stream)?;
+    borrow(state, key)?.ok_or_else(needs_stream)?;
     let there = state.edit(key, &[Event::stream("xgroup-destroy")], |stream: &mut Stream| {
         let there = stream.remove_group(group);
         (there, quietly_if(there))
@@ -169,7 +169,7 @@ pub(super) fn acknowledge(
     (key, group): (&[u8], &[u8]),
     ids: &[StreamId],
 ) -> Result<Reply, Reply> {
-    if borrow::<Stream>(state, key)?.and_then(|stream| stream.group(group)).is_none() {
+    if borrow(state, key)?.and_then(|stream| stream.group(group)).is_none() {
         return Ok(Reply::Int(0));
     }
     let done = state.edit(key, &[], |stream: &mut Stream| {

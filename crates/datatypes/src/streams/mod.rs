@@ -165,7 +165,7 @@ fn add(
     only_if_present: bool,
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
-    let stream = borrow::<Stream>(state, key)?;
+    let stream = borrow(state, key)?;
     if stream.is_none() && only_if_present {
         return Ok(Reply::Nil);
     }
@@ -214,7 +214,7 @@ fn excess(stream: &Stream, trim: Trim) -> usize {
 }
 
 fn cut(state: &mut Writer<'_>, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
-    let Some(stream) = borrow::<Stream>(state, key)? else { return Ok(Reply::Int(0)) };
+    let Some(stream) = borrow(state, key)? else { return Ok(Reply::Int(0)) };
     let excess = excess(stream, trim);
     if excess > FREED_AT_ONCE {
         state.keep_until_freed(key);
@@ -226,7 +226,7 @@ fn cut(state: &mut Writer<'_>, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
 }
 
 fn delete(state: &mut Writer<'_>, key: &[u8], ids: &[StreamId]) -> Result<Reply, Reply> {
-    if borrow::<Stream>(state, key)?.is_none() {
+    if borrow(state, key)?.is_none() {
         return Ok(Reply::Int(0));
     }
     let deleted = state.edit(key, &[DELETE], |stream: &mut Stream| {
@@ -247,7 +247,7 @@ fn delete_each(
     const NOT_FOUND: Reply = Reply::Int(-1);
     const DELETED: Reply = Reply::Int(1);
     const STILL_NEEDED: Reply = Reply::Int(2);
-    borrow::<Stream>(state, key)?;
+    borrow(state, key)?;
     let mut has_deleted = false;
     let reply = state.edit(key, &[], |stream: &mut Stream| {
         let mut is_changed = false;
@@ -285,7 +285,7 @@ fn delete_each(
 
 /// Rejects a last ID after which the ID of a deleted entry could be assigned again.
 fn check_above_deleted(state: &ShardState, key: &[u8], last: StreamId) -> Result<(), Reply> {
-    if borrow::<Stream>(state, key)?.is_some_and(|stream| last < stream.counters().newest_deleted) {
+    if borrow(state, key)?.is_some_and(|stream| last < stream.counters().newest_deleted) {
         return Err(Reply::error(
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
         ));
@@ -300,7 +300,7 @@ fn set_id(
     added: Option<u64>,
     newest_deleted: Option<StreamId>,
 ) -> Result<Reply, Reply> {
-    let stream = borrow::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
+    let stream = borrow(state, key)?.ok_or_else(|| Reply::error("ERR no such key"))?;
     if stream.last_id().is_some_and(|id| id > last) {
         return Err(Reply::error(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
@@ -328,7 +328,7 @@ fn range(
     count: Option<u64>,
     is_reverse: bool,
 ) -> Result<Reply, Reply> {
-    let Some(stream) = borrow::<Stream>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
+    let Some(stream) = borrow(state, key)? else { return Ok(Reply::Array(Vec::new())) };
     if count == Some(0) {
         return Ok(Reply::NilArray);
     }
@@ -345,7 +345,7 @@ fn range(
 fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u64) -> Result<Reply, Reply> {
     let (mut found, mut left_bytes) = (Vec::new(), MAX_COLLECTION_REPLY_BYTES);
     for (key, after) in keys.iter().zip(after) {
-        let Some(stream) = borrow::<Stream>(state, key)? else { continue };
+        let Some(stream) = borrow(state, key)? else { continue };
         let first = match after {
             StreamCursor::After(id) => id.next().map(|next| stream.place(next)),
             StreamCursor::Last => stream.len().checked_sub(1),

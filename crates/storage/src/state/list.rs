@@ -40,7 +40,20 @@ impl PartialEq for List {
 
 impl Eq for List {}
 
+/// The most elements of a list in a page. They are hashed whenever it is opened.
+const FEW: usize = 16;
+
 impl List {
+    /// The inverse of [`List::few_cells`].
+    pub(super) fn of_cells(bytes: &[u8]) -> List {
+        List(Rope::of_leaf(ListLeaf::of_cells(bytes)))
+    }
+
+    /// The elements as one byte string, if they are few and short.
+    pub(super) fn few_cells(&self) -> Option<&[u8]> {
+        self.0.only_leaf().filter(|leaf| leaf.len() <= FEW)?.cells()
+    }
+
     /// The number of elements.
     pub fn len(&self) -> usize {
         self.0.len()

@@ -59,6 +59,19 @@ impl ListLeaf {
         leaf
     }
 
+    /// The inverse of [`ListLeaf::cells`].
+    pub(super) fn of_cells(cells: &[u8]) -> ListLeaf {
+        let (mut bytes, mut len) = (Vec::new(), 0);
+        splice(&mut bytes, 0..0, cells);
+        let (fingerprint, weight) = sum_up(Cells(cells).map(Cell::piece).inspect(|_| len += 1), 0);
+        ListLeaf { content: Content::Packed(bytes), len, weight, fingerprint }
+    }
+
+    /// The bytes of a packed leaf.
+    pub(super) fn cells(&self) -> Option<&[u8]> {
+        if let Content::Packed(bytes) = &self.content { Some(bytes) } else { None }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.len as usize
     }

@@ -267,6 +267,15 @@ impl<L: Leaf> Default for Rope<L> {
 }
 
 impl<L: Leaf> Rope<L> {
+    pub(super) fn of_leaf(leaf: L) -> Rope<L> {
+        Rope(Node::Leaf(leaf))
+    }
+
+    /// The leaf, if it has only one.
+    pub(super) fn only_leaf(&self) -> Option<&L> {
+        if let Node::Leaf(leaf) = &self.0 { Some(leaf) } else { None }
+    }
+
     pub(super) fn totals(&self) -> Totals<L::Digest> {
         self.0.totals()
     }

@@ -83,7 +83,7 @@ fn large_sets_and_sorted_sets_are_compact() {
 #[test]
 fn lists_and_streams_are_compact() {
     let push = |end| move |list: &mut List, _, unique| list.push(end, text(unique, 24).into());
-    check("list of 10", (100, 10), 376.0, push(ListEnd::Back));
+    check("list of 10", (100, 10), 282.0, push(ListEnd::Back));
     check("large list", (1, 20_000), 26.5, push(ListEnd::Back));
     check("large list, pushed at the head", (1, 20_000), 26.5, push(ListEnd::Front));
     check("stream", (1, 20_000), 29.6, |stream: &mut Stream, index, _| {

@@ -2,9 +2,10 @@
 //!
 //! A page has the bytes of a short string or collection (`item_pages`), so there may be no
 //! [`Value`] to borrow. A string is read in place. A collection is copied out of its page, which
-//! takes one allocation of at most a few hundred bytes.
+//! takes at most two allocations of a few hundred bytes.
 
 use super::hash::Hash;
+use super::list::List;
 use super::packed::{Names, Packed};
 use super::pairs::Pairs;
 use super::set::Set;
@@ -24,6 +25,7 @@ pub(super) enum Inline {
     Hash,
     OrderedHash,
     SortedSet,
+    List,
 }
 
 impl Inline {
@@ -36,7 +38,8 @@ impl Inline {
             2 => Inline::Set,
             3 => Inline::Hash,
             4 => Inline::OrderedHash,
-            _ => Inline::SortedSet,
+            5 => Inline::SortedSet,
+            _ => Inline::List,
         }
     }
 }
@@ -80,6 +83,7 @@ impl<'a> ValueRef<'a> {
             Inline::SortedSet => {
                 Value::SortedSet(SortedSet::of_packed(Packed::from_bytes(bytes, None, false)))
             }
+            Inline::List => List::of_cells(bytes).into_value(),
         })
     }
 
@@ -88,7 +92,7 @@ impl<'a> ValueRef<'a> {
         self.open().into_owned()
     }
 
-    /// The value, unless a page has its bytes. Large values, lists, streams and hashes with
+    /// The value, unless a page has its bytes. Large values, streams and hashes with
     /// expiring fields are never in a page.
     #[inline]
     pub fn outside_page(self) -> Option<&'a Value> {
@@ -129,6 +133,7 @@ impl<'a> ValueRef<'a> {
             Form::Inline { form: Inline::Set, .. } => "set",
             Form::Inline { form: Inline::Hash | Inline::OrderedHash, .. } => "hash",
             Form::Inline { form: Inline::SortedSet, .. } => "zset",
+            Form::Inline { form: Inline::List, .. } => "list",
         }
     }
 
@@ -168,7 +173,8 @@ impl<'a> ValueRef<'a> {
             Form::Whole(Value::SortedSet(sorted)) => {
                 Some((Inline::SortedSet, sorted.packed()?.as_bytes()?, None))
             }
-            Form::Whole(Value::List(_) | Value::Stream(_)) => None,
+            Form::Whole(Value::List(list)) => Some((Inline::List, list.few_cells()?, None)),
+            Form::Whole(Value::Stream(_)) => None,
         }
     }
 
