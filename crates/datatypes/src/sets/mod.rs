@@ -198,17 +198,14 @@ fn sizes(sets: &[Option<&Set>]) -> Vec<usize> {
 /// Combines these sets. An absent one is empty.
 fn combined(sets: &[Option<&Set>], operation: SetOperation) -> Result<Set, Reply> {
     check_combination_size(&sizes(sets), operation)?;
-    let mut result = Set::default();
-    let mut put = |member: Piece<'_>| _ = result.insert(member);
-    match operation {
-        SetOperation::Intersection => intersection(sets).for_each(put),
-        SetOperation::Union => sets.iter().flatten().for_each(|set| set.iter().for_each(&mut put)),
+    Ok(match operation {
+        SetOperation::Intersection => intersection(sets).collect(),
+        SetOperation::Union => sets.iter().flatten().flat_map(|set| set.iter()).collect(),
         SetOperation::Difference => {
             let (first, others) = sets.split_first().unwrap_or((&None, &[]));
             let in_others =
                 |member: &Piece<'_>| others.iter().flatten().any(|set| set.contains(member.as_slice()));
-            first.iter().flat_map(|set| set.iter()).filter(|member| !in_others(member)).for_each(put);
+            first.iter().flat_map(|set| set.iter()).filter(|member| !in_others(member)).collect()
         }
-    }
-    Ok(result)
+    })
 }

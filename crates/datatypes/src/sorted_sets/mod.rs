@@ -404,12 +404,8 @@ fn pop_first(state: &mut Writer<'_>, keys: &[Bytes], end: ScoreEnd) -> Result<Re
 }
 
 fn store_range(state: &mut Writer<'_>, to: &[u8], from: &[u8], query: &RangeQuery) -> Result<Reply, Reply> {
-    let mut result = SortedSet::default();
-    if let Some(sorted) = look::<SortedSet>(state, from)? {
-        for ranked in selected(&sorted, query) {
-            result.insert(ranked.name.as_slice(), ranked.score);
-        }
-    }
+    let result = look::<SortedSet>(state, from)?
+        .map_or_else(SortedSet::default, |sorted| SortedSet::of_distinct(selected(&sorted, query)));
     let len = result.len();
     Ok(store(state, to, result, len, STORE_RANGE))
 }

@@ -10,7 +10,7 @@ use proto::ops::{Aggregate, Combination, SetOperation};
 use proto::reply::Reply;
 use proto::score::Score;
 use std::borrow::Cow;
-use storage::state::{Collection, Piece, Set, ShardState, SortedSet, Value};
+use storage::state::{Collection, Piece, Ranked, Set, ShardState, SortedSet, Value};
 
 /// A set, sorted or not, or nothing.
 #[derive(Clone, Copy)]
@@ -82,42 +82,35 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
     let weighted = |at: usize, score: f64| {
         number(combination.weights.get(at).map_or(score, |weight| weight.get() * score))
     };
-    let mut result = SortedSet::default();
-    match combination.operation {
+    let sum = |a, b| aggregated(combination.aggregate, a, b);
+    Ok(match combination.operation {
         SetOperation::Union => {
+            let mut all = Vec::with_capacity(sizes(&inputs).iter().sum());
             for (at, input) in inputs.iter().enumerate() {
-                for (name, score) in input.iter() {
-                    let name = name.as_slice();
-                    let score = weighted(at, score);
-                    let known = result.score(name);
-                    result.insert(
-                        name,
-                        known.map_or(score, |known| aggregated(combination.aggregate, known, score)),
-                    );
-                }
+                all.extend(input.iter().map(|(name, score)| Ranked { name, score: weighted(at, score) }));
             }
+            // The sort is stable, so the scores of a name stay in key order.
+            all.sort_by(|one, other| one.name.cmp(&other.name));
+            SortedSet::of_distinct(all.chunk_by(|one, other| one.name == other.name).map(|same| Ranked {
+                name: same[0].name,
+                score: same[1..].iter().map(|it| it.score).fold(same[0].score, sum),
+            }))
         }
         SetOperation::Intersection => {
-            for (name, _) in smallest(&inputs).iter() {
-                let name = name.as_slice();
-                let scores: Option<Vec<f64>> = inputs.iter().map(|input| input.score(name)).collect();
-                let Some(scores) = scores else { continue };
-                let scores = scores.into_iter().enumerate().map(|(at, score)| weighted(at, score));
-                let sum = scores.reduce(|a, b| aggregated(combination.aggregate, a, b));
-                result.insert(name, sum.unwrap_or_default());
-            }
+            SortedSet::of_distinct(smallest(&inputs).iter().filter_map(|(name, _)| {
+                let scores: Option<Vec<f64>> =
+                    inputs.iter().map(|input| input.score(name.as_slice())).collect();
+                let scores = scores?.into_iter().enumerate().map(|(at, score)| weighted(at, score));
+                Some(Ranked { name, score: scores.reduce(sum)? })
+            }))
         }
         SetOperation::Difference => {
             let (first, others) = inputs.split_first().unwrap_or((&Input::Absent, &[]));
-            for (name, score) in first.iter() {
-                let name = name.as_slice();
-                if others.iter().all(|other| other.score(name).is_none()) {
-                    result.insert(name, number(score));
-                }
-            }
+            let is_alone = |name: &[u8]| others.iter().all(|other| other.score(name).is_none());
+            let kept = first.iter().filter(|(name, _)| is_alone(name.as_slice()));
+            SortedSet::of_distinct(kept.map(|(name, score)| Ranked { name, score: number(score) }))
         }
-    }
-    Ok(result)
+    })
 }
 
 /// The number of members of a set, sorted or not.

@@ -29,7 +29,7 @@ use std::ops::Range;
 use triomphe::ThinArc;
 
 /// The most rows of a packed collection.
-const MAX_ROWS: usize = 128;
+pub(super) const MAX_ROWS: usize = 128;
 /// The most bytes of its names and values.
 const MAX_BYTES: usize = 8 * 1024;
 /// Up to this many rows, the totals are computed on demand instead of stored.
@@ -155,11 +155,11 @@ impl<E: Element> Packed<E> {
         Some(Self::from_bytes(&bytes, shared, is_ordered))
     }
 
-    /// Packs elements whose totals are known; `None` if they exceed a limit. `with_row` passes the
-    /// row of an element to its second argument.
+    /// Packs elements; `None` if they exceed a limit. `with_row` passes the row of an element to
+    /// its second argument. Without `totals`, it hashes the rows.
     pub(super) fn of<T>(
         elements: impl ExactSizeIterator<Item = T>,
-        totals: Totals,
+        totals: Option<Totals>,
         order: Option<InsertionOrder<'_>>,
         with_row: impl Fn(T, &mut dyn FnMut(Row<'_>)),
     ) -> Option<Self> {
@@ -168,8 +168,10 @@ impl<E: Element> Packed<E> {
         for element in elements {
             with_row(element, &mut |row| fits = fits && Self::put(row, &mut names, &mut values));
         }
+        let rows = Rows { names: Cells(&names), values: Cells(&values) };
+        let totals = || totals.unwrap_or_else(|| Self::totals_of(rows));
         let names = [&names[..], order.map_or(&[][..], |order| order.0)];
-        if fits { Self::assemble(order.is_some(), len, || totals, (&names, None), &[&values]) } else { None }
+        if fits { Self::assemble(order.is_some(), len, totals, (&names, None), &[&values]) } else { None }
     }
 
     /// Appends a row to the two columns, unless they would exceed the limit.

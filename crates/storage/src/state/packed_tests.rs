@@ -155,6 +155,27 @@ fn a_sorted_set_matches_a_tree() {
 }
 
 #[test]
+fn a_collection_that_is_built_at_once_equals_one_that_has_grown() {
+    for seed in 1..200 {
+        let mut rng = Rng(seed);
+        let (len, longest) = (rng.below(300), [3, 40, 400][rng.below(3)]);
+        let names: Vec<Vec<u8>> = (0..len).map(|_| rng.content(longest)).collect();
+        let (mut set, mut sorted) = (Set::default(), SortedSet::default());
+        for name in &names {
+            set.insert(&name[..]);
+            sorted.insert(name, Score::new(rng.below(9) as f64 / 2.0).expect("a number"));
+        }
+        let built = [
+            names.iter().map(|name| Piece::from(&name[..])).collect::<Set>().into_value(),
+            SortedSet::of_distinct(sorted.scanned_from(0)).into_value(),
+        ];
+        for (built, grown) in built.into_iter().zip([set.into_value(), sorted.clone().into_value()]) {
+            assert_eq!((built.weight(), &built), (grown.weight(), &grown), "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn a_collection_is_packed_again_after_a_snapshot_and_after_it_has_shrunk() {
     let with = |members: u32| {
         let mut set = Set::default();

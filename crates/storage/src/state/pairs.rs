@@ -11,7 +11,7 @@ use super::element_tree::ElementTree;
 use super::elements::{Element, Pair, scan_step};
 use super::insertion_order::InsertionOrder;
 use super::lazy_free::IncrementalFree;
-use super::packed::{Packed, Row, Totals, has_shrunk};
+use super::packed::{MAX_ROWS, Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
 use super::slot::position_of;
 use std::sync::Arc;
@@ -52,6 +52,22 @@ fn position_of_row(row: Row<'_>) -> u64 {
 }
 
 impl<E: Element> Pairs<E> {
+    /// Elements without values. The first ones are packed at once, because each insertion into a
+    /// packed collection copies it.
+    pub(super) fn of_names<'a>(mut names: impl Iterator<Item = Piece<'a>>) -> Self {
+        let pair = |name: Piece<'a>| Pair { name, value: Piece::EMPTY };
+        let mut first: Vec<_> =
+            names.by_ref().take(MAX_ROWS).map(|name| (position_of(name.as_slice()), name)).collect();
+        first.sort_unstable();
+        first.dedup();
+        let packed = Packed::of(first.iter(), None, None, |(_, name), put| put(pair(*name).row()));
+        let unpacked = if packed.is_some() { &[] } else { &first[..] };
+        let mut all = Pairs::Packed(packed.unwrap_or_default());
+        unpacked.iter().for_each(|(_, name)| _ = all.insert(pair(*name)));
+        names.for_each(|name| _ = all.insert(pair(name)));
+        all
+    }
+
     pub(super) fn len(&self) -> usize {
         match self {
             Pairs::Packed(packed) => packed.len(),
@@ -212,7 +228,7 @@ impl<E: Element> Pairs<E> {
         let Pairs::Tree(tree) = self else { return };
         let totals = Totals { sum: tree.sum(), weight: tree.weight() };
         if let Some(packed) =
-            Packed::of(tree.iter_from(0), totals, tree.insertion_order(), |pair, put| put(pair.row()))
+            Packed::of(tree.iter_from(0), Some(totals), tree.insertion_order(), |pair, put| put(pair.row()))
         {
             *self = Pairs::Packed(packed);
         }

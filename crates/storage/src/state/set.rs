@@ -8,6 +8,12 @@ use super::piece::Piece;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Set(pub(super) Pairs<Member>);
 
+impl<'a> FromIterator<Piece<'a>> for Set {
+    fn from_iter<I: IntoIterator<Item = Piece<'a>>>(names: I) -> Set {
+        Set(Pairs::of_names(names.into_iter().fuse()))
+    }
+}
+
 impl Set {
     /// The number of members.
     pub fn len(&self) -> usize {

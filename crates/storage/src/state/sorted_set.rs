@@ -12,7 +12,7 @@ use super::compaction::{Effort, relocated};
 use super::either::Either;
 use super::elements::{Scored, scan_step};
 use super::lazy_free::IncrementalFree;
-use super::packed::{Packed, Row, Totals, has_shrunk};
+use super::packed::{MAX_ROWS, Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
 use super::slot::position_of;
 use super::sorted_tree::SortedTree;
@@ -85,6 +85,22 @@ impl PartialEq for SortedSet {
 impl Eq for SortedSet {}
 
 impl SortedSet {
+    /// These members, which must have different names. Few are packed at once, because each
+    /// insertion into a packed collection copies it.
+    pub fn of_distinct<'a>(members: impl Iterator<Item = Ranked<'a>>) -> SortedSet {
+        let mut members = members.fuse();
+        let mut first: Vec<Ranked<'_>> = members.by_ref().take(MAX_ROWS + 1).collect();
+        first.sort_unstable();
+        if let Some(packed) = Packed::of(first.iter(), None, None, |member, put| member.with_row(put)) {
+            return SortedSet(Form::Packed(packed));
+        }
+        let mut tree = SortedTree::default();
+        for member in first.into_iter().chain(members) {
+            tree.insert(member.name.as_slice(), member.score);
+        }
+        SortedSet(Form::Tree(Arc::new(tree)))
+    }
+
     /// The number of members.
     pub fn len(&self) -> usize {
         match &self.0 {
@@ -256,7 +272,7 @@ impl SortedSet {
         let Form::Tree(tree) = &self.0 else { return };
         let totals = Totals { sum: self.sum(), weight: self.weight() };
         let members = tree.range(0..usize::MAX);
-        if let Some(packed) = Packed::of(members, totals, None, |member, put| member.with_row(put)) {
+        if let Some(packed) = Packed::of(members, Some(totals), None, |member, put| member.with_row(put)) {
             self.0 = Form::Packed(packed);
         }
     }
