@@ -44,14 +44,19 @@ fn commands_are_charged_by_their_work() {
     let (_cluster, client) = node();
     let fill = "local t = {} for i = 1, 5000 do t[i] = i end
         redis.call('RPUSH', 'list', unpack(t)) redis.call('SADD', 'set', unpack(t))
-        redis.call('SETRANGE', 'long', 1000000, 'x') redis.call('SETRANGE', 'short', 1000, 'x')
+        redis.call('SETRANGE', 'zeros', 1000000, 'x') redis.call('BITOP', 'NOT', 'long', 'zeros')
+        redis.call('SETRANGE', 'short', 1000, 'x')
         for i = 1, 2000 do redis.call('SET', 'key' .. i, 1) redis.call('GEOADD', 'geo', i / 100, 1, i) end return 1";
     assert_eq!(eval(&client, fill), "Int(1)");
     send_commands(&client, &["CONFIG", "SET", "script-budget", "500000"]);
     let repeated = |command: &str| format!("for i = 1, 500 do redis.pcall({command}) end return 1");
-    for cheap in
-        ["'LLEN', 'list'", "'LPOS', 'list', 1", "'BITCOUNT', 'long', 0, 9", "'SINTERCARD', 2, 'set', 'none'"]
-    {
+    for cheap in [
+        "'LLEN', 'list'",
+        "'LPOS', 'list', 1",
+        "'BITCOUNT', 'long', 0, 9",
+        "'SINTERCARD', 2, 'set', 'none'",
+        "'SETRANGE', 'long', 0, 'y'",
+    ] {
         assert_eq!(eval(&client, &repeated(cheap)), "Int(1)", "{cheap}");
     }
     for costly in [
@@ -67,7 +72,7 @@ fn commands_are_charged_by_their_work() {
         "'LCS', 'short', 'short', 'LEN'",
         "'GEOSEARCH', 'geo', 'FROMLONLAT', 90, 1, 'BYRADIUS', 1, 'm'",
         "'COPY', 'long', 'to', 'REPLACE'",
-        "'SETRANGE', 'long', 0, 'y'",
+        "'BITOP', 'NOT', 'to', 'long'",
     ] {
         is_stopped(&client, &repeated(costly), "500000 work units");
     }
@@ -85,7 +90,10 @@ fn the_effects_of_a_script_are_bounded() {
     assert_eq!(send_commands(&client, &["CONFIG", "SET", "script-budget", "4000000000"]), "Simple(\"OK\")");
     for (source, why) in [
         ("for i = 1, 300 do redis.pcall('PUBLISH', 'c', s) end", "writes at most"),
-        ("for i = 1, 300 do redis.pcall('SETRANGE', 'k' .. i, 8000000, 'x') end", "grows the data"),
+        (
+            "for i = 1, 300 do redis.pcall('SETBIT', 'z', 6.4e7, 0) redis.pcall('BITOP', 'NOT', 'k' .. i, 'z') end",
+            "grows the data",
+        ),
         ("for i = 1, 1000 do redis.pcall('GET', s:sub(1, 60000) .. i) end", "key names"),
         ("local t = {} for i = 1, 150 do t[i] = s end return t", "returns at most"),
         (
