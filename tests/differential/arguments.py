@@ -35,7 +35,8 @@ POOLS: dict[str, list[bytes]] = {
     "count": b"0 1 1 2 2 3 5 100".split(),
     "positive": b"1 1 2 3 5 100".split(),
     "signed": b"0 1 2 3 20 -1 -2 -3 -20".split(),
-    "offset": b"0 0 1 2 5 7 8 15 33 100 1000 1023 1024 2500 8191 8192 30000".split(),
+    # Strings span several chunks, and stay within the limit of LCS.
+    "offset": b"0 0 1 2 5 7 8 15 33 100 1000 1023 1024 2047 2048 2500 3000".split(),
     "slot": b"0 1 7 8 13 64 100 8187 20000 #0 #1 #3".split(),
     "encoding": b"u1 u4 u8 u16 u63 i1 i5 i8 i32 i64 u64".split(),
     "pattern": [b"*", b"a*", b"?", b"*1", b"[a-c]*", b"[^a]*", b"\\a", b"*s*0", b"{t}*", b"*\xff*", b"[1-", b"**?"],
