@@ -16,40 +16,32 @@
 
 mod by_keys;
 mod calls;
+mod charging;
 mod originals;
 mod remote;
 mod shipped;
+mod steps;
 mod unnamed_keys;
 
 pub(crate) use originals::Originals;
 
 use crate::small_map::SmallMap;
-use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
-use crate::state_machine::split::{Cause, apply_split};
-use crate::state_machine::{arbitration, query};
+use crate::state_machine::split::Cause;
 use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use calls::ScriptData;
 use datatypes::keys::too_large;
-use datatypes::script_cost;
 use datatypes::work;
 use proto::hlc::Timestamp;
-use proto::ids::Slot;
-use proto::limits::{
-    MAX_PLACEHOLDERS, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
-    MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, MAX_SPLIT_WRITE_BYTES,
-    MAX_TRANSFERRED_BYTES, MAX_UNCONFIRMED_UNITS, SLOT_COUNT,
-};
+use proto::limits::MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES;
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write};
+use proto::ops::{KeyWrite, ScriptResult, Step, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
-use proto::stream_id::StreamId;
 use proto::versions::Versions;
-use proto::watch::ItemSummary;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use storage::state::{Item, ShardState, Value};
+use storage::state::ShardState;
 use unnamed_keys::Flush;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
@@ -353,259 +345,6 @@ struct Run<'a> {
     looked_at: BTreeSet<Bytes>,
     /// The keys of its reads, if it lists them.
     read_keys: Option<BTreeSet<Bytes>>,
-}
-
-impl Run<'_> {
-    /// Takes the reply of one part, or returns the error of the limit that was exceeded.
-    fn admit(&mut self, reply: Reply) -> Result<Reply, Reply> {
-        self.reply_bytes += reply.weight_bytes();
-        if self.reply_bytes > MAX_SCRIPT_REPLY_BYTES {
-            self.budget.exceed(Exceeded::Reply);
-        }
-        if self.key_bytes > MAX_SCRIPT_KEY_BYTES {
-            self.budget.exceed(Exceeded::Keys);
-        }
-        self.budget.error().map_or(Ok(reply), Err)
-    }
-
-    /// Executes a command of a script, and charges it to the budget.
-    fn run_charged(&mut self, mut step: Step) -> Reply {
-        if let Err(rejection) = self.prepare(&step) {
-            return rejection;
-        }
-        // As in Redis, a script gets a set in lexical order even from a SORT that keeps the order.
-        if let Step::Read(Read::Selection(SelectionRead::Sorted { key, query })) = &mut step
-            && query.by.as_ref().is_some_and(|pattern| !pattern.contains(&b'*'))
-            && self.sandbox.state.get(key).is_some_and(|item| matches!(*item.value.open(), Value::Set(_)))
-        {
-            (query.by, query.as_text) = (None, true);
-        }
-        if !matches!(step, Step::Read(_)) {
-            self.effect_bytes += step.weight_bytes();
-        }
-        let cost = script_cost::estimate(&self.sandbox.state, &step);
-        self.budget.spend(cost.units);
-        for (is_exceeded, limit) in [
-            (self.effect_bytes > MAX_SCRIPT_EFFECT_BYTES, Exceeded::Effects),
-            (self.key_bytes > MAX_SCRIPT_KEY_BYTES, Exceeded::Keys),
-            (cost.reply_bytes > MAX_SCRIPT_MEMORY_BYTES as u64, Exceeded::Memory),
-        ] {
-            if is_exceeded {
-                self.budget.exceed(limit);
-            }
-        }
-        if let Some(error) = self.budget.error() {
-            return error;
-        }
-        let before = self.grown_bytes;
-        self.shipped_units = 0;
-        let reply = self.execute(step);
-        self.budget.spend(self.shipped_units);
-        self.budget.spend(cost.afterwards(&reply, self.grown_bytes.abs_diff(before)));
-        if self.grown_bytes > MAX_SCRIPT_GROWTH_BYTES as i64 {
-            self.budget.exceed(Exceeded::Growth);
-        }
-        reply
-    }
-
-    /// Whether the sandbox can have the keys of these slots. `None` stands for all slots.
-    fn has(&self, slots: Option<Vec<Slot>>) -> bool {
-        let state = &self.sandbox.state;
-        match slots {
-            Some(slots) => slots.iter().all(|slot| state.covers(*slot)),
-            None => state.slot_count() == SLOT_COUNT || self.originals.is_some(),
-        }
-    }
-
-    fn look_at<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) {
-        for key in keys {
-            if !self.looked_at.insert(key.clone()) {
-                continue;
-            }
-            self.key_bytes += key.len() + 16;
-            if self.flushes.iter().any(|flush| flush.deletes(key)) {
-                continue;
-            }
-            if let Some(item) = self.originals.as_mut().and_then(|originals| originals.load(key)) {
-                self.sandbox.state.load(key, item);
-            }
-        }
-    }
-
-    fn run_step(&mut self, step: Step) -> Reply {
-        self.prepare(&step).map_or_else(|rejection| rejection, |()| self.execute(step))
-    }
-
-    /// Brings the keys of a step into the sandbox.
-    fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
-        if let Some(keys) = keys_of_step(step) {
-            self.look_at(keys);
-            let originals = self.originals.as_ref().filter(|_| step.described_keys().is_some());
-            self.needs_stored_versions |= originals.is_some_and(|it| !it.has_stored_versions());
-            return if self.needs_stored_versions { Err(self.stop()) } else { Ok(()) };
-        }
-        if let Step::Write(write) = step {
-            self.look_at_values(arbitration::keys_of(write));
-        }
-        match (step.sort_with_lookups(), &self.originals) {
-            (Some((key, query)), Some(_)) => return self.prepare_sort(key, query),
-            (None, Some(originals)) if !originals.has_all_locks() => {
-                self.uses_unnamed_keys = true;
-                return Err(self.stop());
-            }
-            _ => self.uses_unnamed_keys = true,
-        }
-        Ok(())
-    }
-
-    /// Ends a program whose result would be discarded. Returns the error.
-    fn stop(&mut self) -> Reply {
-        self.budget.exceed(Exceeded::Stopped);
-        self.budget.error().unwrap_or(Reply::Nil)
-    }
-
-    /// Inputs that were never true together can make a script loop. So from the first unconfirmed
-    /// one on, the programs get only a part of their budgets.
-    fn limit_unconfirmed_work(&mut self) {
-        if self.originals.as_ref().is_some_and(|originals| originals.is_unconfirmed()) {
-            let used = self.sandbox.units.saturating_add(self.budget.used);
-            let allowance = *self
-                .sandbox
-                .allowance
-                .get_or_insert(used.saturating_mul(8).saturating_add(MAX_UNCONFIRMED_UNITS));
-            self.budget.allowance = allowance.saturating_sub(self.sandbox.units);
-        }
-    }
-
-    /// Executes a command that `prepare` has accepted.
-    fn execute(&mut self, step: Step) -> Reply {
-        match (&step, &mut self.read_keys) {
-            (Step::Read(read), Some(keys)) => {
-                keys.extend(query::keys_of(read).into_iter().flatten().cloned())
-            }
-            (Step::Write(write), _) if self.first_write_grows.is_none() => {
-                self.first_write_grows = Some(datatypes::grows(write))
-            }
-            _ => {}
-        }
-        if self.originals.is_none() {
-            return self.execute_here(step);
-        }
-        let described = step.described_keys().map(<[Bytes]>::to_vec);
-        let is_on_all_keys =
-            self.uses_unnamed_keys && keys_of_step(&step).is_none() && step.sort_with_lookups().is_none();
-        let mut reply = if is_on_all_keys { self.execute_on_all_keys(step) } else { self.dispatch(step) };
-        if let Some(keys) = described {
-            let written = self.steps.iter().filter_map(Step::as_write).flat_map(arbitration::keys_of);
-            let written: BTreeSet<&Bytes> = written.collect();
-            ItemSummary::hide_versions(&mut reply, &keys, |key| written.contains(key));
-        }
-        match std::mem::take(&mut self.lacks_reply) {
-            true => self.placeholders += 1,
-            false => self.known_replies += 1,
-        }
-        if self.placeholders > MAX_PLACEHOLDERS + self.known_replies {
-            self.stop();
-        }
-        self.limit_unconfirmed_work();
-        reply
-    }
-
-    /// Executes a step wherever its keys are.
-    fn dispatch(&mut self, step: Step) -> Reply {
-        let has_remote_keys = self.originals.as_ref().is_some_and(|originals| originals.has_remote_keys());
-        let keys = has_remote_keys.then(|| keys_of_step(&step)).flatten();
-        match keys.filter(|keys| keys.iter().any(|key| self.is_remote(key))) {
-            Some(keys) => {
-                let keys = keys.into_iter().cloned().collect();
-                self.execute_remote(step, keys)
-            }
-            None => self.execute_here(step),
-        }
-    }
-
-    /// Executes a step whose keys are all in the sandbox.
-    fn execute_here(&mut self, step: Step) -> Reply {
-        // The budget is checked between commands, so each command needs a limit of its own.
-        let work = work::of_step(&self.sandbox.state, &step);
-        self.work = self.work.saturating_add(work);
-        if let Some(error) = work::rejection(work) {
-            return error;
-        }
-        let write = match step {
-            Step::Publish(_) => {
-                self.steps.push(step);
-                return Reply::Int(0);
-            }
-            Step::Read(read) => {
-                return query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply;
-            }
-            Step::Write(write) => write,
-        };
-        let before = self.sandbox.state.bytes();
-        // The limits are otherwise checked afterwards, when the memory has been allocated.
-        let fills_too_much =
-            datatypes::growth::filled_bytes(&self.sandbox.state, &write) > MAX_SCRIPT_GROWTH_BYTES;
-        let reply = match self.originals.as_ref().filter(|originals| spans_shards(&write, &***originals)) {
-            Some(_) if fills_too_much => self.exceed(MAX_SCRIPT_GROWTH_BYTES as usize),
-            Some(originals) => self.execute_split(&write, originals.chunk_bytes()),
-            None if fills_too_much => {
-                self.budget.exceed(Exceeded::Growth);
-                self.budget.error().unwrap_or(Reply::Nil)
-            }
-            None => {
-                let reply = self.sandbox.write(&write);
-                if !reply.is_error() {
-                    self.steps.push(Step::Write(with_assigned_id(write, &reply)));
-                }
-                reply
-            }
-        };
-        self.grown_bytes += self.sandbox.state.bytes() as i64 - before as i64;
-        reply
-    }
-
-    /// Executes a write whose keys are in several shards.
-    fn execute_split(&mut self, write: &Write, chunk_bytes: usize) -> Reply {
-        let large_bytes = chunk_bytes.saturating_sub(self.split_bytes);
-        let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, write, large_bytes);
-        for split in writes {
-            self.split_bytes += split.write.weight_bytes();
-            self.staged_bytes += split.large_item().map_or(0, Item::heap_bytes);
-            self.causes.extend(split.cause.map(|cause| (self.steps.len(), cause)));
-            self.steps.push(Step::Write(split.write));
-        }
-        self.check_split_bytes().unwrap_or(reply)
-    }
-
-    /// The error if the program has passed too much between shards.
-    fn check_split_bytes(&mut self) -> Option<Reply> {
-        let limits = [(self.staged_bytes, MAX_TRANSFERRED_BYTES), (self.split_bytes, MAX_SPLIT_WRITE_BYTES)];
-        limits.into_iter().find(|(bytes, limit)| bytes > limit).map(|(_, limit)| self.exceed(limit))
-    }
-
-    /// Rejects the program, because it passes more than this between shards. Returns the error.
-    fn exceed(&mut self, limit_bytes: usize) -> Reply {
-        too_large(*self.exceeded_bytes.get_or_insert(limit_bytes))
-    }
-}
-
-/// Whether no single shard can apply a write by itself.
-fn spans_shards(write: &Write, originals: &dyn Originals) -> bool {
-    match keys_of_write(write) {
-        Some(keys) => keys.len() > 1 && !originals.share_a_shard(&keys),
-        None => matches!(write, Write::Selection(_)),
-    }
-}
-
-/// Fixes the ID of a stream entry to the one that the script has already seen.
-fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
-    if let (Write::Stream(StreamWrite::Add { id, .. }), Reply::Bulk(text)) = (&mut write, reply)
-        && let Some(answered) = StreamId::parse(text, 0)
-    {
-        *id = NewId::Given(answered);
-    }
-    write
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@
 //! If a reply is not known yet, the program continues with a *placeholder*, to reveal its further
 //! calls. Such a run is void.
 
-use super::{Originals, Run, Sandbox, with_assigned_id};
+use super::steps::with_assigned_id;
+use super::{Originals, Run, Sandbox};
 use crate::marks::{Mark, reached};
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::split::Cause;

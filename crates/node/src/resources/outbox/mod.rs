@@ -8,6 +8,11 @@
 //!
 //! A sender of bulk data first asks for room in the peer's window (`send_window`).
 
+mod reach;
+mod weights;
+
+pub(crate) use weights::weight_bytes;
+
 use super::absences::Absences;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
@@ -15,15 +20,12 @@ use crate::io::Output;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
-use metadata::routing::Routing;
-use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameBuilder, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_FORWARDED_REPLY_BYTES;
 use proto::outcome::Outcome;
-use proto::peer::{ConsensusEntry, ConsensusMessage, Message, SnapshotStep};
+use proto::peer::{ConsensusEntry, ConsensusMessage, Message};
 use proto::reply::Reply;
-use proto::subscribers::{SubscribersStep, ToSubscribers};
 use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
@@ -146,102 +148,6 @@ impl Outbox {
     /// That revision, or 0 while some member would not understand it.
     pub(crate) fn users_revision(&self) -> u32 {
         if self.version >= Versions::USERS_REVISION { self.users_revision } else { 0 }
-    }
-
-    /// Whether this node can be reached now.
-    pub fn reaches(&self, node: NodeId) -> bool {
-        node == self.me || self.routes.hops.contains_key(&node)
-    }
-
-    /// A peer has fallen silent, or its frames arrive again.
-    pub fn set_silent(&mut self, node: NodeId, silent: bool) {
-        if silent {
-            self.routes.silent.insert(node);
-        } else {
-            self.routes.silent.remove(&node);
-        }
-    }
-
-    /// A peer has announced whether it is stopping.
-    pub(crate) fn set_stopping(&mut self, node: NodeId, is_stopping: bool) {
-        if is_stopping {
-            self.routes.stopping.insert(node);
-        } else {
-            self.routes.stopping.remove(&node);
-        }
-    }
-
-    /// Whether a peer may end before it replies to a new request.
-    pub(crate) fn is_stopping(&self, node: NodeId) -> bool {
-        self.routes.stopping.contains(&node)
-    }
-
-    /// These peers have fallen silent.
-    pub fn fell_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.routes.silent.extend(nodes);
-    }
-
-    /// Whether the coordinator may forward a client's request to this node. It may not if the peer
-    /// is silent, even if a route exists. Such a peer would probably not reply, and a forwarded
-    /// request cannot be retried another way.
-    pub fn may_hand_to(&self, node: NodeId) -> bool {
-        self.reaches(node) && !self.routes.silent.contains(&node)
-    }
-
-    /// Whether a shard can be expected to commit: that holds for its leader, and for a majority of
-    /// its voters.
-    pub(crate) fn is_available(&self, group: GroupId, routing: &Routing) -> bool {
-        routing.group_leader(group).is_some_and(|(_, leader)| self.may_hand_to(leader))
-            && self.reaches_quorum(group, routing)
-    }
-
-    /// Whether requests may be handed to a majority of a shard's voters.
-    pub(crate) fn reaches_quorum(&self, group: GroupId, routing: &Routing) -> bool {
-        let placement = group.shard().and_then(|shard| routing.voting_map().shards.get(shard.0 as usize));
-        let voters = placement.map_or(&[][..], |placement| &placement.replicas);
-        2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
-    }
-
-    /// Notes which of these members are unreachable. Called once per tick.
-    pub(crate) fn follow_absences(&mut self, members: impl Iterator<Item = NodeId>, now: Mono) {
-        let unreachable: Vec<NodeId> = members.filter(|node| !self.may_hand_to(*node)).collect();
-        self.absences.update(&unreachable, now);
-    }
-
-    /// Whether a member has been unreachable for so long that no request should wait for it.
-    pub(crate) fn is_absent(&self, node: NodeId) -> bool {
-        self.absences.has(node) && !self.may_hand_to(node)
-    }
-
-    /// Whether it has been absent for this long.
-    pub(crate) fn is_absent_for(&self, node: NodeId, span: std::time::Duration) -> bool {
-        self.absences.has_for(node, span) && !self.may_hand_to(node)
-    }
-
-    /// Whether any member may be absent.
-    pub(crate) fn has_absences(&self) -> bool {
-        !self.absences.is_empty()
-    }
-
-    /// Whether so many replicas of a group are absent that the local one cannot advance. Nodes of
-    /// the previous protocol would not understand the rejection that follows from this.
-    pub(crate) fn is_cut_off_from(&self, routing: &Routing, id: GroupId) -> bool {
-        let present = || routing.replicas(id).iter().filter(|node| !self.is_absent(**node)).count();
-        self.has_absences()
-            && self.version >= Versions::STABLE_READS
-            && present() < routing.committed_copies(id)
-    }
-
-    /// The peers that can be reached.
-    pub fn reachable(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.routes.hops.keys().copied()
-    }
-
-    /// The coordinators of this node and of the peers that can be reached.
-    pub(crate) fn coordinators(&self) -> impl Iterator<Item = CoordinatorId> + '_ {
-        let last_of = |node| (node, self.routes.last_cores.get(&node).copied().unwrap_or_default());
-        let nodes = self.reachable().map(last_of).chain([(self.me, self.layout.last)]);
-        nodes.flat_map(|(node, last)| (0..=last.0).map(move |core| CoordinatorId::of(node, CoreId(core))))
     }
 
     /// The measured round trips.
@@ -493,108 +399,6 @@ fn replace_oversized_reply(message: &mut Message) {
     {
         *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
     }
-}
-
-/// About how many bytes a message takes in a frame. Exact only for messages that can be large.
-pub(crate) fn weight_bytes(message: &Message) -> usize {
-    const SMALL: usize = 64;
-    let outcome_bytes = |outcome: &Outcome| match outcome {
-        Outcome::Done { reply, .. } => reply.weight_bytes(),
-        Outcome::Failed(_) => SMALL,
-    };
-    SMALL
-        + match message {
-            Message::Consensus { message, .. } => {
-                message.entries.iter().map(|entry| SMALL + entry.data.len()).sum()
-            }
-            Message::ForwardWrite { forward, .. } => forward.action.weight_bytes(),
-            Message::WriteReply { outcome, .. } | Message::ReadReply { outcome, .. } => {
-                outcome_bytes(outcome)
-            }
-            Message::Snapshot {
-                step: SnapshotStep::Piece { data, .. } | SnapshotStep::Tables { data, .. },
-                ..
-            } => data.len(),
-            Message::Snapshot { step: SnapshotStep::Offer { slots, rebuilds, .. }, .. } => {
-                slots.len() * 20 + rebuilds.len()
-            }
-            Message::Admin(message) => message.weight_bytes(),
-            Message::MetadataCopy { state, .. } => state.len(),
-            Message::ForwardTentative { write, .. } => write.weight_bytes(),
-            Message::TentativeReply { outcome, .. } => outcome_bytes(outcome),
-            Message::ReplicateTentative { operations, .. }
-            | Message::ProposeTentative { operations, .. }
-            | Message::HandOffHints { operations, .. } => {
-                operations.iter().map(|operation| operation.weight_bytes()).sum()
-            }
-            Message::ForwardRead { read, .. } => read.weight_bytes(),
-            Message::Evict { victims, .. } => victims.weight_bytes(),
-            Message::Pull { pull, .. } => pull.scope.bytes().len(),
-            Message::Pulled { pulled, .. } => pulled.weight_bytes(),
-            Message::Accessed { hashes, .. } => hashes.len() * 5,
-            Message::ForwardTentativeSteps { steps, .. } => {
-                steps.iter().map(|step| step.weight_bytes()).sum()
-            }
-            Message::CopiesWanted { dots, .. } => dots.len() * 12,
-            Message::Copies { copies, .. } => copies.iter().map(|(_, copy)| copy.weight_bytes()).sum(),
-            Message::QuotaReport { shards, .. } => shards.len() * 40,
-            Message::SlowPeers { nodes } => nodes.len() * 2,
-            Message::ShardWeights { weights } => weights.len() * 12,
-            Message::Usage(usage) => usage.shard_bytes.len() * 12,
-            Message::Announce(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Links { .. }
-            | Message::StateDigests { .. }
-            | Message::NotTaken { .. }
-            | Message::Unlocked { .. }
-            | Message::Resent { .. }
-            | Message::TimeWanted { .. }
-            | Message::TentativeWanted { .. }
-            | Message::TentativeStored { .. }
-            | Message::Watermark { .. }
-            | Message::HintPromiseWanted { .. }
-            | Message::HintPromise { .. }
-            | Message::ChangeQuota { .. }
-            | Message::CausalUse { .. }
-            | Message::GcFloorWanted { .. }
-            | Message::GcFloorPromise { .. }
-            | Message::HintsTaken { .. }
-            | Message::RebuildWanted { .. }
-            | Message::LeftoversWanted { .. }
-            | Message::NoLeftovers { .. }
-            | Message::MayGo { .. }
-            | Message::Go { .. }
-            | Message::OriginLeaving { .. }
-            | Message::OriginState { .. }
-            | Message::Snapshot { .. }
-            | Message::ProposeMetadata { .. }
-            | Message::MetadataWanted { .. }
-            | Message::Waiting { .. } => 0,
-            Message::Subscribers {
-                step: SubscribersStep::Request(ToSubscribers::Publish(publication)),
-                ..
-            } => publication.message.len(),
-            Message::Subscribers { step: SubscribersStep::Counts(report), .. } => {
-                report.counts.iter().map(|(subscription, _)| subscription.weight_bytes()).sum()
-            }
-            Message::ChangedKeys { step: ChangedKeysStep::Reply { changes, .. }, .. } => {
-                changes.iter().map(|change| SMALL + change.key.as_ref().map_or(0, |key| key.len())).sum()
-            }
-            Message::Subscribers { .. }
-            | Message::PendingWatermark(_)
-            | Message::ResolvedWanted { .. }
-            | Message::Resolved { .. }
-            | Message::ChangedKeys { .. } => 0,
-            Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } => {
-                outcome_bytes(outcome)
-            }
-            Message::TwoPhase { .. } => 0,
-            Message::Batch { message, .. } => message.weight_bytes(),
-            Message::SequencerReplies { replies, .. } => {
-                replies.iter().map(|reply| SMALL + outcome_bytes(&reply.outcome)).sum()
-            }
-        }
 }
 
 #[cfg(debug_assertions)]
