@@ -30,7 +30,11 @@ fn a_bitmap_of_512_mib_passes_through_shards_exports_and_backups() {
     assert_eq!(socket.call(&format!("SETBIT@causal bits {} 1", LAST_BIT - 2)), Reply::Int(0));
     assert_eq!(socket.call(r#"EVAL "return redis.call('SETBIT', KEYS[1], 9, 1)" 1 bits"#), Reply::Int(0));
     assert!(socket.info("used_memory_dataset") < 1 << 20, "zeros take memory");
-    for (line, limit) in [("GET bits", "33554432"), ("GETDEL bits", "9437184"), ("DUMP bits", "33554432")] {
+    for (line, limit) in [
+        ("GET bits", "33554432"),
+        ("GETDEL bits", "9437184"),
+        ("DUMP bits", "larger than 33554432 bytes, the limit of DUMP"),
+    ] {
         let error = socket.error(line);
         assert!(error.contains(limit), "{line}: {error}");
     }

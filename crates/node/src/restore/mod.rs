@@ -188,3 +188,17 @@ pub fn parse(database: Database, argv: &[Bytes]) -> Result<Restore, Reply> {
     }
     Ok(Restore { absent, commands: Ok(commands) })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_string_beyond_the_limit_is_rejected_with_that_limit() {
+        let restore =
+            |len| commands(Database::MAIN, &"k".into(), &rdb::output::Payload::string(&vec![7; len]).end());
+        assert!(restore(MAX_VALUE_BYTES).is_ok());
+        let Err(Reply::Error(error)) = restore(MAX_VALUE_BYTES + 1) else { panic!("it is accepted") };
+        assert!(error.contains("longer than 8388608 bytes, the limit of RESTORE"), "{error}");
+    }
+}
