@@ -93,7 +93,8 @@ fn within<T>(
     weight_bytes: impl Fn(&T) -> usize,
     max_bytes: usize,
 ) -> Result<Vec<T>, Reply> {
-    let (mut all, mut bytes) = (Vec::new(), 0);
+    let expected = answers.size_hint().0.min(max_bytes / Reply::Nil.weight_bytes());
+    let (mut all, mut bytes) = (Vec::with_capacity(expected), 0);
     for answer in answers {
         bytes += weight_bytes(&answer);
         if bytes > max_bytes {

@@ -83,24 +83,28 @@ impl Reply {
 
     /// The approximate size in bytes, for limits: the payload, plus a small constant for each
     /// element.
+    #[inline]
     pub fn weight_bytes(&self) -> usize {
         const PER_ELEMENT: usize = 16;
-        PER_ELEMENT
-            + match self {
-                Reply::Nil | Reply::NilArray | Reply::Int(_) | Reply::Double(_) | Reply::Bool(_) => 0,
-                Reply::Simple(text) => text.len(),
-                Reply::Status(text)
-                | Reply::Error(text)
-                | Reply::Verbatim(_, text)
-                | Reply::BigNumber(text) => text.len(),
-                Reply::Bulk(bytes) => bytes.len(),
-                Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
-                    items.iter().map(Reply::weight_bytes).sum()
-                }
-                Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::ByKey(pairs) => {
-                    pairs.iter().map(|(k, v)| k.weight_bytes() + v.weight_bytes()).sum()
-                }
+        // Most replies and most of their elements are bulk strings, which need no call.
+        PER_ELEMENT + if let Reply::Bulk(bytes) = self { bytes.len() } else { self.payload_bytes() }
+    }
+
+    fn payload_bytes(&self) -> usize {
+        match self {
+            Reply::Nil | Reply::NilArray | Reply::Int(_) | Reply::Double(_) | Reply::Bool(_) => 0,
+            Reply::Simple(text) => text.len(),
+            Reply::Status(text) | Reply::Error(text) | Reply::Verbatim(_, text) | Reply::BigNumber(text) => {
+                text.len()
             }
+            Reply::Bulk(bytes) => bytes.len(),
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
+                items.iter().map(Reply::weight_bytes).sum()
+            }
+            Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::ByKey(pairs) => {
+                pairs.iter().map(|(k, v)| k.weight_bytes() + v.weight_bytes()).sum()
+            }
+        }
     }
 }
 

@@ -47,7 +47,8 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &HashRead) -> Reply {
 fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Reply> {
     let hash = look::<Hash>(state, read.key())?;
     let hash = hash.as_deref();
-    let all = || hash.into_iter().flat_map(Hash::iter);
+    let absent = Hash::default();
+    let all = || hash.unwrap_or(&absent).iter();
     let one = |field: &Bytes| hash.and_then(|hash| hash.get(field));
     match read {
         HashRead::Get { field, .. } => Ok(one(field).map_or(Reply::Nil, bulk)),

@@ -107,9 +107,15 @@ pub fn encode_for_peer(reply: &Reply) -> Bytes {
     out.freeze()
 }
 
+/// Like `put`, but the most common element needs no recursion.
+#[inline]
+fn element(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
+    if let Reply::Bulk(bytes) = reply { bulk(bytes, out) } else { put(reply, dialect, out) }
+}
+
 fn sequence(kind: u8, items: &[Reply], dialect: Dialect, out: &mut BytesMut) {
     header(kind, length(items.len()), out);
-    items.iter().for_each(|item| put(item, dialect, out));
+    items.iter().for_each(|item| element(item, dialect, out));
 }
 
 fn pairs(items: &[(Reply, Reply)], each_an_array: bool, dialect: Dialect, out: &mut BytesMut) {
@@ -117,16 +123,21 @@ fn pairs(items: &[(Reply, Reply)], each_an_array: bool, dialect: Dialect, out: &
         if each_an_array {
             header(b'*', 2, out);
         }
-        put(first, dialect, out);
-        put(second, dialect, out);
+        element(first, dialect, out);
+        element(second, dialect, out);
     }
 }
 
 fn bulk(bytes: &[u8], out: &mut BytesMut) {
     out.reserve(bytes.len() + 24);
-    header(b'$', length(bytes.len()), out);
-    out.put_slice(bytes);
-    out.put_slice(b"\r\n");
+    // Copies of a constant size need no call.
+    match u8::try_from(bytes.len()) {
+        Ok(len @ ..10) => out.extend_from_slice(&[b'$', b'0' + len, b'\r', b'\n']),
+        Ok(len @ ..100) => out.extend_from_slice(&[b'$', b'0' + len / 10, b'0' + len % 10, b'\r', b'\n']),
+        _ => header(b'$', length(bytes.len()), out),
+    }
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(b"\r\n");
 }
 
 fn line(kind: u8, text: &str, out: &mut BytesMut) {

@@ -16,6 +16,13 @@ impl<P: Iterator, U: Iterator<Item = P::Item>> Iterator for Either<P, U> {
             Either::Unpacked(items) => items.next(),
         }
     }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        match self {
+            Either::Packed(items) => items.size_hint(),
+            Either::Unpacked(items) => items.size_hint(),
+        }
+    }
 }
 
 impl<P: DoubleEndedIterator, U: DoubleEndedIterator<Item = P::Item>> DoubleEndedIterator for Either<P, U> {

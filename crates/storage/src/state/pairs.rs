@@ -135,9 +135,19 @@ impl<E: Element> Pairs<E> {
     /// Like [`Pairs::iter_from`], but in the insertion order if there is one.
     pub(super) fn listed_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
         let Some(order) = self.insertion_order() else { return Either::Unpacked(self.iter_from(index)) };
-        let mut all = Vec::with_capacity(self.len());
-        all.extend(self.iter_from(0));
-        Either::Packed(order.indexes().skip(index).map(move |index| all[index]))
+        let indexes = order.indexes().skip(index);
+        Either::Packed(match self {
+            // Rows are half the size of pairs, which may hold digits.
+            Pairs::Packed(packed) => {
+                let mut rows = Vec::with_capacity(packed.len());
+                rows.extend(packed.rows());
+                Either::Packed(indexes.map(move |index| Pair::of(rows[index])))
+            }
+            Pairs::Tree(tree) => {
+                let all: Vec<Pair<'_>> = tree.iter_from(0).collect();
+                Either::Unpacked(indexes.map(move |index| all[index]))
+            }
+        })
     }
 
     /// See [`scan_step`].

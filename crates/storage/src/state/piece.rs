@@ -27,6 +27,7 @@ impl Piece<'_> {
     pub(super) const EMPTY: Piece<'static> = Piece(Form::Slice(&[]));
 
     /// The decimal text of a number.
+    #[inline]
     pub(super) fn of_integer(number: i64) -> Piece<'static> {
         let (mut digits, mut start, mut rest) = ([b'-'; MAX_DIGITS], MAX_DIGITS, number.unsigned_abs());
         loop {
@@ -50,6 +51,7 @@ impl Piece<'_> {
     }
 
     /// The content for a reply. Long content is shared with the state if possible.
+    #[inline]
     pub fn to_bytes(self) -> Bytes {
         if let Form::Blob(blob) = self.0 { blob.to_bytes() } else { Bytes::copy_from_slice(self.as_slice()) }
     }
