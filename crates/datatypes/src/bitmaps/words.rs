@@ -51,26 +51,29 @@ pub(super) fn combine(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
     let Some((first, others)) = sources.split_first() else { return Vec::new() };
     let len = others.iter().fold(first.len(), |len, other| len.max(other.len()));
     let mut result = Vec::with_capacity(len);
-    result.extend_from_slice(first);
-    result.resize(len, 0);
     match operation {
-        BitOperation::Not => result.iter_mut().for_each(|byte| *byte = !*byte),
-        BitOperation::Or => fold_into(&mut result, others, |one, other| one | other),
-        BitOperation::Xor => fold_into(&mut result, others, |one, other| one ^ other),
+        BitOperation::Not => result.extend(first.iter().map(|byte| !byte)),
+        BitOperation::Or => fold(&mut result, first, others, |one, other| one | other),
+        BitOperation::Xor => fold(&mut result, first, others, |one, other| one ^ other),
         BitOperation::And => {
             let shortest = others.iter().fold(first.len(), |len, other| len.min(other.len()));
-            let (shared, rest) = result.split_at_mut(shortest);
-            fold_into(shared, others, |one, other| one & other);
-            rest.fill(0);
+            let others: Vec<&[u8]> = others.iter().map(|other| &other[..shortest]).collect();
+            fold(&mut result, &first[..shortest], &others, |one, other| one & other);
         }
     }
+    result.resize(len, if operation == BitOperation::Not { u8::MAX } else { 0 });
     result
 }
 
-/// Combines each source with the part of `result` that it overlaps.
-fn fold_into(result: &mut [u8], sources: &[&[u8]], operator: impl Fn(u8, u8) -> u8) {
-    for source in sources {
+/// Fills an empty `result` with the combination of the sources. Where only one has bytes, they are
+/// copied. The first two are combined as they are read, which saves a pass.
+fn fold(result: &mut Vec<u8>, first: &[u8], others: &[&[u8]], operator: impl Fn(u8, u8) -> u8) {
+    let second = others.first().copied().unwrap_or_default();
+    result.extend(first.iter().zip(second).map(|(one, other)| operator(*one, *other)));
+    result.extend_from_slice(&std::cmp::max_by_key(first, second, |source| source.len())[result.len()..]);
+    for source in others.iter().skip(1) {
         result.iter_mut().zip(*source).for_each(|(byte, other)| *byte = operator(*byte, *other));
+        result.extend_from_slice(source.get(result.len()..).unwrap_or_default());
     }
 }
 

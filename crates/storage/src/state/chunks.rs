@@ -11,7 +11,7 @@ use super::compaction::Effort;
 use super::sequence::{Nodes, Sequence};
 use std::ops::Range;
 use triomphe::Arc;
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 /// The bytes of a chunk. Digests and snapshots depend on this number.
 pub const CHUNK_BYTES: usize = 1024;
@@ -23,11 +23,12 @@ pub(super) fn trimmed(bytes: &[u8]) -> &[u8] {
     &rest[..rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)]
 }
 
-/// What a chunk adds to the digest; `None` if it has only zeros.
+/// What a chunk adds to the digest; `None` if it has only zeros. The index seeds a second, short
+/// hash, because a seeded hash of a long input first derives a secret of 192 bytes.
 pub(super) fn hash_of(index: usize, bytes: &[u8]) -> Option<u128> {
     Some(trimmed(bytes))
         .filter(|bytes| !bytes.is_empty())
-        .map(|bytes| xxh3_128_with_seed(bytes, index as u64))
+        .map(|bytes| xxh3_128_with_seed(&xxh3_128(bytes).to_le_bytes(), index as u64))
 }
 
 /// The bytes are a separate allocation, because a reference count would move them to the next size

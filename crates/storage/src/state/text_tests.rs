@@ -88,6 +88,6 @@ fn the_bytes_of_long_strings_are_fixed() {
     assert_eq!(encode_item(b"k", &flat)[..21], *b"\x01\x0a\0\x02\0\0\0\0\0\0\0\x01\0\0\0k\x01\x04\0\0\x07");
     assert_eq!(
         [chunked.digest(b"k"), flat.digest(b"k")],
-        [0x5edfa5c7_41d0eea8_797a7e12_9048e96a, 0x19444fca_2218bc1e_ec69949f_d2e4a083]
+        [0xcff20457_5e5c7b55_d023e0c2_3ccd8183, 0xb53a8518_efc6ce57_a6773091_2a73537c]
     );
 }
