@@ -14,7 +14,7 @@
 //!
 //! `node::state_machine::arbitration` holds the arbitration metadata of elements.
 
-use super::packed::Row;
+use super::packed::{Names, Row, SharesNames};
 use super::piece::Piece;
 use super::sorted_set::score_in;
 use super::weight;
@@ -41,6 +41,9 @@ impl Pair<'_> {
 /// A type of elements. As a [`Pair`], a member of a set has an empty value, and a scored member has
 /// the 8 bytes of its score.
 pub(super) trait Element: Clone + Debug + Send + Sync + 'static {
+    /// Where a packed collection keeps its shared names.
+    type Shared: SharesNames;
+
     /// The weight of an element without its content.
     const WEIGHT: u64;
     /// Whether it has a value or a score besides its name.
@@ -60,6 +63,8 @@ pub(super) trait Element: Clone + Debug + Send + Sync + 'static {
 pub(super) struct Member;
 
 impl Element for Member {
+    type Shared = ();
+
     const WEIGHT: u64 = weight::MEMBER;
     const HAS_VALUE: bool = false;
 
@@ -73,6 +78,8 @@ impl Element for Member {
 pub(super) struct Field;
 
 impl Element for Field {
+    type Shared = Option<Names>;
+
     const WEIGHT: u64 = weight::FIELD;
     const HAS_VALUE: bool = true;
 
@@ -86,6 +93,8 @@ impl Element for Field {
 pub(super) struct Scored;
 
 impl Element for Scored {
+    type Shared = ();
+
     const WEIGHT: u64 = weight::SCORED_MEMBER;
     const HAS_VALUE: bool = true;
 

@@ -24,7 +24,6 @@ use super::insertion_order::InsertionOrder;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::fmt;
-use std::marker::PhantomData;
 use std::ops::Range;
 use triomphe::ThinArc;
 
@@ -36,8 +35,8 @@ const MAX_BYTES: usize = 8 * 1024;
 const UNSUMMED_ROWS: usize = 8;
 /// The most bytes before the names.
 const MAX_HEAD_BYTES: usize = 1 + 16 + 2 + 2;
-/// The reference count, header and length of a `ThinArc`.
-const THIN_ARC_BYTES: usize = 24;
+/// The reference count and the length of a `ThinArc`.
+const THIN_ARC_BYTES: usize = 16;
 
 /// Whether a collection has become so small that it is packed again. This is well below the limits,
 /// so that a collection at a limit does not change its form with each write.
@@ -47,6 +46,33 @@ pub(super) fn has_shrunk(len: usize, weight: u64) -> bool {
 
 /// The names of a packed hash, apart from its values. The header is a hash of them.
 pub(super) type Names = ThinArc<u64, u8>;
+
+/// The header of a packed string. Only hashes share their names, so the others have none.
+pub(super) trait SharesNames: Send + Sync {
+    fn of(names: Option<Names>) -> Self;
+
+    fn names(&self) -> Option<&Names>;
+}
+
+impl SharesNames for Option<Names> {
+    fn of(names: Option<Names>) -> Self {
+        names
+    }
+
+    fn names(&self) -> Option<&Names> {
+        self.as_ref()
+    }
+}
+
+impl SharesNames for () {
+    fn of(names: Option<Names>) {
+        assert!(names.is_none(), "only hashes share their names");
+    }
+
+    fn names(&self) -> Option<&Names> {
+        None
+    }
+}
 
 /// What shared names would add to the bytes of a hash.
 pub(super) fn own_bytes_of(names: &Names) -> usize {
@@ -91,21 +117,20 @@ pub(super) struct Totals {
 }
 
 /// Packed elements of the type `E`.
-pub(super) struct Packed<E> {
+pub(super) struct Packed<E: Element> {
     /// `None` if there is no row.
-    string: Option<ThinArc<Option<Names>, u8>>,
+    string: Option<ThinArc<E::Shared, u8>>,
     /// Whether the names end with an insertion order.
     is_ordered: bool,
-    element: PhantomData<E>,
 }
 
-impl<E> Default for Packed<E> {
+impl<E: Element> Default for Packed<E> {
     fn default() -> Self {
-        Packed { string: None, is_ordered: false, element: PhantomData }
+        Packed { string: None, is_ordered: false }
     }
 }
 
-impl<E> Clone for Packed<E> {
+impl<E: Element> Clone for Packed<E> {
     fn clone(&self) -> Self {
         Packed { string: self.string.clone(), ..*self }
     }
@@ -199,11 +224,7 @@ impl<E: Element> Packed<E> {
 
     /// The inverse of [`Packed::as_bytes`].
     pub(super) fn from_bytes(bytes: &[u8], shared: Option<Names>, is_ordered: bool) -> Self {
-        Packed {
-            string: Some(ThinArc::from_header_and_slice(shared, bytes)),
-            is_ordered,
-            element: PhantomData,
-        }
+        Packed { string: Some(ThinArc::from_header_and_slice(E::Shared::of(shared), bytes)), is_ordered }
     }
 
     /// Moves the byte string to a new allocation, unless it is shared (`compaction`).
@@ -277,8 +298,8 @@ impl<E: Element> Packed<E> {
     /// The memory that it would occupy with its own names. Removing a row copies shared ones, and
     /// no memory limit rejects a removal.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        let names_bytes = self.shared_names().map_or(0, own_bytes_of);
-        let block = |string: &ThinArc<_, u8>| block_bytes(THIN_ARC_BYTES + string.slice.len() + names_bytes);
+        let more = THIN_ARC_BYTES + size_of::<E::Shared>() + self.shared_names().map_or(0, own_bytes_of);
+        let block = |string: &ThinArc<_, u8>| block_bytes(string.slice.len() + more);
         self.string.as_ref().map_or(0, block) as u64
     }
 
@@ -371,7 +392,7 @@ impl<E: Element> Packed<E> {
 
     /// The names, if they are stored apart.
     pub(super) fn shared_names(&self) -> Option<&Names> {
-        self.string.as_ref()?.header.header.as_ref()
+        self.string.as_ref()?.header.header.names()
     }
 
     /// Refers to this copy of its names, or with `None` stores its own.
