@@ -33,6 +33,7 @@ impl ShardState {
         ShardState {
             slots,
             expiry,
+            counts: self.counts.clone(),
             field_expiries: FieldExpiries::default(),
             lazy_free: LazyFree::default(),
             shared_names: SharedNames::off(),

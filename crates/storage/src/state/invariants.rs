@@ -13,12 +13,12 @@ impl ShardState {
     /// # Panics
     /// If a count or an index is wrong.
     pub fn check_invariants(&self) {
-        let (mut len, mut sizes) = (0, Sizes::default());
+        let (mut counts, mut sizes) = (super::ItemCounts::new(self.slots.len()), Sizes::default());
         let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
         let mut held = Vec::new();
         expiry.pass(self.last.wall_ms());
         for (slot, content) in self.slots().zip(&self.slots) {
-            len += content.len();
+            counts.add(self.index(slot), content.len());
             sizes += content.sizes();
             if content.is_empty() {
                 continue;
@@ -34,7 +34,7 @@ impl ShardState {
                 }
             }
         }
-        assert_eq!(self.len, len, "a shard has miscounted its keys");
+        assert_eq!(self.counts, counts, "a shard has miscounted its keys");
         assert_eq!(self.sizes, sizes, "a shard has miscounted its bytes");
         self.shared_names.check_invariants(held.into_iter());
         self.expiry.check_invariants(&expiry);

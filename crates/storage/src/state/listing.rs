@@ -1,5 +1,6 @@
 //! Lists a shard's keys: all of them, a batch of a scan, or a random one.
 
+use super::slot::position_of;
 use super::{Cursor, ItemRef, ShardState, cursor};
 use proto::database::Database;
 use proto::ids::Slot;
@@ -43,19 +44,22 @@ impl ShardState {
         let database = only.unwrap_or(Database::MAIN);
         let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
         let slots = || self.slots_of(database);
-        for slot in slots().filter(|&slot| slot >= from.slot()) {
+        for slot in slots().filter(|&slot| slot >= from.slot() && !self.slot(slot).is_empty()) {
             let start = if slot == from.slot() { from.position() } else { 0 };
-            let mut items = self.slot(slot).iter_from(start).peekable();
-            while let Some((position, key, item)) = items.next() {
+            let mut items = self.slot(slot).items_from(start).peekable();
+            while let Some((key, item)) = items.next() {
                 let is_its = only.is_none() || Database::of(key) == database;
                 looked_at += usize::from(is_its);
                 bytes += key.len();
                 if is_its && !self.is_overdue(item) {
                     found.push((key, item));
                 }
-                let parted = items.peek().is_some_and(|&(next, ..)| cursor::is_one_place(next, position));
-                if (looked_at >= count || bytes >= max_bytes) && !parted {
-                    return (found, Cursor::after(slot, position));
+                if looked_at >= count || bytes >= max_bytes {
+                    let position = position_of(key);
+                    if items.peek().is_none_or(|(next, _)| !cursor::is_one_place(position_of(next), position))
+                    {
+                        return (found, Cursor::after(slot, position));
+                    }
                 }
             }
         }
@@ -79,13 +83,15 @@ impl ShardState {
     }
 
     fn pick(&self, seed: u64) -> Option<&[u8]> {
-        let mut number = seed.checked_rem(self.len as u64)?;
-        for content in &self.slots {
-            let len = content.len() as u64;
-            if number < len {
-                return content.pick(number.wrapping_add(seed / self.len as u64 * len));
+        let total = self.counts.total() as u64;
+        let (first, mut index) = self.counts.locate(seed.checked_rem(total)? as usize)?;
+        for content in &self.slots[first..] {
+            match index.checked_sub(content.len()) {
+                Some(rest) => index = rest,
+                None => {
+                    return content.pick((index as u64).wrapping_add(seed / total * content.len() as u64));
+                }
             }
-            number -= len;
         }
         None
     }

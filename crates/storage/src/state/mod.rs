@@ -13,7 +13,7 @@
 //! Invariants:
 //!
 //! * `expiry` holds exactly the expiries of the items.
-//! * `len` and `sizes` are the sums over the slots.
+//! * `counts` and `sizes` are the sums over the slots.
 //! * The state never keeps a caller's buffer alive (`blob`).
 //! * An *overdue* item has expired but is not yet removed. No reply about a key reveals it, but
 //!   the sizes, the digests and the size of a `scan` batch do.
@@ -41,6 +41,7 @@ mod insertion_order;
 mod invariants;
 mod item;
 mod item_chunks;
+mod item_counts;
 mod item_decoding;
 mod item_encoding;
 mod item_pages;
@@ -118,6 +119,7 @@ pub use value_ref::ValueRef;
 use allocation::Sizes;
 use expiries::Expiries;
 use field_expiries::FieldExpiries;
+use item_counts::ItemCounts;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
@@ -164,8 +166,8 @@ pub struct ShardState {
     expiry: Expiries,
     field_expiries: FieldExpiries,
     last: Timestamp,
-    /// The number of items, overdue ones included.
-    len: usize,
+    /// Overdue items are included.
+    counts: ItemCounts,
     sizes: Sizes,
     shared_names: SharedNames,
     lazy_free: LazyFree,
@@ -187,7 +189,7 @@ impl ShardState {
             expiry: Expiries::default(),
             field_expiries: FieldExpiries::default(),
             last: Timestamp::ZERO,
-            len: 0,
+            counts: ItemCounts::new(usize::from(count)),
             sizes: Sizes::default(),
             shared_names: SharedNames::default(),
             lazy_free: LazyFree::default(),
@@ -268,7 +270,7 @@ impl ShardState {
 
     /// The number of keys.
     pub fn len(&self) -> usize {
-        self.len - self.expiry.overdue_len()
+        self.counts.total() - self.expiry.overdue_len()
     }
 
     /// The number of keys in a slot.
@@ -406,7 +408,7 @@ impl ShardState {
             (old.expires_at_ms(), old.field_expiry_ms())
         });
         self.sizes += content.sizes();
-        self.len += usize::from(old.is_none());
+        self.counts.add(index, usize::from(old.is_none()));
         let (old_expiry, old_field_expiry) = old.unwrap_or_default();
         self.field_expiries.moved(key, old_field_expiry, item.field_expiry_ms());
         if old_expiry != item.expires_at_ms() {
@@ -476,7 +478,7 @@ impl ShardState {
         let old = content.remove(key);
         if old.is_some() {
             content.note_deletion(at);
-            self.len -= 1;
+            self.counts.subtract(index, 1);
         }
         self.sizes += content.sizes();
         let old = old?;
@@ -512,7 +514,7 @@ impl ShardState {
         self.lazy_free.take_expiries(self.expiry.take());
         self.field_expiries = FieldExpiries::default();
         self.shared_names.clear();
-        self.len = 0;
+        self.counts = ItemCounts::new(self.slots.len());
         self.sizes = Sizes::default();
     }
 
@@ -558,7 +560,8 @@ impl ShardState {
                 self.expiry.insert((at, slot.0, position));
             }
         }
-        self.len = self.len - old.len() + new.len();
+        self.counts.subtract(index, old.len());
+        self.counts.add(index, new.len());
         self.sizes -= old.sizes();
         self.sizes += new.sizes();
         self.lazy_free.take_slot(old);

@@ -186,8 +186,12 @@ impl SlotState {
 
     /// Positions, keys and items, from a position on.
     pub(crate) fn iter_from(&self, position: u64) -> impl Iterator<Item = (u64, &[u8], ItemRef<'_>)> {
-        let items = self.items.iter_from(self.items.count_below(position));
-        items.map(|(key, item)| (position_of(key), key, item))
+        self.items_from(position).map(|(key, item)| (position_of(key), key, item))
+    }
+
+    /// The same without the positions, which must be computed.
+    pub(super) fn items_from(&self, position: u64) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        self.items.iter_from(if position == 0 { 0 } else { self.items.count_below(position) })
     }
 
     /// See [`ItemPages::relocate`].
