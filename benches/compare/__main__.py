@@ -122,7 +122,7 @@ def main():
     parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` (needs root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `failover` and `profile`; may be repeated")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `cpu`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed`, `encryption`, `cache` and `cores` counts")

@@ -6,10 +6,11 @@ It is the time of the whole process, with one pipelined connection.
 import argparse
 import hashlib
 import itertools
+import operator
 import socket
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 import stores
@@ -22,6 +23,7 @@ VALUE = text(0, 100)
 # A round grows until it takes this much CPU time, or has this many operations.
 ROUND_S = 0.015
 MAX_OPERATIONS = 1024
+ROUNDS = 7
 # So many messages fit into a socket's buffer, and the subscribers need not read.
 MAX_MESSAGES = 256
 
@@ -146,8 +148,9 @@ def operations(case: Case, size: int) -> Iterator[list[str]]:
     return (case.operation.format(n=n, any=mix(n) % size, size=size, keys=keys).split(";") for n in itertools.count(1))
 
 
-def cost_us(options: argparse.Namespace, store: stores.Store, case: Case, size: int) -> float:
-    """The CPU time of all processes per command, in the cheapest of three rounds."""
+@contextmanager
+def prepared(options: argparse.Namespace, store: stores.Store, case: Case, size: int) -> Iterator[Callable[[], float]]:
+    """Builds the data. Yields a function that runs a round, and returns the CPU µs of all processes per command."""
     with connect(store.ports[0]) as connection, ExitStack() as subscribers:
         connection.do("FLUSHALL")
         connection.load(case.build(size))
@@ -155,31 +158,43 @@ def cost_us(options: argparse.Namespace, store: stores.Store, case: Case, size: 
             subscriber = subscribers.enter_context(socket.create_connection(("127.0.0.1", port), TIMEOUT_S))
             subscriber.sendall(encode(f"SUBSCRIBE news{size}"))
             subscriber.recv(100)
-        most = pick(options, MAX_MESSAGES if case.has_subscribers else MAX_OPERATIONS, 4)
         pending, count = operations(case, size), 4
-        costs: list[float] = []
-        while len(costs) < 3:
+
+        def run() -> tuple[float, int]:
             commands = list(itertools.chain.from_iterable(itertools.islice(pending, count)))
             pipeline = b"".join(map(encode, commands))
             before_s = cpu_s(store)
             connection.send(pipeline)
-            spent_s = cpu_s(store) - before_s
-            if spent_s < ROUND_S and count < most and not costs:
-                count *= 4
-            else:
-                costs.append(1e6 * spent_s / len(commands))
-        return min(costs)
+            return cpu_s(store) - before_s, len(commands)
+
+        most = pick(options, MAX_MESSAGES if case.has_subscribers else MAX_OPERATIONS, 4)
+        while count < most and run()[0] < ROUND_S:
+            count *= 4
+        yield lambda: 1e6 * operator.truediv(*run())
+
+
+def costs_us(options: argparse.Namespace, contestants: list[stores.Store], case: Case, size: int) -> list[float]:
+    """The cheapest round of each store. They take turns."""
+    with ExitStack() as stack:
+        runs = [stack.enter_context(prepared(options, store, case, size)) for store in contestants]
+        rounds = [[run() for run in runs] for _ in range(pick(options, ROUNDS, 1))]
+        return [min(costs) for costs in zip(*rounds, strict=True)]
 
 
 def cpu(options: argparse.Namespace) -> None:
     factors = pick(options, (1, 10, 100), (1,))
 
+    def row(contestants: list[stores.Store], case: Case) -> list[str]:
+        costs = [costs_us(options, contestants, case, case.smallest * factor) for factor in factors]
+        worst = (max(of_size[0] / of_size[other] for of_size in costs) for other in range(1, len(contestants)))
+        return [case.name, f"{case.smallest:,}", *(f"{own:,.1f} / {redis:,.1f}" for own, redis, *_ in costs), *(f"{ratio:.2f}" for ratio in worst)]
+
     def rows() -> Iterator[list[str]]:
         for nodes, cases in itertools.groupby(selected(options, CASES), lambda case: case.nodes):
-            with stores.quartet(options.quartet, count=nodes, flags="--cores 1") as quartet, stores.redis(more="--save '' --auto-aof-rewrite-percentage 0") as redis:
-                for case in cases:
-                    costs = [[cost_us(options, store, case, case.smallest * factor) for store in (quartet, redis)] for factor in factors]
-                    worst = max(own / other for own, other in costs)
-                    yield [case.name, f"{case.smallest:,}", *(f"{own:,.1f} / {other:,.1f}" for own, other in costs), f"{worst:.1f}"]
+            with ExitStack() as stack:
+                binaries = enumerate([options.quartet, *options.before.values()])
+                own, *before = (stack.enter_context(stores.quartet(binary, count=nodes, flags="--cores 1", first_node=4 * number)) for number, binary in binaries)
+                redis = stack.enter_context(stores.redis(more="--save '' --auto-aof-rewrite-percentage 0"))
+                yield from (row([own, redis, *before], case) for case in cases)
 
-    table(["CPU µs, Quartet / Redis; unit of size", "size", *(f"{factor} ×" for factor in factors), "worst ratio"], rows())
+    table(["CPU µs, Quartet / Redis; unit of size", "size", *(f"{factor} ×" for factor in factors), *(f"worst × {who}" for who in ("Redis", *options.before))], rows())
