@@ -191,8 +191,17 @@ fn a_script_never_reads_a_write_that_is_later_than_its_time() {
 
 #[test]
 fn describe_shows_only_versions_that_a_key_has_had() {
-    let (mut cluster, sequencer) = settled(Cluster::new(5, 16));
+    let (cluster, sequencer) = settled(Cluster::new(5, 16));
     let [key, other] = remote_keys(&cluster, sequencer);
+    check_described_versions(cluster, &key, &other);
+}
+
+#[test]
+fn describe_shows_only_such_versions_in_a_script_within_one_shard() {
+    check_described_versions(settled(Cluster::new(3, 2)).0, "{t}a", "{t}b");
+}
+
+fn check_described_versions(mut cluster: Cluster, key: &str, other: &str) {
     let (keys, describe) = (format!("{key} {other}"), format!("DESCRIBE {key}"));
     let Reply::Array(own) = eval(&mut cluster, &keys, &format!("INCR {key};INCR {other};{describe}")) else {
         panic!("an array")

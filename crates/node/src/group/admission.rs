@@ -198,6 +198,10 @@ impl Admitter<'_> {
                     self.locks.blocked_script = Some(forward.position);
                     return self.blocked(forward);
                 };
+                // It runs again as the first of a batch.
+                if ran.needs_stored_versions {
+                    return Admission::Wait;
+                }
                 // The sequencer has no table of request IDs.
                 if ran.is_elsewhere && forward.series != Series::NONE && forward.client.is_none() {
                     reached(Mark::ScriptReturned);

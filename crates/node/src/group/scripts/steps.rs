@@ -50,8 +50,7 @@ impl Run<'_> {
     pub(super) fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
         if let Some(keys) = keys_of_step(step) {
             self.look_at(keys);
-            let originals = self.originals.as_ref().filter(|_| step.described_keys().is_some());
-            self.needs_stored_versions |= originals.is_some_and(|it| !it.has_stored_versions());
+            self.needs_stored_versions |= step.described_keys().is_some() && !self.has_stored_versions();
             return if self.needs_stored_versions { Err(self.stop()) } else { Ok(()) };
         }
         if let Step::Write(write) = step {
@@ -68,6 +67,12 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Whether the keys that the program has not written have their stored versions. The writes of
+    /// earlier entries in a sandbox get theirs only when they are applied.
+    fn has_stored_versions(&self) -> bool {
+        self.originals.as_ref().map_or(self.sandbox.entries == 1, |it| it.has_stored_versions())
+    }
+
     /// Executes a command that `prepare` has accepted.
     pub(super) fn execute(&mut self, step: Step) -> Reply {
         match (&step, &mut self.read_keys) {
@@ -79,18 +84,22 @@ impl Run<'_> {
             }
             _ => {}
         }
-        if self.originals.is_none() {
-            return self.execute_here(step);
-        }
         let described = step.described_keys().map(<[Bytes]>::to_vec);
-        let is_on_all_keys =
-            self.uses_unnamed_keys && keys_of_step(&step).is_none() && step.sort_with_lookups().is_none();
-        let mut reply = if is_on_all_keys { self.execute_on_all_keys(step) } else { self.dispatch(step) };
+        let mut reply =
+            if self.originals.is_some() { self.execute_on_copies(step) } else { self.execute_here(step) };
         if let Some(keys) = described {
             let written = self.steps.iter().filter_map(Step::as_write).flat_map(arbitration::keys_of);
             let written: BTreeSet<&Bytes> = written.collect();
             ItemSummary::hide_versions(&mut reply, &keys, |key| written.contains(key));
         }
+        reply
+    }
+
+    /// Executes a command at the sequencer.
+    fn execute_on_copies(&mut self, step: Step) -> Reply {
+        let is_on_all_keys =
+            self.uses_unnamed_keys && keys_of_step(&step).is_none() && step.sort_with_lookups().is_none();
+        let reply = if is_on_all_keys { self.execute_on_all_keys(step) } else { self.dispatch(step) };
         match std::mem::take(&mut self.lacks_reply) {
             true => self.placeholders += 1,
             false => self.known_replies += 1,
