@@ -11,6 +11,7 @@ import socket
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
+from statistics import median
 from typing import NamedTuple
 
 import stores
@@ -174,11 +175,11 @@ def prepared(options: argparse.Namespace, store: stores.Store, case: Case, size:
 
 
 def costs_us(options: argparse.Namespace, contestants: list[stores.Store], case: Case, size: int) -> list[float]:
-    """The cheapest round of each store. They take turns."""
+    """The median round of each store. They take turns. The cheapest may be zero: the clock of a running process lags."""
     with ExitStack() as stack:
         runs = [stack.enter_context(prepared(options, store, case, size)) for store in contestants]
         rounds = [[run() for run in runs] for _ in range(pick(options, ROUNDS, 1))]
-        return [min(costs) for costs in zip(*rounds, strict=True)]
+        return [median(costs) for costs in zip(*rounds, strict=True)]
 
 
 def cpu(options: argparse.Namespace) -> None:
