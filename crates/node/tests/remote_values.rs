@@ -212,12 +212,13 @@ fn check_described_versions(mut cluster: Cluster, key: &str, other: &str) {
     );
     assert_eq!(eval(&mut cluster, &keys, &describe), cluster.call(0, &describe));
 
-    let sent = [format!("INCR {key}"), describe.clone()]
+    // The first entry of a batch may get the sandbox's own time, so another precedes the write.
+    let sent = [format!("INCR {other}"), format!("INCR {key}"), describe.clone()]
         .into_iter()
         .zip(5..)
         .map(|(line, id)| cluster.send_by(0, ConnectionId(id), Request::new(script(&keys, &line))))
         .collect::<Vec<_>>();
-    assert_eq!(cluster.reply_to(0, sent[1]), cluster.call(0, &describe));
+    assert_eq!(cluster.reply_to(0, sent[2]), cluster.call(0, &describe));
 }
 
 /// A reply as a client sees it: a status that has passed between nodes has another variant.
