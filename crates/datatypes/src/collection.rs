@@ -16,6 +16,9 @@ use proto::reply::Reply;
 use std::borrow::Cow;
 use storage::state::{Collection, Item, ItemRef, Piece, ShardState, Stream};
 
+/// The most answers for which room is reserved in advance. Their number may be a client's count.
+const MAX_RESERVED_ANSWERS: usize = 1_024;
+
 /// The collection of a key; `None` if the key is absent, and an error if it holds something else.
 pub(crate) fn look<'a, C: Collection + 'a>(
     state: &'a ShardState,
@@ -93,7 +96,7 @@ fn within<T>(
     weight_bytes: impl Fn(&T) -> usize,
     max_bytes: usize,
 ) -> Result<Vec<T>, Reply> {
-    let expected = answers.size_hint().0.min(max_bytes / Reply::Nil.weight_bytes());
+    let expected = answers.size_hint().0.min(MAX_RESERVED_ANSWERS);
     let (mut all, mut bytes) = (Vec::with_capacity(expected), 0);
     for answer in answers {
         bytes += weight_bytes(&answer);
