@@ -111,6 +111,17 @@ fn a_small_operation_on_a_large_value_moves_few_bytes() {
 }
 
 #[test]
+fn a_value_that_a_script_has_overwritten_is_cached() {
+    let (mut cluster, sequencer) = settled(Cluster::new(5, 16));
+    let [key, other] = remote_keys(&cluster, sequencer);
+    fill(&mut cluster, &format!("RPUSH {key}"), "job#", 20_000);
+    let keys = format!("{key} {other}");
+    eval(&mut cluster, &keys, &format!("SET {key} small"));
+    let read = cost(&mut cluster, sequencer, |cluster| eval(cluster, &keys, &format!("GET {key}")));
+    assert_eq!(read, (text("small"), 0, 1));
+}
+
+#[test]
 fn the_pops_of_one_batch_share_their_round_trips() {
     let (mut cluster, sequencer) = settled(Cluster::new(5, 16));
     let [list, other] = remote_keys(&cluster, sequencer);

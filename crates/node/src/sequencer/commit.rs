@@ -9,6 +9,7 @@ use super::cache::CopyCache;
 use super::copies::{KeyCopy, Source};
 use super::{SequencerContext, group_of};
 use crate::coordinator::plain;
+use crate::group::scripts::Sandbox;
 use crate::planted::Planted;
 use crate::small_map::SmallMap;
 use crate::state_machine::arbitration::keys_of;
@@ -188,7 +189,7 @@ impl Batch {
 
     /// Keeps the copies that later batches could not get from this worker's replicas.
     fn update_cache(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) {
-        if cache.is_empty() && self.copies.keys.is_empty() {
+        if cache.is_empty() && self.copies.keys.is_empty() && self.run.overwritten.is_empty() {
             return;
         }
         cache.age(ctx.now.mono);
@@ -200,16 +201,19 @@ impl Batch {
             cache.remove(key);
             cache.charges.note_written(key, group_of(ctx.routing, key), self.id);
         }
+        let left = |sandbox: &Sandbox, key: &[u8]| {
+            KeyCopy::new(sandbox.state().get(key).map(|item| item.to_item()), Source::LeftBy(self.id))
+        };
+        for (group, key) in &self.run.overwritten {
+            if let (Some(sandbox), Some(key)) = (&self.run.sandbox, key) {
+                cache.charges.remove(key);
+                cache.put(key, *group, left(sandbox, key));
+            }
+        }
         for (key, known) in std::mem::take(&mut self.copies.keys) {
             let is_written = written.binary_search(&&key).is_ok();
             match &self.run.sandbox {
-                Some(sandbox) if is_written => {
-                    let left = KeyCopy::new(
-                        sandbox.state().get(&key).map(|item| item.to_item()),
-                        Source::LeftBy(self.id),
-                    );
-                    cache.put(&key, known.group, left);
-                }
+                Some(sandbox) if is_written => cache.put(&key, known.group, left(sandbox, &key)),
                 _ if is_written => cache.remove(&key),
                 _ if ctx.replica(known.group).is_none() => cache.put(&key, known.group, known.copy),
                 _ => {}

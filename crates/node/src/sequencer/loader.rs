@@ -36,7 +36,8 @@ pub(super) struct Remote {
     /// Whether the run has lacked a result or the size.
     pub(super) is_lacking: bool,
     pub(super) needs_copy: bool,
-    is_overwritten: bool,
+    /// Whether the sandbox has its new value.
+    pub(super) is_overwritten: bool,
 }
 
 impl Remote {

@@ -44,6 +44,8 @@ pub(super) struct Run {
     pub(super) sandbox: Option<Sandbox>,
     /// The remote keys on whose values it depends, in ascending order.
     pub(super) shipped: Vec<Target>,
+    /// The remote keys that it has overwritten. The sandbox has their values.
+    pub(super) overwritten: Vec<Target>,
     pub(super) watched: WatchedKeys,
     /// Whether the last program has left writes in the sandbox that will not take effect.
     is_spoilt: bool,
@@ -91,6 +93,8 @@ impl Batch {
         let (remote, interruption) = self.run_in(&mut sandbox, cache, availability, ctx);
         let read_keys = remote.iter().filter(|((_, key), it)| key.is_some() && it.is_read());
         self.run.shipped = read_keys.map(|(target, _)| target.clone()).collect();
+        let overwritten = remote.iter().filter(|(_, it)| it.is_overwritten);
+        self.run.overwritten = overwritten.map(|(target, _)| target.clone()).collect();
         let has_changed = self.shipping.take_change() && !self.needs_all_shards;
         if remote.values().any(|it| it.is_lacking) {
             if has_changed {
