@@ -15,6 +15,7 @@ use super::watches::ContendedKeys;
 use super::{SequencerContext, group_of};
 use crate::coordinator::write_channel::no_quorum;
 use crate::small_map::SmallMap;
+use bytes::Bytes;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -69,6 +70,8 @@ pub(super) struct Batch {
     pub(super) requests: Vec<Queued>,
     pub(super) copies: Copies,
     pub(super) fetcher: Fetcher,
+    /// The keys of this node that its last run has lacked.
+    pub(super) borrowed: Vec<Bytes>,
     pub(super) shipping: Shipping,
     /// The result of the last run of its programs.
     pub(super) run: Run,
@@ -113,6 +116,7 @@ impl Batch {
             requests,
             copies: Copies::default(),
             fetcher: Fetcher::default(),
+            borrowed: Vec::new(),
             shipping: Shipping::default(),
             run: Run::default(),
             executed: Vec::new(),
@@ -155,6 +159,9 @@ impl Batch {
                     };
                 }
                 self.waited = Duration::ZERO;
+                for key in self.borrowed.drain(..) {
+                    cache.guesses.record(self.copies.keys.get(&key).is_none_or(|it| it.copy.item.is_some()));
+                }
                 if self.run_programs(queue, cache, availability, ctx) {
                     self.send_parts(ctx);
                     self.stage = Stage::Voting;

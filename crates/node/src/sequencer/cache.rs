@@ -8,6 +8,7 @@
 
 use super::charges::Charges;
 use super::copies::{KeyCopy, Source};
+use super::guesses::Guesses;
 use crate::small_map::SmallMap;
 use bytes::Bytes;
 use proto::batch::Vote;
@@ -33,6 +34,7 @@ pub(super) struct CopyCache {
     unresolved: SmallMap<GroupId, Vec<Bytes>>,
     /// For the keys that are too large to copy at once.
     pub(super) charges: Charges,
+    pub(super) guesses: Guesses,
 }
 
 impl CopyCache {

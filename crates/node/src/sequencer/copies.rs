@@ -40,6 +40,15 @@ impl KeyCopy {
         KeyCopy { item, source }
     }
 
+    /// The assumption that a key is absent.
+    pub(super) fn guess() -> KeyCopy {
+        KeyCopy::new(None, Source::Replica(Timestamp::ZERO))
+    }
+
+    pub(super) fn is_guess(&self) -> bool {
+        self.item.is_none() && self.source == Source::Replica(Timestamp::ZERO)
+    }
+
     /// Replaces `Source::LeftBy` if the vote shows when that batch was applied.
     pub(super) fn resolve(&mut self, vote: &Vote) {
         if let Some((_, at)) = vote.previous.filter(|(id, _)| self.source == Source::LeftBy(*id)) {

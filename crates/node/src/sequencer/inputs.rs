@@ -98,6 +98,9 @@ impl Batch {
                     cache.charges.remove(&key);
                     self.shipping.forget(&target);
                     let since = self.since(group, Some(&key));
+                    if ctx.routing.replicas(group).contains(&ctx.outbox.me()) {
+                        self.borrowed.push(key.clone());
+                    }
                     self.fetcher.want_key(group, key, since);
                 }
                 None if must_copy || takes_shard => {}

@@ -7,7 +7,7 @@
 
 use super::availability::Availability;
 use super::cache::CopyCache;
-use super::copies::{Copies, KeyCopy, Source};
+use super::copies::{Copies, KeyCopy};
 use super::group_of;
 use super::listing::Listings;
 use super::parts::Participant;
@@ -102,18 +102,18 @@ impl<'a> Loader<'a> {
     /// A copy that is at hand and not known to be stale.
     fn find(&self, key: &Bytes, group: GroupId) -> Option<KeyCopy> {
         let Supplies { copies, cache, groups, routing, me, participants, time, .. } = &self.supplies;
-        let absent = || KeyCopy::new(None, Source::Replica(Timestamp::ZERO));
         let voted = self.voted_version(group, key);
         let found =
             copies.find(key, group, Some(*cache).filter(|_| !self.supplies.has_stored_versions), groups);
         match voted {
-            Some(None) => Some(absent()),
+            Some(None) => Some(KeyCopy::guess()),
             Some(version) => found.filter(|copy| copy.is_current(version, *time)),
             // A key that a script names at run time is often new, and the vote corrects a wrong
             // guess.
             None => found.or_else(|| {
-                let is_known = cache.charges.size_of(key).is_some() || routing.replicas(group).contains(me);
-                (participants.is_empty() && !is_known).then(absent)
+                let is_borrowed = routing.replicas(group).contains(me) && !cache.guesses.expect_absence();
+                let is_known = is_borrowed || cache.charges.size_of(key).is_some();
+                (participants.is_empty() && !is_known).then(KeyCopy::guess)
             }),
         }
     }

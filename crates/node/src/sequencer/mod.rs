@@ -28,6 +28,7 @@ mod commit;
 mod copies;
 mod download;
 mod fetch;
+mod guesses;
 mod inputs;
 pub(crate) mod lending;
 mod listing;

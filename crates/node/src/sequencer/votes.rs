@@ -131,6 +131,9 @@ impl Batch {
                 let is_large =
                     known.copy.item.as_ref().is_some_and(|it| it.heap_bytes() >= ctx.small_value_bytes);
                 are_current &= !is_used;
+                if known.copy.is_guess() && ctx.routing.replicas(group).contains(&ctx.outbox.me()) {
+                    cache.guesses.record(true);
+                }
                 cache.remove(key);
                 self.copies.keys.remove(key);
                 let local = self.copies.local(group, Timestamp::ZERO, ctx.groups);
