@@ -18,6 +18,7 @@ use super::either::Either;
 use super::rope::{Digest, LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::stream_entry::{Entry, EntryView};
 use proto::stream_id::StreamId;
+use std::num::NonZeroU16;
 use std::ops::Range;
 
 /// The sum of the hashes of some entries, and the last ID among them.
@@ -40,6 +41,16 @@ pub(super) struct StreamLeaf {
     len: u32,
     weight: u32,
     digest: EntrySum,
+    /// Where the last entry is, if it was the last change. Consumers usually want that one.
+    newest: Option<Newest>,
+}
+
+/// What it takes to read the last entry of a packed leaf without the others.
+#[derive(Clone, Copy, Debug)]
+struct Newest {
+    /// Its size in the leaf.
+    bytes: NonZeroU16,
+    previous: StreamId,
 }
 
 #[derive(Clone, Debug)]
@@ -113,6 +124,15 @@ impl Entries<'_> {
         Entries { names, rest, previous: StreamId::ZERO }
     }
 
+    /// Only the last entry.
+    fn newest(self, Newest { bytes, previous }: Newest) -> Self {
+        Entries {
+            rest: Cells(&self.rest.0[self.rest.0.len() - usize::from(bytes.get())..]),
+            previous,
+            ..self
+        }
+    }
+
     /// The entries that follow the first `count`.
     fn after(mut self, mut count: usize) -> Self {
         while count > 0 && self.next().is_some() {
@@ -151,7 +171,10 @@ impl StreamLeaf {
     /// The first entry with this ID or a greater one, and its index.
     pub(super) fn seek(&self, id: StreamId) -> Option<(usize, EntryView<'_>)> {
         let (mut entries, mut index) = match &self.content {
-            Content::Packed(bytes) => (Entries::of(bytes), 0),
+            Content::Packed(bytes) => match self.newest.filter(|newest| newest.previous < id) {
+                Some(newest) => (Entries::of(bytes).newest(newest), self.len as usize - 1),
+                None => (Entries::of(bytes), 0),
+            },
             Content::Whole(entry) => return (entry.id >= id).then(|| (0, entry.view())),
         };
         loop {
@@ -169,7 +192,13 @@ impl StreamLeaf {
         let digest = EntrySum { sum: entry.view().digest(), last: entry.id };
         let weight = u32::try_from(entry.view().weight()).expect("entries are bounded");
         let Some(columns) = columns_of(entry.view()) else {
-            return Some(StreamLeaf { content: Content::Whole(Box::new(entry)), len: 1, weight, digest });
+            return Some(StreamLeaf {
+                content: Content::Whole(Box::new(entry)),
+                len: 1,
+                weight,
+                digest,
+                newest: None,
+            });
         };
         let mut new = None;
         if !self.try_pack(entry.view(), &columns) {
@@ -188,6 +217,7 @@ impl StreamLeaf {
         if bytes.is_empty() {
             put_names(&mut new, names);
         }
+        let start = new.len();
         put_id(&mut new, entry.id, self.digest.last);
         Cell::Integer(entry.content_bytes() as i64 - size).put(&mut new);
         if bytes.is_empty() || Entries::of(bytes).names.0 == names {
@@ -200,6 +230,8 @@ impl StreamLeaf {
         let fits = (self.len as usize) < LEAF_ITEMS && bytes.len() + new.len() <= LEAF_BYTES;
         if fits {
             splice(bytes, bytes.len()..bytes.len(), &new);
+            let bytes = u16::try_from(new.len() - start).ok().and_then(NonZeroU16::new);
+            self.newest = bytes.map(|bytes| Newest { bytes, previous: self.digest.last });
         }
         fits
     }
@@ -227,7 +259,12 @@ impl Leaf for StreamLeaf {
 
     fn items_from(&self, index: usize) -> Self::Items<'_> {
         match &self.content {
-            Content::Packed(bytes) => Either::Packed(Entries::of(bytes).after(index)),
+            Content::Packed(bytes) => {
+                Either::Packed(match self.newest.filter(|_| index + 1 == self.len as usize) {
+                    Some(newest) => Entries::of(bytes).newest(newest),
+                    None => Entries::of(bytes).after(index),
+                })
+            }
             Content::Whole(entry) => Either::Unpacked((index == 0).then(|| entry.view()).into_iter()),
         }
     }
@@ -245,6 +282,7 @@ impl Leaf for StreamLeaf {
         }
         self.digest.sum = self.digest.sum.wrapping_sub(sum);
         self.len -= range.len() as u32;
+        self.newest = None;
         self.weight -= weight;
         let removed = bytes.len() - from.rest.0.len()..bytes.len() - rest.0.len();
         splice(bytes, removed, &id);
@@ -278,6 +316,7 @@ impl Leaf for StreamLeaf {
         splice(own, own.len()..own.len(), &entries);
         self.digest = self.digest.then(next.digest);
         self.len += next.len;
+        self.newest = None;
         self.weight += next.weight;
     }
 
@@ -286,6 +325,14 @@ impl Leaf for StreamLeaf {
         let ids: Vec<StreamId> = self.items_from(0).map(|entry| entry.id).collect();
         assert_eq!(ids.len(), self.len as usize, "a leaf has miscounted its entries");
         assert_eq!(ids.last().copied().unwrap_or_default(), self.digest.last, "a leaf has a wrong last ID");
+        if let (Content::Packed(bytes), Some(newest)) = (&self.content, self.newest) {
+            let (found, last) = (Entries::of(bytes).newest(newest), Entries::of(bytes).after(ids.len() - 1));
+            assert_eq!(
+                (found.rest.0, found.previous),
+                (last.rest.0, last.previous),
+                "a leaf has lost its last entry"
+            );
+        }
         assert_eq!(sum_up(self.items_from(0)), (self.digest.sum, self.weight), "a leaf has wrong totals");
     }
 }
