@@ -96,15 +96,31 @@ impl<'a> Cell<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cells<'a>(pub(super) &'a [u8]);
 
+/// The size of a cell by its first byte. For long text, that of its head.
+static SIZES: [u8; 256] = {
+    let (mut sizes, mut index) = ([0; 256], 0);
+    while index < sizes.len() {
+        sizes[index] = match index as u8 {
+            tag @ ..SMALL => 1 + tag,
+            SMALL..POSITIVE => 1,
+            tag @ POSITIVE..LONG_TEXT => 2 + (tag - POSITIVE) % 8,
+            LONG_TEXT.. => 3,
+        };
+        index += 1;
+    }
+    sizes
+};
+
 /// The size of the cell at this offset.
 #[inline(always)]
 fn size_at(bytes: &[u8], at: usize) -> usize {
-    match bytes[at] {
-        tag @ ..SMALL => 1 + tag as usize,
-        SMALL..POSITIVE => 1,
-        tag @ POSITIVE..LONG_TEXT => 2 + ((tag - POSITIVE) % 8) as usize,
-        LONG_TEXT.. => 3 + bytes[at + 1] as usize + ((bytes[at + 2] as usize) << 8),
-    }
+    let size = usize::from(SIZES[usize::from(bytes[at])]);
+    if bytes[at] < LONG_TEXT { size } else { size + long_text_bytes(&bytes[at..]) }
+}
+
+#[cold]
+fn long_text_bytes(cell: &[u8]) -> usize {
+    u16::from_le_bytes([cell[1], cell[2]]).into()
 }
 
 impl Cells<'_> {
@@ -113,7 +129,7 @@ impl Cells<'_> {
     pub(super) fn after(self, mut count: usize) -> Self {
         let (bytes, mut at) = (self.0, 0);
         while count > 0 && at < bytes.len() {
-            at += size_at(bytes, at);
+            at = at.wrapping_add(size_at(bytes, at));
             count -= 1;
         }
         Cells(&bytes[at..])
@@ -125,16 +141,16 @@ impl Cells<'_> {
         let ((head, head_bytes), text) = (wanted.head(), wanted.text());
         // Names often differ only at their end.
         let (size, last) = (head_bytes + text.len(), *text.last().unwrap_or(&head[head_bytes - 1]));
-        let (bytes, mut at, mut index) = (self.0, 0, 0);
+        let (bytes, mut at, mut index) = (self.0, 0, 0_usize);
         while at < bytes.len() {
-            let end = at + size_at(bytes, at);
-            if bytes[end - 1] == last
-                && end - at == size
+            let end = at.wrapping_add(size_at(bytes, at));
+            if end.wrapping_sub(at) == size
+                && bytes[end - 1] == last
                 && bytes[at..end].split_at(head_bytes) == (&head[..head_bytes], text)
             {
                 return Some(index);
             }
-            (at, index) = (end, index + 1);
+            (at, index) = (end, index.wrapping_add(1));
         }
         None
     }

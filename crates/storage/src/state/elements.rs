@@ -18,7 +18,6 @@ use super::packed::{Names, Row, SharesNames};
 use super::piece::Piece;
 use super::sorted_set::score_in;
 use super::weight;
-use smallvec::SmallVec;
 use std::fmt::Debug;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -109,12 +108,22 @@ impl Element for Scored {
 
 /// The hash of `start`, followed by the pieces with their lengths.
 fn hash_of(start: &[u8], pieces: &[Piece<'_>]) -> u128 {
-    let mut bytes = SmallVec::<[u8; 128]>::from_slice(start);
+    let size =
+        pieces.iter().fold(start.len(), |size, piece| size + size_of::<u32>() + piece.as_slice().len());
+    let (mut short, mut long) = ([0; 160], Vec::new());
+    let bytes = short.get_mut(..size).unwrap_or_else(|| {
+        long.resize(size, 0);
+        &mut long
+    });
+    let mut rest = &mut *bytes;
+    let mut put =
+        |part: &[u8]| rest.split_off_mut(..part.len()).expect("it was counted").copy_from_slice(part);
+    put(start);
     for piece in pieces {
-        bytes.extend_from_slice(&(piece.as_slice().len() as u32).to_le_bytes());
-        bytes.extend_from_slice(piece.as_slice());
+        put(&(piece.as_slice().len() as u32).to_le_bytes());
+        put(piece.as_slice());
     }
-    xxh3_128(&bytes)
+    xxh3_128(bytes)
 }
 
 /// Takes about `count` elements, each given with its position and the weight of its content. Also

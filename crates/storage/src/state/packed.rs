@@ -21,7 +21,6 @@ use super::cell::{Cell, Cells};
 use super::compaction::Effort;
 use super::elements::Element;
 use super::insertion_order::InsertionOrder;
-use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
@@ -163,7 +162,7 @@ impl<E: Element> Packed<E> {
         if len == 0 {
             return Some(Packed { is_ordered, ..Packed::default() });
         }
-        let mut bytes = SmallVec::<[u8; 512]>::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
+        let mut bytes = Vec::with_capacity(MAX_HEAD_BYTES + name_bytes + value_bytes);
         bytes.push(len as u8);
         if len > UNSUMMED_ROWS {
             let Totals { sum, weight } = totals();
