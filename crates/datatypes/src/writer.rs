@@ -85,6 +85,12 @@ impl<'a> Writer<'a> {
         self.state.put_changed(key, item);
     }
 
+    /// Like [`Writer::put_changed`] of a string, which also keeps the key's expiry.
+    pub(crate) fn replace_string(&mut self, key: &[u8], value: &[u8], event: Event) {
+        self.record_stored(key, &[event]);
+        self.state.replace_string(key, value, self.state.last());
+    }
+
     /// Stores the content and expiry of an item under another key.
     pub(crate) fn put_again(&mut self, key: &[u8], item: Item, transfer: &Transfer) {
         if transfer.is_new && self.report.lists_events() && self.get(key).is_some() {
@@ -119,22 +125,24 @@ impl<'a> Writer<'a> {
         events: &[Event],
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
-        if self.get(key).is_none() {
-            let mut collection = C::created(self.uses_later_kinds());
-            let (result, edited) = change(&mut collection);
-            if edited.into() != Edited::No {
-                self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
-            }
-            return result;
-        }
-        let is_revised = self.is_revised();
+        let (is_revised, mut change) = (self.is_revised(), Some(change));
+        let mut change = |collection: &mut C| {
+            let (result, edited) = change.take().expect("the key exists or not")(collection);
+            (result, edited.into())
+        };
         let edited = self.state.edit(key, self.state.last(), |value| {
             let (result, edited) = change(C::of_mut(value).expect("the caller checked the type"));
-            let edited = edited.into();
             let changed = edited != Edited::No;
             ((result, changed), if is_revised { edited } else { changed.into() })
         });
-        let (result, changed) = edited.expect("the key exists");
+        let Some((result, changed)) = edited else {
+            let mut collection = C::created(self.uses_later_kinds());
+            let (result, edited) = change(&mut collection);
+            if edited != Edited::No {
+                self.put(key, Item::new(collection.into_value(), self.ts(), None), events);
+            }
+            return result;
+        };
         if changed {
             self.record(key, events);
             if self.report.lists_events() && self.get(key).is_none() {

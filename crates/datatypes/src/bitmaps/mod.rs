@@ -8,8 +8,8 @@ mod words;
 
 use crate::collection::either;
 use crate::report::{Event, Transfer};
+use crate::strings::SET;
 use crate::strings::edits::max_len;
-use crate::strings::{SET, replace};
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
@@ -273,7 +273,7 @@ fn run_steps(bytes: &mut TextEditor, steps: &[BitStep]) -> (Reply, bool) {
 
 /// Replaces the value of a HyperLogLog and keeps its expiry.
 pub(crate) fn put_hyperloglog(state: &mut Writer<'_>, key: &[u8], bytes: Vec<u8>) {
-    replace(state, key, &bytes, PFADD);
+    state.replace_string(key, &bytes, PFADD);
 }
 
 #[cfg(test)]

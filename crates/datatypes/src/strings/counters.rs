@@ -1,6 +1,6 @@
 //! Counters: INCR and related commands. They keep the key's expiry.
 
-use super::{content, integer_in, replace};
+use super::{content, integer_in};
 use crate::long_double::LongDouble;
 use crate::report::Event;
 use crate::writer::Writer;
@@ -18,7 +18,7 @@ pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply 
     let Some(new) = old.checked_add(delta) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    replace(state, key, new.to_string().as_bytes(), Event::string("incrby"));
+    state.replace_string(key, new.to_string().as_bytes(), Event::string("incrby"));
     Reply::Int(new)
 }
 
@@ -33,6 +33,6 @@ pub(super) fn increase_float(state: &mut Writer<'_>, key: &[u8], delta: &[u8]) -
     let Some(text) = old.plus(delta).to_text() else {
         return Reply::error("ERR increment would produce NaN or Infinity");
     };
-    replace(state, key, text.as_bytes(), Event::string("incrbyfloat"));
+    state.replace_string(key, text.as_bytes(), Event::string("incrbyfloat"));
     Reply::bulk(text)
 }

@@ -15,7 +15,7 @@ use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES, MAX_STRING_REP
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
 use std::ops::Range;
-use storage::state::{CHUNK_BYTES, Item, ItemRef, ShardState, TextRef, Value};
+use storage::state::{CHUNK_BYTES, ItemRef, ShardState, TextRef};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 pub(crate) const SET: Event = Event::string("set");
@@ -307,13 +307,6 @@ fn store(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry, ev
         expiry::Due::Past => drop(state.remove(key, Event::DEL)),
     }
     !matches!(due, expiry::Due::Past)
-}
-
-/// Replaces the value of a key, and keeps the expiry.
-pub(crate) fn replace(state: &mut Writer<'_>, key: &[u8], value: &[u8], event: Event) {
-    let ts = state.ts();
-    let expires_at_ms = state.get(key).and_then(ItemRef::expires_at_ms);
-    state.put_changed(key, Item::new(Value::string(value), ts, expires_at_ms), event);
 }
 
 /// The part between two offsets, both included. Negative ones count from the end.

@@ -107,6 +107,11 @@ impl<'a> ItemRef<'a> {
         ItemRef { value, version, expires_at_ms: expiry_of(expires_at_ms), past }
     }
 
+    #[inline]
+    pub(super) fn has_expired_by(self, ms: u64) -> bool {
+        self.expires_at_ms.is_some_and(|at_ms| at_ms.get() <= ms)
+    }
+
     /// The item, independent of its slot. A large value is shared.
     pub fn to_item(self) -> Item {
         let ItemRef { value, version, expires_at_ms, past } = self;

@@ -158,6 +158,14 @@ impl From<bool> for Edited {
     }
 }
 
+/// What a stored item takes over from the one that it replaces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kept {
+    Nothing,
+    Birth,
+    BirthAndExpiry,
+}
+
 /// The data of one shard: a range of slots.
 #[derive(Clone, Debug)]
 pub struct ShardState {
@@ -326,7 +334,7 @@ impl ShardState {
     }
 
     fn is_overdue(&self, item: ItemRef<'_>) -> bool {
-        item.expires_at_ms().is_some_and(|at| at <= self.last.wall_ms())
+        item.has_expired_by(self.last.wall_ms())
     }
 
     /// The weight of a key and its item; `None` if the key is absent. Transactions store this
@@ -361,10 +369,10 @@ impl ShardState {
 
     /// Stores the next version of a key's value, which keeps its time of birth.
     pub fn put_changed(&mut self, key: &[u8], mut item: Item) {
-        let old = self.records_births.then(|| self.get(key)).flatten();
-        item.past = old.map_or_else(|| self.birth(item.version), |old| old.past.after_write());
+        item.past = self.birth(item.version);
         lengthen(&mut item.value, self.uses_later_kinds);
-        self.put_with_past(key, item);
+        self.shared_names.hold(key, &mut item.value);
+        self.store(key, item.view(), Kept::Birth);
     }
 
     /// Changes the past of a key's item, even if it is overdue. Its version stays.
@@ -385,24 +393,47 @@ impl ShardState {
     /// Stores an item exactly as it is.
     pub fn put_with_past(&mut self, key: &[u8], mut item: Item) {
         self.shared_names.hold(key, &mut item.value);
-        self.store(key, item.view());
+        self.store(key, item.view(), Kept::Nothing);
     }
 
     /// Like [`ShardState::put`] of a string, without an allocation for a short one.
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp, expires_at_ms: Option<u64>) {
+        self.store_string(key, value, at, expires_at_ms, Kept::Nothing);
+    }
+
+    /// Like [`ShardState::put_changed`] of a string, which also keeps the key's expiry.
+    pub fn replace_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
+        self.store_string(key, value, at, None, Kept::BirthAndExpiry);
+    }
+
+    fn store_string(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        at: Timestamp,
+        expires_at_ms: Option<u64>,
+        kept: Kept,
+    ) {
         let is_long = self.uses_later_kinds && value.len() > CHUNK_BYTES;
         let long = is_long.then(|| Value::String(Text::long(value)));
         let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
-        self.store(key, ItemRef::new(value, at, expires_at_ms, self.birth(at)));
+        self.store(key, ItemRef::new(value, at, expires_at_ms, self.birth(at)), kept);
     }
 
-    fn store(&mut self, key: &[u8], item: ItemRef<'_>) {
+    fn store(&mut self, key: &[u8], mut item: ItemRef<'_>, kept: Kept) {
         self.settle(key);
         let slot = slot_of(key);
         let index = self.index(slot);
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
-        let old = content.replace(key, item, |old| {
+        let old = content.replace(key, &mut item, |old, new| {
+            let kept = if old.has_expired_by(self.last.wall_ms()) { Kept::Nothing } else { kept };
+            if kept != Kept::Nothing && self.records_births {
+                new.past = old.past.after_write();
+            }
+            if kept == Kept::BirthAndExpiry {
+                *new = ItemRef::new(new.value, new.version, old.expires_at_ms(), new.past);
+            }
             self.shared_names.release(held_by(old.value));
             self.lazy_free.take_value(old.value);
             (old.expires_at_ms(), old.field_expiry_ms())
@@ -429,10 +460,13 @@ impl ShardState {
         change: impl FnOnce(&mut Value) -> (R, E),
     ) -> Option<R> {
         let index = self.index(slot_of(key));
-        self.get(key)?;
+        // A shared slot is copied only if it has the key.
+        if Arc::strong_count(&self.slots[index]) > 1 {
+            self.get(key)?;
+        }
         let content = Arc::make_mut(&mut self.slots[index]);
-        self.sizes -= content.sizes();
-        let (result, emptied) = content.edit(key, |item| {
+        let before = content.sizes();
+        let (result, emptied) = content.edit_at(key, self.last.wall_ms(), |item| {
             let (before_ms, modified_at) = (item.view().field_expiry_ms(), item.view().modified_at());
             let held = held_by(item.view().value);
             let (result, edited) = change(&mut item.value);
@@ -448,6 +482,7 @@ impl ShardState {
             }
             (result, item.value.is_empty_collection())
         })?;
+        self.sizes -= before;
         self.sizes += content.sizes();
         if emptied {
             self.remove(key, at);

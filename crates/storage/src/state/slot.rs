@@ -125,33 +125,43 @@ impl SlotState {
 
     /// Stores an item. Returns whether the key is new.
     pub fn put(&mut self, key: &[u8], item: Item) -> bool {
-        self.replace(key, item.view(), |_| ()).is_none()
+        self.replace(key, &mut item.view(), |_, _| ()).is_none()
     }
 
-    /// Stores an item, and returns the result of `replaced` for the one that it replaces.
+    /// Stores an item. `replaced` first gets the one that it replaces, and may adapt the new one.
     #[inline]
-    pub(super) fn replace<R>(
+    pub(super) fn replace<'a, R>(
         &mut self,
         key: &[u8],
-        item: ItemRef<'_>,
-        replaced: impl FnOnce(ItemRef<'_>) -> R,
+        item: &mut ItemRef<'a>,
+        replaced: impl FnOnce(ItemRef<'_>, &mut ItemRef<'a>) -> R,
     ) -> Option<R> {
         let position = position_of(key);
         let old = self.items.find(position, key).map(|(handle, old)| {
             self.totals.subtract(key, old);
-            (handle, replaced(old))
+            (handle, replaced(old, item))
         });
         let (handle, result) = old.unzip();
-        self.totals.add(key, item);
-        self.items.store(position, key, handle, item);
+        self.totals.add(key, *item);
+        self.items.store(position, key, handle, *item);
         result
     }
 
     /// Changes an item in place; `None` if there is none. The cost of the bookkeeping does not
     /// depend on the item's size.
     pub(crate) fn edit<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Item) -> R) -> Option<R> {
+        self.edit_at(key, 0, change)
+    }
+
+    /// The same, unless the item has expired by this time.
+    pub(super) fn edit_at<R>(
+        &mut self,
+        key: &[u8],
+        now_ms: u64,
+        change: impl FnOnce(&mut Item) -> R,
+    ) -> Option<R> {
         let position = position_of(key);
-        let (handle, old) = self.items.find(position, key)?;
+        let (handle, old) = self.items.find(position, key).filter(|(_, old)| !old.has_expired_by(now_ms))?;
         let mut item = old.to_item();
         self.items.let_go(handle);
         self.totals.subtract(key, item.view());

@@ -27,6 +27,7 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyWrite, StringWrite, Write, WriteScope, single_key};
 use proto::reply::Reply;
+use proto::slots::slot_of;
 use proto::tentative::Dots;
 use storage::state::{Expired, ShardState};
 
@@ -110,7 +111,7 @@ fn apply_to_keys(
         let applied = datatypes::apply_reporting(state, at, write, report);
         if state.len() < len {
             arbitration.keys.put(key, KeyHistory::strongly(at));
-        } else if !was_changed(state, key, at) && counts_as_write(state, key, write, &applied) {
+        } else if !was_stored(state, key, at, &applied) && counts_as_write(state, key, write, &applied) {
             note_assertion(arbitration, state, key, at, write);
         }
         let mut dots = Dots::NONE;
@@ -258,6 +259,12 @@ fn reveals_presence(write: &Write) -> bool {
 
 fn was_changed(state: &ShardState, key: &[u8], at: Timestamp) -> bool {
     state.get(key).is_some_and(|item| item.version == at)
+}
+
+/// Like `was_changed`, but usually without a lookup. An absent key reports its slot's newest
+/// deletion as its version.
+fn was_stored(state: &ShardState, key: &[u8], at: Timestamp, applied: &Applied) -> bool {
+    applied.version == at && (state.newest_deletion(slot_of(key)) != at || was_changed(state, key, at))
 }
 
 /// Applies a multi-key or blind write. A key's new content can come from any of the other keys, so
