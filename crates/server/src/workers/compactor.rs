@@ -23,8 +23,9 @@ const STEP_BYTES: usize = 1024 * 1024;
 const STEP_INTERVAL: Duration = Duration::from_millis(3);
 /// The memory that a node needs beyond its data and a tenth of that.
 const OVERHEAD_BYTES: u64 = 32 * MIB;
-/// The time between two passes, if data was deleted, and if only the unused memory has grown.
-const REST_AFTER_DELETIONS: Duration = Duration::from_secs(3);
+/// The time between two passes, if data was deleted or has stopped growing, and if only the unused
+/// memory has grown.
+const REST_AFTER_CHANGES: Duration = Duration::from_secs(3);
 const REST: Duration = Duration::from_secs(60);
 /// Freeing a block of this size frees an allocator page, which makes the allocator check the
 /// others.
@@ -48,6 +49,9 @@ struct Trigger {
     most_data_bytes: u64,
     /// The least unused memory since then.
     least_unused_bytes: u64,
+    /// The data when it began, and at the last check.
+    first_data_bytes: u64,
+    last_data_bytes: u64,
     last_pass_ended: Option<Mono>,
 }
 
@@ -60,10 +64,16 @@ impl Trigger {
         let has_rested = |rest: Duration| self.last_pass_ended.is_none_or(|ended| now - ended >= rest);
         let has_shrunk = self.most_data_bytes - data_bytes >= (data_bytes / 16).max(4 * MIB);
         let has_spread = unused_bytes - self.least_unused_bytes >= (data_bytes / 8).max(OVERHEAD_BYTES);
+        // Values that grow leave their smaller blocks behind.
+        let is_steady = std::mem::replace(&mut self.last_data_bytes, data_bytes) == data_bytes;
+        let has_grown =
+            is_steady && data_bytes.saturating_sub(self.first_data_bytes) >= (data_bytes / 16).max(4 * MIB);
+        let has_changed = has_shrunk || has_spread && has_grown;
         let is_due = unused_bytes > data_bytes / 10 + OVERHEAD_BYTES
-            && (has_shrunk && has_rested(REST_AFTER_DELETIONS) || has_spread && has_rested(REST));
+            && (has_changed && has_rested(REST_AFTER_CHANGES) || has_spread && has_rested(REST));
         if is_due {
             (self.most_data_bytes, self.least_unused_bytes) = (data_bytes, unused_bytes);
+            self.first_data_bytes = data_bytes;
         }
         is_due
     }
@@ -147,6 +157,12 @@ mod tests {
     fn a_pass_follows_the_last_deletions() {
         let data = [1_000, 700, 400, 100].into_iter().chain([100; 100]);
         assert_eq!(passes_during(data.map(|data| (1_050, data))), [1, 4]);
+    }
+
+    #[test]
+    fn a_pass_follows_the_end_of_growth_that_has_left_gaps() {
+        let data = (0..100).map(|second| 100 + 10 * second.min(20));
+        assert_eq!(passes_during(data.map(|data| (2 * data, data))), [0, 21]);
     }
 
     #[test]
