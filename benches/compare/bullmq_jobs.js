@@ -1,7 +1,8 @@
-// Runs empty jobs through one BullMQ queue: node bullmq_jobs.js SECONDS DATABASE PORT...
+// Runs empty jobs through one BullMQ queue: node bullmq_jobs.js SECONDS WAITING DATABASE PORT...
 //
 // Each producer adds a job and waits until a worker has completed it. There are twice as many
 // producers as the workers have slots, so the workers stay busy and the queue stays short.
+// With WAITING jobs in the queue, which later runs share, any completed job lets a producer continue.
 // Prints `begin` and `end` around the measured time, and then the results as JSON.
 'use strict';
 const { setTimeout: sleep } = require('node:timers/promises');
@@ -10,10 +11,11 @@ const { Queue, Worker } = require('bullmq');
 const WORKERS = 3;
 const CONCURRENCY = 16;
 const PRODUCERS = 2 * WORKERS * CONCURRENCY;
+const BULK = 1000;
 const DRAIN_MS = 30_000;
 
-async function main(seconds, db, ...ports) {
-  const name = `bench-${process.pid}-${Date.now()}`;
+async function main(seconds, waiting, db, ...ports) {
+  const name = waiting ? 'backlog' : `bench-${process.pid}-${Date.now()}`;
   const times = [];
   const errors = {};
   const pending = new Map();
@@ -29,10 +31,21 @@ async function main(seconds, db, ...ports) {
   const workers = [];
   for (let index = 0; index < WORKERS; index += 1) {
     queues.push(new Queue(name, { connection: connection(WORKERS + index) }).on('error', failed));
+  }
+  const data = (id) => ({ id, text: 'x'.repeat(100) });
+  for (let missing = waiting - await queues[0].getWaitingCount(); missing > 0; missing -= BULK) {
+    const job = { name: 'job', data: data(-1), opts: { removeOnComplete: true } };
+    await queues[0].addBulk(Array(Math.min(missing, BULK)).fill(job));
+  }
+  for (let index = 0; index < WORKERS; index += 1) {
     const options = { connection: connection(index), concurrency: CONCURRENCY };
     const worker = new Worker(name, async () => {}, options);
     worker.on('error', failed).on('failed', (_, error) => failed(error));
-    worker.on('completed', (job) => pending.get(job.data.id)?.());
+    worker.on('completed', (job) => {
+      const id = waiting ? pending.keys().next().value : job.data.id;
+      pending.get(id)?.();
+      pending.delete(id);
+    });
     workers.push(worker);
   }
   await Promise.all([...queues, ...workers].map((client) => client.waitUntilReady()));
@@ -43,7 +56,7 @@ async function main(seconds, db, ...ports) {
       const begun = performance.now();
       const completed = new Promise((resolve) => { pending.set(id, resolve); });
       try {
-        await queue.add('job', { id, text: 'x'.repeat(100) }, { removeOnComplete: true });
+        await queue.add('job', data(id), { removeOnComplete: true });
         await completed;
         if (phase === 'measure') times.push((performance.now() - begun) / 1000);
       } catch (error) {
@@ -64,6 +77,7 @@ async function main(seconds, db, ...ports) {
   console.log('end');
   await Promise.race([Promise.all(producers), sleep(DRAIN_MS)]);
   pending.forEach(() => count('not completed'));
+  await Promise.all(workers.map((worker) => worker.close()));
   const results = JSON.stringify({ seconds: measured, times_s: times, errors });
   process.stdout.write(`${results}\n`, () => process.exit(0));
 }

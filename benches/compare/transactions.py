@@ -6,6 +6,7 @@ All stores stay up and take turns in each row.
 
 import json
 import os
+import random
 import shutil
 import subprocess
 import sys
@@ -31,6 +32,8 @@ NODE_MODULES = HERE.parents[1] / "target/gate/applications/node/node_modules"
 SHARDS = 32
 STORES = ["db0", "standalone", "db1", "one-shard", "redis"]
 ALL_LOADS = [*LOADS, "bullmq", "beside", *BULK]
+# The jobs that wait in the queue. Adding them takes minutes, so `bullmq-backlog` is not a default.
+BULLMQ = {"bullmq": 0, "bullmq-backlog": 200_000}
 BESIDE = ["set", "multi2", "multi10", "limiter", "queue"]
 
 # For each run, the tally of each load.
@@ -49,22 +52,22 @@ def add_arguments(parser: ArgumentParser) -> None:
     add(
         "--loads",
         nargs="+",
-        choices=[*ALL_LOADS, "bulk"],
+        choices=[*ALL_LOADS, "bulk", "bullmq-backlog"],
         default=ALL_LOADS,
         metavar="LOAD",
-        help=f"default: all of {', '.join(ALL_LOADS)}; `bulk` selects every bulk load",
+        help=f"default: all of {', '.join(ALL_LOADS)}; `bulk` selects every bulk load, and `bullmq-backlog` has 200,000 waiting jobs",
     )
     add("--clients", nargs="+", type=int, default=[1, 16, 64], help="default: 1 16 64")
     add("--bulk-clients", nargs="+", type=int, default=[1, 4], help="default: 1 4")
     add("--depth", type=int, default=1000, help="writes in a pipeline of a bulk load")
-    add("--nodes", nargs="+", type=int, default=[3], help="cluster sizes; default: 3")
+    add("--nodes", nargs="+", type=int, default=[3], help="cluster sizes, also of `regions`; default: 3")
     add("--seconds", type=float, default=2.0, help="how long each load counts")
 
 
 def transactions(options: Namespace) -> str | None:
     """Prints the tables. Returns an error message if a request failed."""
     loads = [name for given in options.loads for name in (BULK if given == "bulk" else [given])]
-    if "bullmq" in loads and not has_bullmq():
+    if BULLMQ.keys() & loads and not has_bullmq():
         message = "cannot find Node.js and BullMQ: see docs/reference/benchmarks.md"
         if options.loads is not ALL_LOADS:
             raise SystemExit(message)
@@ -137,7 +140,10 @@ class Comparison:
 
     def in_turns(self, measure: Callable[[Target], list[Tally]]) -> dict[str, Runs]:
         results: dict[str, Runs] = {who: [] for who in self.targets}
-        for _, (who, target) in product(range(self.options.runs), self.targets.items()):
+        seeds = [random.random() for _ in range(self.options.runs)]
+        for seed, (who, target) in product(seeds, self.targets.items()):
+            # A load's cost depends on the shards of its keys, so all targets get the same ones.
+            random.seed(seed)
             results[who].append(measure(target))
             for tally in results[who][-1]:
                 self.errors.update({f"{who}, {kind}": n for kind, n in tally.errors.items()})
@@ -162,13 +168,13 @@ class Comparison:
     def throughput(self, loads: list[str]) -> None:
         def rows() -> Iterator[list[str]]:
             for name in loads:
-                if name == "bullmq":
-                    yield self.row("bullmq, 3 × 16", partial(bullmq, self.seconds))
+                if name in BULLMQ:
+                    yield self.row(f"{name}, 3 × 16", partial(bullmq, self.seconds, BULLMQ[name]))
                 for count in self.options.clients if name in LOADS else []:
                     measure = partial(self.generate, [(LOADS[name], count)])
                     yield self.row(f"{name}, {count}", measure)
 
-        if set(loads) & {*LOADS, "bullmq"}:
+        if set(loads) & {*LOADS, *BULLMQ}:
             table(["load, clients", *self.columns], rows())
 
     def bystanders(self) -> None:
@@ -240,9 +246,9 @@ def has_bullmq() -> bool:
     return done.returncode == 0
 
 
-def bullmq(seconds: float, target: Target) -> list[Tally]:
+def bullmq(seconds: float, waiting: int, target: Target) -> list[Tally]:
     """One run of bullmq_jobs.js. An operation is a job, from `add` to its completion."""
-    arguments = map(str, [HERE / "bullmq_jobs.js", seconds, target.database, *target.ports])
+    arguments = map(str, [HERE / "bullmq_jobs.js", seconds, waiting, target.database, *target.ports])
     command, environment = ["node", *arguments], node_environment()
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as process:
         try:
