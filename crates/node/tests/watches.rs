@@ -16,7 +16,7 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::stream_id::StreamId;
-use proto::watch::{Follower, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position};
+use proto::watch::{Follower, PullKind, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -284,6 +284,26 @@ fn idle_prefixes_share_one_pull_for_each_shard() {
     }
     assert!((1..60).contains(&pulls.get()), "{} pulls", pulls.get());
     assert!(!cluster.answers.contains_key(&(0, requests[8])));
+}
+
+#[test]
+fn a_sleeping_watch_gets_a_small_change_without_another_pull() {
+    for (value, needs_pull) in [("v".to_owned(), false), ("v".repeat(10_000), true)] {
+        let mut cluster = Cluster::new(3, 1).upgraded();
+        let waiting: Vec<u64> =
+            (0..3).map(|at| send(&mut cluster, at, "XREAD BLOCK 0 STREAMS __changes__:k $")).collect();
+        cluster.pass(3_000);
+        let is_page = |kind| matches!(kind, PullKind::Page { .. });
+        cluster.lost =
+            Some(Box::new(move |it| matches!(it, Message::Pull { pull, .. } if is_page(pull.kind))));
+        cluster.call(1, &format!("SET k {value}"));
+        cluster.pass(100);
+        assert_eq!((0..3).all(|at| cluster.answers.contains_key(&(at, waiting[at]))), !needs_pull);
+        cluster.lost = None;
+        for (at, request) in waiting.into_iter().enumerate() {
+            assert_eq!(entries(cluster.reply_to(at, request)).1, [format!("k set string {value}")]);
+        }
+    }
 }
 
 #[test]

@@ -227,9 +227,28 @@ impl Feed {
         }
     }
 
-    /// Lets the feed pull from a shard again. Returns whether it slept there.
-    pub(super) fn wake(&mut self, group: GroupId, lookouts: &mut Lookouts) -> bool {
-        self.shards.get_mut(&group).is_some_and(|shard| shard.wake(group, lookouts))
+    /// Lets the feed pull from a shard again. Returns whether it slept there. If the lookout has
+    /// brought changes, they are all that the shard has up to their time.
+    pub(super) fn wake(
+        &mut self,
+        group: GroupId,
+        (changes, up_to): (&[StoredChange], Timestamp),
+        lookouts: &mut Lookouts,
+    ) -> bool {
+        let Some(shard) = self.shards.get_mut(&group) else { return false };
+        let Some(until) = shard.sleeps_until() else { return false };
+        shard.wake(group, lookouts);
+        if !changes.is_empty() && up_to <= until {
+            let after = shard.reached.max(self.from);
+            let own = changes.iter().filter(|change| change.at > after && self.scope.contains(&change.key));
+            shard.pending.extend(own.cloned());
+            shard.reached = shard.reached.max(up_to);
+            self.pending_bytes += shard.pending.iter().map(StoredChange::weight_bytes).sum::<usize>();
+            if let Some(last) = shard.pending.back() {
+                (self.wanted, shard.activity) = (self.wanted.max(last.at), Activity::Busy);
+            }
+        }
+        true
     }
 
     /// Wakes it in the shards whose recordings are due for renewal. Returns their number.

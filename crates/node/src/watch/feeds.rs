@@ -13,7 +13,7 @@ use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::limits::{MAX_STARTING_WATCH_PULLS, MAX_WATCH_BUFFER_BYTES};
 use proto::time::Mono;
-use proto::watch::{Page, Scope};
+use proto::watch::{Page, Scope, StoredChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
@@ -106,6 +106,7 @@ impl Feeds {
         group: GroupId,
         (after, up_to): (Timestamp, Timestamp),
         keys: Option<&[Bytes]>,
+        changes: &[StoredChange],
     ) {
         if !self.lookouts.awaits(group, after) {
             return;
@@ -116,7 +117,11 @@ impl Feeds {
             None => self.all.keys().copied().collect(),
         };
         for number in numbers {
-            if self.all.get_mut(&number).is_some_and(|feed| feed.wake(group, &mut self.lookouts)) {
+            if self
+                .all
+                .get_mut(&number)
+                .is_some_and(|feed| feed.wake(group, (changes, up_to), &mut self.lookouts))
+            {
                 self.dirty.insert(number);
             }
         }

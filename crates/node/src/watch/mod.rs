@@ -189,8 +189,8 @@ impl Watches {
                     Page { after, skip: 0, up_to, changes, renewed_ms: None },
                 );
             }
-            Pulled::Keys { after, up_to, keys } => {
-                self.feeds.receive_keys(group, (after, up_to), keys.as_deref())
+            Pulled::Keys { after, up_to, keys, changes } => {
+                self.feeds.receive_keys(group, (after, up_to), keys.as_deref(), &changes)
             }
             Pulled::TooOld { complete_after } => {
                 let position = self.feeds.get(number).and_then(|feed| feed.position_in(group));

@@ -133,6 +133,8 @@ pub enum Pulled {
         up_to: Timestamp,
         /// `None` if the leader cannot list them.
         keys: Option<Vec<Bytes>>,
+        /// All their changes, if those are small and no key is locked. Otherwise none.
+        changes: Vec<StoredChange>,
     },
 }
 
@@ -143,7 +145,10 @@ impl Pulled {
             Pulled::Changes { changes, .. } | Pulled::Page(Page { changes, .. }) => {
                 changes.iter().map(StoredChange::weight_bytes).sum()
             }
-            Pulled::Keys { keys, .. } => keys.iter().flatten().map(|key| 4 + key.len()).sum(),
+            Pulled::Keys { keys, changes, .. } => {
+                let keys = keys.iter().flatten().map(|key| 4 + key.len());
+                keys.chain(changes.iter().map(StoredChange::weight_bytes)).sum()
+            }
             Pulled::Present { .. } | Pulled::TooOld { .. } => 0,
         }
     }

@@ -198,7 +198,9 @@ impl HeldPull {
                 let is_quiet = keys.as_ref().is_some_and(Vec::is_empty);
                 return (is_ready || !is_quiet).then(|| {
                     let keys = keys.and_then(|keys| reply::with_locked_keys(shard, keys));
-                    Pulled::Keys { after, up_to, keys }
+                    let changes =
+                        if keys.is_some() { reply::attached(shard, after, up_to) } else { Vec::new() };
+                    Pulled::Keys { after, up_to, keys, changes }
                 });
             }
             PullKind::Changes { after, max_bytes, .. } => (after, None, max_bytes),

@@ -9,6 +9,8 @@ use proto::watch::StoredChange;
 
 /// The size after which a list of keys ends with its commit time.
 const KEYS_BYTES: usize = 256 * 1024;
+/// The most changes that accompany it. Other workers may watch their keys, so this is small.
+const ATTACHED_BYTES: usize = 8 * 1024;
 /// The part of a change's weight that a message does not have.
 const MEMORY_ONLY_BYTES: usize = 160;
 
@@ -51,6 +53,19 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
         keys.push(change.key.clone());
     }
     (up_to, Some(keys))
+}
+
+/// The changes of the keys from [`changed_keys`], which save a sleeping feed a round trip. There
+/// are none if they are large, or if a lock may add another.
+pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp) -> Vec<StoredChange> {
+    let Some(history) = shard.history.as_deref().filter(|_| shard.batches.prepared().is_none()) else {
+        return Vec::new();
+    };
+    let changes = || history.after(after).take_while(|change| change.at <= up_to);
+    let add = |bytes: usize, change: &StoredChange| {
+        Some(bytes + change.weight_bytes()).filter(|it| *it <= ATTACHED_BYTES)
+    };
+    if changes().try_fold(0, add).is_some() { changes().cloned().collect() } else { Vec::new() }
 }
 
 /// Adds the recorded keys that are locked. Such a key may still get a change with a time that the
