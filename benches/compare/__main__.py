@@ -34,6 +34,7 @@ from overload import overload
 from partitions import SHAPES, partitions
 from profiling import profile
 from recovery import recovery
+from regions import regions
 from shapes import add_shape_arguments
 from transactions import add_arguments, transactions
 from watches import watches
@@ -117,9 +118,9 @@ def cores(options):
 def main():
     questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, memory, cpu, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
-    questions |= {"profile": profile, "partitions": partitions}
+    questions |= {"profile": profile, "partitions": partitions, "regions": regions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
-    parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` (needs root)")
+    parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` and `regions` (need root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
     parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `cpu`, `failover` and `profile`; may be repeated")

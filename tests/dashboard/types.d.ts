@@ -66,6 +66,9 @@ interface Member {
   replicas: number;
   leaving: string;
   zone: string | null;
+  region: string | null;
+  may_vote: boolean;
+  round_trip: { min_us: number } | null;
   clock_ahead_ms: number | null;
 }
 

@@ -22,6 +22,9 @@ class Case:
     workers: int
     is_far: bool = False
     has_shops: bool = False
+    # The region of each node, and how many of the last nodes join after the bootstrap.
+    regions: tuple[str, ...] = ()
+    joiners: int = 0
     memory_limit_bytes: int = 32 * MIB
     deletions: int = 0
     cache_entries: int = 0
@@ -33,7 +36,8 @@ class Case:
     def __str__(self) -> str:
         links = "far" if self.is_far else "near"
         limit = self.memory_limit_bytes // MIB
-        return f"{self.nodes} nodes, {self.workers} worker(s), {links} links, {limit} MiB, one node {self.fault.value}"
+        victims = "every shop" if self.joiners else "one node"
+        return f"{self.nodes} nodes, {self.workers} worker(s), {links} links, {limit} MiB, {victims} {self.fault.value}"
 
 
 CASES = [
@@ -48,4 +52,5 @@ CASES = [
     Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
     Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),
     Case("cache", Fault.CUT_OFF, nodes=3, workers=1, memory_limit_bytes=16 * MIB, cache_entries=40_000),
+    Case("head-office", Fault.CUT_OFF, nodes=9, workers=1, is_far=True, regions=("office",) * 3 + tuple("abcdee"), joiners=6),
 ]

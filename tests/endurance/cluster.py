@@ -16,6 +16,7 @@ from typing import Any
 from cases import Case, Fault
 from network import Host, Network
 from resp import REPLY_TIMEOUT_S, Connection
+from waiting import wait_until
 
 RESP_PORT, HTTP_PORT, PEER_PORT = 7001, 7101, 7201
 SLOTS = 16384
@@ -89,21 +90,34 @@ class Cluster:
     """`stack` kills the nodes and removes their network."""
 
     def __init__(self, stack: ExitStack, binary: Path, directory: Path, case: Case) -> None:
-        self.network = Network(stack, case.nodes, case.is_far)
+        self.network = Network(stack, case.nodes, case.is_far, case.regions)
+        initial = self.network.hosts[: case.nodes - case.joiners]
         options = {
             "resp-port": RESP_PORT,
             "http-port": HTTP_PORT,
             "peer-port": PEER_PORT,
-            "bootstrap-expect": case.nodes,
-            "join": ",".join(f"{host.address}:{PEER_PORT}" for host in self.network.hosts),
+            "join": ",".join(f"{host.address}:{PEER_PORT}" for host in initial),
             "cores": case.workers,
             "memory-limit": case.memory_limit_bytes,
         }
         command = [str(binary), "start", *(f"--{name}={value}" for name, value in options.items())]
         self.nodes: list[Node] = []
         for host in self.network.hosts:
-            self.nodes.append(Node(host, command, directory))
+            flags = [f"--bootstrap-expect={len(initial)}"] if host in initial else []
+            flags += [f"--region={case.regions[host.number - 1]}"] if case.regions else []
+            if host.number == len(initial) + 1:
+                wait_until("the initial nodes", lambda: all(node.status()["ready"] for node in self.nodes))
+            self.nodes.append(Node(host, command + flags, directory))
             stack.callback(self.nodes[-1].kill)
+
+    def configure(self, *settings: str) -> None:
+        """Changes cluster settings, as soon as the first node accepts them."""
+
+        def is_accepted() -> bool:
+            with closing(self.nodes[0].connect()) as connection:
+                return not connection.call("QUARTET", "SETTINGS", *settings).is_error
+
+        wait_until(f"the settings {settings}", is_accepted)
 
     def sequencer(self) -> Node:
         """The leader of shard 0."""

@@ -35,11 +35,11 @@ EXPECTED_FAILURES: list[ExpectedFailure] = [
     ExpectedFailure(
         "a causal session at a node without a replica depends on a write that only the failed node has",
         r"carts at the majority: (BEHIND|UNKNOWN) during the outage",
-        sometimes=lambda case: case.nodes > 3,
+        sometimes=lambda case: case.nodes > 3 and not case.regions,
     ),
     ExpectedFailure(
         "an isolated node that lacks shards has no stable reads, so causal sessions get ahead of some",
         r"carts at the victim: (BEHIND|UNKNOWN) (during the outage|after the return)",
-        sometimes=lambda case: case.nodes > 3 and case.fault is Fault.CUT_OFF,
+        sometimes=lambda case: case.nodes > 3 and not case.regions and case.fault is Fault.CUT_OFF,
     ),
 ]

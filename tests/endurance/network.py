@@ -12,7 +12,7 @@ import os
 import struct
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import asdict
@@ -25,8 +25,9 @@ T = TypeVar("T")
 CLONE_NEWNET = 0x40000000
 TUNSETIFF = 0x400454CA
 IFF_TUN_WITHOUT_HEADER = 0x1001
-# Far links join three regions. The hosts take turns, so the third region always has only one.
+# Far links join regions. By default the hosts take turns among three, so the third has only one.
 ROUND_TRIPS_MS = {(0, 1): 70, (0, 2): 150, (1, 2): 230}
+OTHER_ROUND_TRIP_MS = 70
 FAR_BITS_PER_S = 20e6
 FARTHEST_HOST = 3
 
@@ -34,10 +35,10 @@ FARTHEST_HOST = 3
 class Host:
     """Has a thread in its namespace. Sockets and processes that this thread creates stay there."""
 
-    def __init__(self, stack: ExitStack, number: int) -> None:
+    def __init__(self, stack: ExitStack, number: int, region: int) -> None:
         self.number = number
         self.address = f"10.54.0.{number}"
-        self.region = (number - 1) % 3
+        self.region = region
         self.thread = stack.enter_context(ThreadPoolExecutor(1))
         self.device = self.inside(self.create)
         stack.callback(os.close, self.device)
@@ -61,19 +62,23 @@ class Host:
         return device
 
 
+def round_trip_ms(one: int, other: int) -> int:
+    """Between two regions."""
+    return 0 if one == other else ROUND_TRIPS_MS.get((min(one, other), max(one, other)), OTHER_ROUND_TRIP_MS)
+
+
 def route(source: Host, target: Host, is_far: bool) -> relay.Route:
-    regions = (min(source.region, target.region), max(source.region, target.region))
-    round_trip_ms = ROUND_TRIPS_MS.get(regions, 0) if is_far else 0
-    rate = FAR_BITS_PER_S if round_trip_ms else None
-    return relay.Route(source.number, target.number, source.device, target.device, round_trip_ms / 2000, rate)
+    delay_s = round_trip_ms(source.region, target.region) / 2000 if is_far else 0
+    return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if delay_s else None)
 
 
 class Network:
-    """Hosts are numbered from 1."""
+    """Hosts are numbered from 1. `regions` has the name of each one's region, if they have names."""
 
-    def __init__(self, stack: ExitStack, hosts: int, is_far: bool) -> None:
-        self.hosts = [Host(stack, number) for number in range(1, hosts + 1)]
-        self.cut_off: list[int] = []
+    def __init__(self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = ()) -> None:
+        numbers = [list(dict.fromkeys(regions)).index(name) for name in regions] or [index % 3 for index in range(hosts)]
+        self.hosts = [Host(stack, number, region) for number, region in enumerate(numbers, 1)]
+        self.cut_off: list[list[int]] = []
         routes = [asdict(route(source, target, is_far)) for source, target in itertools.permutations(self.hosts, 2)]
         self.relay = stack.enter_context(
             subprocess.Popen(
@@ -87,11 +92,23 @@ class Network:
 
     def isolate(self, *hosts: Host) -> None:
         """Silently drops all packets of these hosts, and of no others."""
-        self.cut_off = [host.number for host in hosts]
-        self.carried_bytes()
+        self.cut_off = [[host.number] for host in hosts]
+        self.exchange()
+
+    def isolate_regions(self, *regions: int) -> None:
+        """Silently drops the packets that enter or leave these regions, and no others."""
+        self.cut_off = [[host.number for host in self.hosts if host.region == region] for region in regions]
+        self.exchange()
 
     def carried_bytes(self) -> int:
         """Includes the headers of TCP and IP."""
+        return self.exchange()[0]
+
+    def far_bytes(self) -> int:
+        """The same between regions."""
+        return self.exchange()[1]
+
+    def exchange(self) -> list[int]:
         assert self.relay.stdin and self.relay.stdout
         print(json.dumps(self.cut_off), file=self.relay.stdin, flush=True)
-        return int(self.relay.stdout.readline())
+        return [int(count) for count in self.relay.stdout.readline().split()]

@@ -1,8 +1,9 @@
 """Carries IP packets between TUN devices, with a delay and a rate for each direction.
 
 It runs as a process of its own, so that the test's threads do not delay packets. Its argument is a
-JSON list with one route per direction. Each line on stdin is a JSON list of the hosts that are cut
-off from now on, and gets the number of bytes carried so far as its reply. It exits with its stdin.
+JSON list with one route per direction. Each line on stdin is a JSON list of the groups of hosts that
+are cut off from now on. Its reply is the number of bytes carried so far, in all and on far links.
+It exits with its stdin.
 """
 
 import heapq
@@ -37,8 +38,8 @@ class Route:
 class Relay:
     def __init__(self, routes: list[Route]) -> None:
         self.routes = {(route.source_device, route.target): route for route in routes}
-        self.cut_off: set[int] = set()
-        self.carried_bytes = 0
+        self.group_of: dict[int, int] = {}
+        self.carried_bytes = self.far_bytes = 0
         # The arrival time, a number that keeps the order, the device and the packet.
         self.in_flight: list[tuple[float, int, int, bytes]] = []
         self.numbers = itertools.count()
@@ -47,10 +48,11 @@ class Relay:
         is_ipv4 = packet[0] >> 4 == 4
         route = self.routes.get((device, packet[19])) if is_ipv4 else None
         now = time.monotonic()
-        if route is None or self.cut_off & {route.source, route.target} or route.busy_until > now + LONGEST_WAIT_S:
+        if route is None or self.group_of.get(route.source) != self.group_of.get(route.target) or route.busy_until > now + LONGEST_WAIT_S:
             return
         route.busy_until = max(now, route.busy_until) + (8 * len(packet) / route.bits_per_s if route.bits_per_s else 0)
         self.carried_bytes += len(packet)
+        self.far_bytes += len(packet) if route.delay_s else 0
         heapq.heappush(self.in_flight, (route.busy_until + route.delay_s, next(self.numbers), route.target_device, packet))
 
     def run(self) -> None:
@@ -63,8 +65,8 @@ class Relay:
                         for _ in range(PACKETS_PER_TURN):
                             self.accept(ready, os.read(ready, MTU))
                 elif line := sys.stdin.readline():
-                    self.cut_off = set(json.loads(line))
-                    print(self.carried_bytes, flush=True)
+                    self.group_of = {host: number for number, group in enumerate(json.loads(line)) for host in group}
+                    print(self.carried_bytes, self.far_bytes, flush=True)
                 else:
                     return
             while self.in_flight and self.in_flight[0][0] <= time.monotonic():

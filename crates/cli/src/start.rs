@@ -111,6 +111,8 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.audit_log.clone_from(&arguments.audit_log);
     config.audit_log_bytes = arguments.audit_log_size.unwrap_or(config.audit_log_bytes);
     config.zone.clone_from(&arguments.zone);
+    config.region.clone_from(&arguments.region);
+    config.simulated_distances.clone_from(&arguments.simulate_distance);
     config.memory_limit_bytes = arguments.memory_limit;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;

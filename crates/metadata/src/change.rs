@@ -10,8 +10,8 @@ use crate::users::UserChange;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId};
 use proto::limits::{
-    MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES, MAX_SETTINGS, MAX_USERS,
-    MAX_USERS_BYTES, MAX_ZONE_BYTES,
+    MAX_NODES, MAX_REGION_BYTES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES, MAX_SETTINGS,
+    MAX_USERS, MAX_USERS_BYTES, MAX_ZONE_BYTES,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -105,6 +105,13 @@ pub enum Change {
     Users(UserChange),
     /// Changes several settings in one step.
     Settings(Vec<(String, String)>),
+    /// Sets a node's region. An empty name removes it. Needs `Versions::REGIONS`.
+    Region {
+        /// The node.
+        node: NodeId,
+        /// The name of its region.
+        region: String,
+    },
 }
 
 /// The effect of a change.
@@ -141,6 +148,8 @@ pub enum Rejection {
     Full,
     /// The name of a zone is too long.
     ZoneTooLong,
+    /// The name of a region is invalid.
+    BadRegion,
     /// There is no such group.
     UnknownGroup(GroupId),
     /// The group's configuration is not the expected one, or another change is in progress.
@@ -186,6 +195,10 @@ impl fmt::Display for Rejection {
                 write!(f, "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first")
             }
             Rejection::ZoneTooLong => write!(f, "the zone name exceeds {MAX_ZONE_BYTES} bytes"),
+            Rejection::BadRegion => write!(
+                f,
+                "the name of a region begins with a letter, has at most {MAX_REGION_BYTES} lowercase letters, digits, dots, hyphens or underscores, and is not `auto`"
+            ),
             Rejection::UnknownGroup(group) => write!(f, "there is no group {group}"),
             Rejection::ConfigurationChanged(group) => {
                 write!(f, "the replicas of group {group} have changed or are changing; try again")

@@ -4,12 +4,12 @@
 //!
 //! * Shards are numbered from 0 in slot order.
 //! * Their ranges cover 0 to 16,383 exactly once.
-//! * Every shard has at least one replica, no node twice, and no more than `MAX_REPLICAS`.
+//! * Every shard has at least one replica, and no node twice.
 //!
 //! The map lists the nodes that *should* hold a shard. Consensus decides which of them leads it.
 
 use proto::ids::{NodeId, ShardId, Slot};
-use proto::limits::{MAX_REPLICAS, MAX_SHARDS, SLOT_COUNT};
+use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_SHARDS, SLOT_COUNT};
 use serde::{Deserialize, Serialize};
 
 /// One shard: a range of slots and the nodes that replicate it.
@@ -38,7 +38,6 @@ impl ShardPlacement {
         let new = nodes.iter().filter(|node| !self.replicas.contains(node));
         let new: Vec<NodeId> = new.copied().collect();
         self.replicas.extend(new);
-        self.replicas.truncate(MAX_REPLICAS);
     }
 }
 
@@ -110,7 +109,7 @@ impl ShardMap {
                 ));
             }
             next_slot = placement.last_slot.0 + 1;
-            if placement.replicas.is_empty() || placement.replicas.len() > MAX_REPLICAS {
+            if placement.replicas.is_empty() || placement.replicas.len() > MAX_NODES {
                 return Err(format!("shard {shard} has {} replicas", placement.replicas.len()));
             }
             if placement

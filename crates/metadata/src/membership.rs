@@ -170,8 +170,10 @@ impl MetadataState {
     /// Records a group's nodes in the shard map, if the group is a shard.
     pub(crate) fn place_shard(&mut self, group: GroupId, nodes: &[NodeId]) {
         let at = group.shard().and_then(|shard| usize::try_from(shard.0).ok());
+        let limit = if self.protocol() >= Versions::REGIONS { MAX_NODES } else { MAX_REPLICAS };
         if let Some(place) = at.and_then(|at| self.map.shards.get_mut(at)) {
             place.set_replicas(nodes);
+            place.replicas.truncate(limit);
             self.map.epoch += 1;
         }
     }
@@ -202,7 +204,7 @@ impl MetadataState {
         self.sharing_address(node).any(|other| other > node || has_replicas(other)) && !has_replicas(node)
     }
 
-    /// The number of members that are not replaced. Majorities of members are counted among them.
+    /// The number of members that are not replaced.
     pub fn active_members(&self) -> usize {
         self.members.keys().filter(|node| !self.is_replaced(**node)).count()
     }
@@ -250,6 +252,7 @@ impl MetadataState {
             self.members.remove(&node);
             self.membership.newcomers.remove(&node);
             self.membership.zones.remove(&node);
+            self.regions.forget(node);
             self.membership.draining.remove(&node);
         }
     }

@@ -6,6 +6,7 @@
 //!
 //! Invariant: a hint for a group is only ever replaced by one of a newer term.
 
+use crate::geography::Geography;
 use crate::map::{ShardMap, ShardPlacement};
 use crate::placement::{Placement, ReplicaSet};
 use crate::state::{Member, MetadataState};
@@ -20,6 +21,7 @@ pub struct Routing {
     /// The same map with voters only.
     voting: ShardMap,
     members: BTreeMap<NodeId, Member>,
+    geography: Geography,
     next_node_id: NodeId,
     metadata_replicas: Vec<NodeId>,
     /// For each shard, [`Routing::committed_copies`].
@@ -46,6 +48,7 @@ impl Routing {
             map: state.map.clone(),
             voting: state.voting_map(),
             members: state.members.clone(),
+            geography: state.geography(),
             next_node_id: state.next_node_id,
             metadata_replicas: state.metadata_replicas(),
             committed_copies: committed_copies(state),
@@ -60,6 +63,7 @@ impl Routing {
         self.voting = state.voting_map();
         self.next_node_id = state.next_node_id;
         self.members = state.members.clone();
+        self.geography = state.geography();
         self.metadata_replicas = state.metadata_replicas();
         self.committed_copies = committed_copies(state);
         self.protocol = state.protocol().max(Versions::OURS.oldest);
@@ -93,6 +97,11 @@ impl Routing {
         &self.members
     }
 
+    /// The regions of the nodes, and which of them vote.
+    pub fn geography(&self) -> &Geography {
+        &self.geography
+    }
+
     /// The shard that holds a slot.
     pub fn shard_of(&self, slot: Slot) -> ShardId {
         self.map.shard_of(slot)
@@ -108,6 +117,14 @@ impl Routing {
         match group.shard() {
             None => &self.metadata_replicas,
             Some(shard) => self.map.placement(shard).map_or(&[], |placement| &placement.replicas),
+        }
+    }
+
+    /// The same without the learners of a shard.
+    pub fn voters(&self, group: GroupId) -> &[NodeId] {
+        match group.shard() {
+            None => &self.metadata_replicas,
+            Some(shard) => self.voting.placement(shard).map_or(&[], |placement| &placement.replicas),
         }
     }
 

@@ -1,10 +1,12 @@
 //! The cluster settings that operators change at run time: the number of replicas, the time until a
-//! silent node counts as lost, stable reads, and the size of the history of changes.
+//! silent node counts as lost, stable reads, the size of the history of changes, and the voter
+//! regions.
 //!
 //! All travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
 
 use crate::change::{Change, ChangeOutcome, Rejection};
+use crate::regions;
 use crate::state::MetadataState;
 use proto::limits::{
     MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS,
@@ -21,6 +23,8 @@ pub const REPLACE_AFTER: &str = "replace-after";
 pub const STABLE_READS: &str = "stable-reads";
 /// The size of each shard's history of changes. Stored in bytes.
 pub const WATCH_HISTORY: &str = "watch-history";
+/// The regions that get votes, in the order in which leaders prefer them (`regions`).
+pub const VOTER_REGIONS: &str = "voter-regions";
 
 /// A value of [`STABLE_READS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -79,9 +83,11 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
             None => return Err(format!("{STABLE_READS} must be auto, on or off")),
         },
         WATCH_HISTORY => watch_history(value)?.to_string(),
+        VOTER_REGIONS if value == regions::AUTO => String::new(),
+        VOTER_REGIONS => regions::parse_list(value)?.join(","),
         _ => {
             return Err(format!(
-                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS} and {WATCH_HISTORY}"
+                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS}, {WATCH_HISTORY} and {VOTER_REGIONS}"
             ));
         }
     };
@@ -105,6 +111,20 @@ fn replicas(value: &str) -> Option<u32> {
 }
 
 impl MetadataState {
+    /// Checks whether a setting can be met with the present members. The log does not check this,
+    /// because members come and go afterwards.
+    ///
+    /// # Errors
+    /// Why it cannot, and the remedy.
+    pub fn check_setting(&self, change: &Change) -> Result<(), String> {
+        match change {
+            Change::Setting { name, value } if name == VOTER_REGIONS && !value.is_empty() => {
+                self.check_voter_regions(value)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The time after which a silent node counts as lost, if an operator has set it.
     pub fn replace_after(&self) -> Option<Duration> {
         self.settings.get(REPLACE_AFTER)?.parse().ok().map(Duration::from_millis)

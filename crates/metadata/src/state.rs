@@ -7,12 +7,13 @@
 //!
 //! The state is encoded as version 1 until the first membership change. From then on it is version
 //! 2, which appends [`Membership`]. After the first change of users it is version 3, which also
-//! appends [`Users`].
+//! appends [`Users`]. Once a node has had a region it is version 4, which also appends [`Regions`].
 
 use crate::address::Address;
 use crate::bootstrap::BootstrapSet;
 use crate::map::ShardMap;
 use crate::placement::{Placement, ReplicaSet};
+use crate::regions::Regions;
 use crate::users::Users;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
@@ -32,8 +33,10 @@ pub use crate::change::{Change, ChangeOutcome, Rejection};
 const INITIAL_VERSION: u8 = 1;
 /// The first byte of any other state that has never had users.
 const MEMBERSHIP_VERSION: u8 = 2;
-/// The first byte of a state with users. Higher versions are rejected.
+/// The first byte of a state with users and without regions.
 const USERS_VERSION: u8 = 3;
+/// The first byte of a state with regions. Higher versions are rejected.
+const REGIONS_VERSION: u8 = 4;
 
 /// The setting with the version of the protocol that the cluster uses.
 pub const PROTOCOL_SETTING: &str = "protocol";
@@ -74,6 +77,9 @@ pub struct MetadataState {
     /// The users. They are shared, because the state is copied often.
     #[serde(skip)]
     pub users: Arc<Users>,
+    /// The regions of the nodes.
+    #[serde(skip)]
+    pub regions: Regions,
 }
 
 /// The part of the metadata that changes when nodes and replicas are added or removed.
@@ -179,6 +185,7 @@ impl MetadataState {
             next_node_id: NodeId(nodes.len() as u64 + 1),
             membership: Membership::initial(&members, &map),
             users: Arc::default(),
+            regions: Regions::default(),
             map,
             members,
         }
@@ -221,6 +228,7 @@ impl MetadataState {
             Change::Settings(settings) => self.set_all(settings),
             Change::Admit { newcomer } => self.admit(newcomer),
             Change::Zone { node, zone } => self.set_zone(*node, zone),
+            Change::Region { node, region } => self.set_region(*node, region),
             Change::Move { group, from, voters, learners } => self.begin_move(*group, from, voters, learners),
             Change::CancelMove { group, next } => self.cancel_move(*group, next),
             Change::Configured { group, at, replicas } => self.configured(*group, *at, replicas),
@@ -301,7 +309,9 @@ impl MetadataState {
 
     /// The state's bytes: a version, then `postcard`. Equal states give equal bytes.
     pub fn encode(&self) -> Bytes {
-        if self.users.revision > 0 {
+        if self.regions != Regions::default() {
+            encode(REGIONS_VERSION, &(self, &self.membership, &*self.users, &self.regions))
+        } else if self.users.revision > 0 {
             encode(USERS_VERSION, &(self, &self.membership, &*self.users))
         } else if self.membership != Membership::initial(&self.members, &self.map) {
             encode(MEMBERSHIP_VERSION, &(self, &self.membership))
@@ -312,7 +322,7 @@ impl MetadataState {
 
     /// Decodes a state and checks its invariants. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<MetadataState, DecodeError> {
-        let (version, payload) = versioned(USERS_VERSION, bytes)?;
+        let (version, payload) = versioned(REGIONS_VERSION, bytes)?;
         let Ok((mut state, rest)) = postcard::take_from_bytes::<MetadataState>(payload) else {
             return Err(DecodeError::Damaged);
         };
@@ -326,6 +336,13 @@ impl MetadataState {
                     return Err(DecodeError::Damaged);
                 };
                 state.users = Arc::new(users);
+                membership
+            }
+            Ok((membership, rest)) if version == REGIONS_VERSION => {
+                let Ok(((users, regions), [])) = postcard::take_from_bytes(rest) else {
+                    return Err(DecodeError::Damaged);
+                };
+                (state.users, state.regions) = (Arc::new(users), regions);
                 membership
             }
             _ => return Err(DecodeError::Damaged),
@@ -364,6 +381,9 @@ impl MetadataState {
         }
         if !self.users.is_within_limits() {
             return Err(Rejection::TooManyUsers.to_string());
+        }
+        if !self.regions.is_valid(|node| self.members.contains_key(&node)) {
+            return Err("the regions are invalid".to_owned());
         }
         self.check_membership()
     }
@@ -413,6 +433,7 @@ impl fmt::Debug for MetadataState {
             .field("settings", &self.settings)
             .field("next_node_id", &self.next_node_id)
             .field("membership", &self.membership)
+            .field("regions", &self.regions)
             .finish_non_exhaustive()
     }
 }

@@ -3,4 +3,5 @@
 
 mod impact;
 mod planner;
+mod regions;
 mod stored_forms;

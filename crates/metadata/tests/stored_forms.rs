@@ -170,3 +170,11 @@ fn the_metadata_keeps_version_3_after_the_last_user_is_deleted() {
     assert_eq!(decoded.apply(&creation), ChangeOutcome::Unchanged);
     assert!(decoded.users.by_name.is_empty());
 }
+
+#[test]
+fn the_metadata_with_regions_matches_version_4() {
+    let (mut state, change) = (state(), Change::Region { node: NodeId(2), region: "eu".into() });
+    assert_eq!(Change::decode(&recorded("region", &change.encode())), Ok(change.clone()));
+    assert_eq!(state.apply(&change), ChangeOutcome::Applied);
+    assert_eq!(MetadataState::decode(&recorded("state of version 4", &state.encode())), Ok(state));
+}

@@ -16,6 +16,8 @@
 //!   continues from the newest entry.
 //! * If no majority agrees, the anchor keeps running unchanged.
 //!
+//! Only the clocks of voter regions count. Those of other sites are compared with them.
+//!
 //! Timestamps are in `clock`. Leases depend only on the monotonic clock.
 
 use crate::event::Event;
@@ -267,7 +269,14 @@ impl ClusterTime {
     }
 
     /// Compares the clocks and returns events for any changes. Called with each announcement.
-    pub fn compare_clocks(&mut self, now: Mono, members: usize, newest: Timestamp) -> Vec<Event> {
+    /// `members` is the number of nodes whose clock `counts`.
+    pub fn compare_clocks(
+        &mut self,
+        now: Mono,
+        members: usize,
+        counts: impl Fn(NodeId) -> bool,
+        newest: Timestamp,
+    ) -> Vec<Event> {
         let passed_us = mono_us(now) - mono_us(self.looked);
         self.looked = now;
         self.peers.retain(|_, peer| now - peer.received_at <= READING_TTL);
@@ -279,17 +288,19 @@ impl ClusterTime {
         offsets.sort_unstable();
         // Of two clocks, use the earlier: a key that expires late is less harmful than one that
         // expires early.
-        let median_us = offsets[(offsets.len() - 1) / 2].0;
+        let counted: Vec<_> = offsets.iter().copied().filter(|(.., node)| counts(*node)).collect();
+        let median_us = counted.get(counted.len().saturating_sub(1) / 2).map_or(self.own_us, |clock| clock.0);
         let is_off = |shown_us: i64, error_us: i64| {
             shown_us.abs_diff(median_us) > TOLERANCE_US.saturating_add(error_us) as u64
         };
         let majority = members / 2 + 1;
-        let agreeing = offsets.iter().filter(|(shown_us, error_us, _)| !is_off(*shown_us, *error_us)).count();
+        let agreeing = counted.iter().filter(|(shown_us, error_us, _)| !is_off(*shown_us, *error_us)).count();
         let agrees = agreeing >= majority;
         let mut events = Vec::new();
         if agrees {
             self.follow(median_us, passed_us, newest, &mut events);
         } else {
+            offsets.retain(|(.., node)| counts(*node) || *node == self.me);
             self.follow_without_majority(&offsets, newest);
         }
         if agrees {
@@ -306,7 +317,7 @@ impl ClusterTime {
                 }
             }
         }
-        if self.dispute.observe(offsets.len() >= majority && !agrees, now) {
+        if self.dispute.observe(counted.len() >= majority && !agrees, now) {
             events.push(Event::ClocksDisputed { disputed: self.dispute.is_wrong });
         }
         events
@@ -415,6 +426,8 @@ mod tests {
     /// `delay_ms`.
     struct Nodes {
         members: usize,
+        /// The clocks of this many of the first nodes count.
+        voting: usize,
         delay_ms: u64,
         at_ms: u64,
         /// How far each wall clock is from the true time.
@@ -430,6 +443,7 @@ mod tests {
         fn new(off_ms: &[i64]) -> Nodes {
             let mut nodes = Nodes {
                 members: off_ms.len(),
+                voting: off_ms.len(),
                 delay_ms: 1,
                 at_ms: 0,
                 off_ms: off_ms.to_vec(),
@@ -481,7 +495,12 @@ mod tests {
                     let now = self.now(node);
                     let Some(time) = &mut self.times[node] else { continue };
                     time.adjust(now, self.newest);
-                    let events = time.compare_clocks(now.mono, self.members, self.newest);
+                    let events = time.compare_clocks(
+                        now.mono,
+                        self.voting,
+                        |node| node.0 <= self.voting as u64,
+                        self.newest,
+                    );
                     self.events.extend(events.into_iter().map(|event| (node, event)));
                     for to in (0..self.members).filter(|to| *to != node) {
                         let reading = time.reading_for(NodeId(to as u64 + 1), now.mono);
@@ -525,6 +544,20 @@ mod tests {
     }
 
     #[test]
+    fn the_clocks_of_other_sites_neither_move_the_time_nor_are_needed() {
+        let mut nodes = Nodes::new(&[0; 8]);
+        nodes.voting = 3;
+        nodes.pass(2_000);
+        nodes.off_ms[3..].fill(HOUR_MS);
+        nodes.pass(10_000);
+        assert!((0..8).all(|node| nodes.off(node).abs() <= 50 && nodes.is_wrong(node, 0) == (node >= 3)));
+        nodes.times[3..].fill(None);
+        nodes.off_ms[2] = HOUR_MS;
+        nodes.pass(5_000);
+        assert!(nodes.is_wrong(2, 0) && nodes.off(2).abs() <= 50);
+    }
+
+    #[test]
     fn flapping_clock_stays_wrong_and_is_reported_once() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.pass(2_000);
@@ -560,7 +593,7 @@ mod tests {
         let ahead = Now { wall_ms: (TRUTH_MS + HOUR_MS) as u64, ..at(0) };
         let mut time = ClusterTime::new(NodeId(1), Incarnation(1), ahead);
         assert_eq!(time.adjust(at(100), Timestamp::ZERO).wall_ms, ahead.wall_ms + 100);
-        time.compare_clocks(at(100).mono, 1, Timestamp::ZERO);
+        time.compare_clocks(at(100).mono, 1, |_| true, Timestamp::ZERO);
         assert!(!time.is_known(), "the time returned for this step was an estimate");
         assert_eq!(time.adjust(at(101), Timestamp::ZERO), at(101));
         assert!(time.is_known());
@@ -616,7 +649,7 @@ mod tests {
     fn paused_process_does_not_step_its_time() {
         let at = |ms: u64| Now { mono: Mono(ms * 1_000_000), wall_ms: TRUTH_MS as u64 + ms };
         let mut time = ClusterTime::new(NodeId(1), Incarnation(1), at(0));
-        time.compare_clocks(at(100).mono, 1, Timestamp::ZERO);
+        time.compare_clocks(at(100).mono, 1, |_| true, Timestamp::ZERO);
         let others_went_on = Timestamp::from_wall_ms(at(20_000).wall_ms);
         assert_eq!(time.adjust(at(7_000), others_went_on), at(7_000));
         assert_eq!(time.adjust(at(20_001), others_went_on), at(20_001));

@@ -22,6 +22,9 @@ pub struct Config {
     pub bootstrap_set: BootstrapSet,
     /// This node, with its current addresses.
     pub member: Member,
+    /// The region that this node records in the cluster metadata. An empty name removes it, and
+    /// `None` keeps the recorded one.
+    pub region: Option<String>,
     /// The number of workers, from 1 to `MAX_CORES`.
     pub cores: u8,
     /// The seed for election timeouts and other random choices.
@@ -42,6 +45,8 @@ pub struct Config {
     pub silence: Duration,
     /// How long the set of live nodes must be stable before leaders are rebalanced.
     pub settle: Duration,
+    /// How long a node that has returned must stay before it takes leaders from another region.
+    pub region_settle: Duration,
     /// Whether linearizable reads may use a lease (`docs/internals/consensus.md`, rule 8). The
     /// simulator and the stories turn it off to exercise quorum rounds.
     pub lease: bool,
@@ -110,6 +115,7 @@ impl Config {
             identity,
             bootstrap_set,
             member,
+            region: None,
             cores: 1,
             seed,
             memory_limit_bytes: None,
@@ -120,6 +126,7 @@ impl Config {
             announce_interval: Duration::from_millis(100),
             silence: Duration::from_millis(1_000),
             settle: Duration::from_secs(3),
+            region_settle: Duration::from_secs(30),
             lease: true,
             read_round_timeout: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),

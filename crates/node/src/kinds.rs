@@ -153,5 +153,6 @@ kinds! {
         Resent "resent" = Message::Resent { .. },
         SlowPeers "slow-peers" = Message::SlowPeers { .. },
         ShardWeights "shard-weights" = Message::ShardWeights { .. },
+        Region "region" = Message::Region(_),
     }
 }

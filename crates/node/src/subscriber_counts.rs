@@ -1,7 +1,8 @@
 //! The number of subscribers of each channel and pattern on all nodes.
 //!
 //! A script or transaction cannot wait for a broadcast, so its PUBLISH and PUBSUB use these counts,
-//! of which every worker has a copy. They never decide where a message goes.
+//! of which every worker has a copy. Any PUBLISH uses them for other regions. They never decide
+//! where a message goes.
 //!
 //! A node reports changed counts at once, in numbered messages, and sends empty reports as
 //! heartbeats while it has subscribers. A receiver that finds a gap asks for all counts again, and
@@ -12,7 +13,7 @@ use crate::subscriptions::{counts_reply, matches, of_channel};
 use bytes::Bytes;
 use proto::ids::{Incarnation, NodeId};
 use proto::reply::Reply;
-use proto::subscribers::{CountReport, Subscription, ToSubscribers};
+use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,12 +49,8 @@ impl SubscriberCounts {
     /// The reply that a broadcast of this request would get.
     pub fn reply(&self, request: &ToSubscribers) -> Reply {
         match request {
-            ToSubscribers::Publish(message) if message.is_sharded => {
-                Reply::Int(self.count(&message.channel, true))
-            }
             ToSubscribers::Publish(message) => {
-                let matching = self.patterns().filter(|(pattern, _)| matches(pattern, &message.channel));
-                Reply::Int(self.count(&message.channel, false) + matching.map(|(_, n)| n).sum::<i64>())
+                Reply::Int(self.0.keys().map(|node| self.receivers_at(*node, message)).sum())
             }
             ToSubscribers::Count { channels, is_sharded } => {
                 counts_reply(channels, channels.iter().map(|name| Reply::Int(self.count(name, *is_sharded))))
@@ -68,6 +65,16 @@ impl SubscriberCounts {
             }
             ToSubscribers::Patterns => Reply::Int(self.patterns().collect::<BTreeMap<_, _>>().len() as i64),
         }
+    }
+
+    /// How many clients of a node would receive a message.
+    pub(crate) fn receivers_at(&self, node: NodeId, message: &Publication) -> i64 {
+        let Some(counts) = self.0.get(&node) else { return 0 };
+        let of_name =
+            counts.get(&of_channel(&message.channel, message.is_sharded)).copied().map_or(0, i64::from);
+        let matching =
+            patterns_in(counts).filter(|(it, _)| !message.is_sharded && matches(it, &message.channel));
+        of_name + matching.map(|(_, count)| count).sum::<i64>()
     }
 
     /// How many subscriptions [`SubscriberCounts::reply`] examines.
@@ -85,10 +92,14 @@ impl SubscriberCounts {
     }
 
     fn patterns(&self) -> impl Iterator<Item = (&Bytes, i64)> {
-        let range = || Subscription::Pattern(Bytes::new())..Subscription::ShardChannel(Bytes::new());
-        let all = self.0.values().flat_map(move |counts| counts.range(range()));
-        all.map(|(pattern, count)| (pattern.name(), i64::from(*count)))
+        self.0.values().flat_map(patterns_in)
     }
+}
+
+fn patterns_in(counts: &Counts) -> impl Iterator<Item = (&Bytes, i64)> {
+    let patterns =
+        counts.range(Subscription::Pattern(Bytes::new())..Subscription::ShardChannel(Bytes::new()));
+    patterns.map(|(pattern, count)| (pattern.name(), i64::from(*count)))
 }
 
 /// The reports for one other node.

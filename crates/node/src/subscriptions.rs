@@ -6,7 +6,7 @@
 //! order, each at most once.
 //!
 //! A broadcast completes when all those nodes have replied, or after `REPLY_TIMEOUT` with the
-//! replies received so far.
+//! replies received so far. It does not wait for a node whose reply is assumed.
 
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
@@ -163,31 +163,33 @@ impl Subscriptions {
         receivers
     }
 
-    /// Executes a request here and sends it to `others`. Returns the reply if there are no other
-    /// nodes to wait for.
+    /// Executes a request here and sends it to `others`, each with its assumed reply if it has one.
+    /// Returns the reply if there is no node to wait for.
     pub(crate) fn broadcast(
         &mut self,
         order: ToSubscribers,
         requester: Option<Requester>,
-        others: BTreeSet<NodeId>,
+        others: Vec<(NodeId, Option<Reply>)>,
         (incarnation, now): (Incarnation, Mono),
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
-        let reply = self.execute(&order, outbox, out);
-        if others.is_empty() {
-            return Some(client_reply(&order, merge_replies(vec![reply])));
-        }
+        let (mut replies, mut missing) = (vec![self.execute(&order, outbox, out)], BTreeSet::new());
         self.last += 1;
-        for node in &others {
+        for (node, assumed) in others {
             let step = SubscribersStep::Request(order.clone());
-            outbox.send(*node, Message::Subscribers { incarnation, number: self.last, step });
+            outbox.send(node, Message::Subscribers { incarnation, number: self.last, step });
+            missing.extend(assumed.is_none().then_some(node));
+            replies.extend(assumed);
+        }
+        if missing.is_empty() {
+            return Some(client_reply(&order, merge_replies(replies)));
         }
         let sent = Broadcast {
             order,
             requester,
-            missing: others,
-            replies: vec![reply],
+            missing,
+            replies,
             until: now + REPLY_TIMEOUT + outbox.round_trips().farthest(),
         };
         self.broadcasts.insert(self.last, sent);

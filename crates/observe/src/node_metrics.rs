@@ -183,7 +183,10 @@ fn count(status: &Status, is_counted: impl Fn(&ShardStatus) -> bool) -> u64 {
 }
 
 fn is_under_replicated(status: &Status, shard: &ShardStatus) -> bool {
-    let members = status.nodes.iter().filter(|node| node.leaving != "removed" && node.replaced_by.is_none());
+    let members = status
+        .nodes
+        .iter()
+        .filter(|node| node.may_vote && node.leaving != "removed" && node.replaced_by.is_none());
     let up = status.nodes.iter().filter(|node| matches!(node.state, "up" | "stopping"));
     let voters = up.filter(|node| shard.replicas.contains(&node.id) && !shard.followers.contains(&node.id));
     voters.count() < members.count().min(status.replication_factor as usize)
@@ -225,6 +228,12 @@ struct PeerLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RegionLabels {
+    peer: u64,
+    region: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BuildLabels {
     version: &'static str,
 }
@@ -235,6 +244,7 @@ pub struct NodeMetrics {
     gauges: [Gauge; GAUGES.len()],
     counters: [Counter; COUNTERS.len()],
     peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
+    regions: Family<RegionLabels, Gauge>,
     batches: BatchMetrics,
     disk_state: Family<DiskLabels, Gauge>,
     bookkeeping_bytes: Family<PartLabels, Gauge>,
@@ -267,6 +277,8 @@ impl NodeMetrics {
         for ((name, help, _), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
             r.register(*name, *help, family.clone());
         }
+        let help = "For each member `peer` that has a `region`: 1 if that region votes, and otherwise 0";
+        r.register("peer_region_votes", help, self.regions.clone());
         self.batches.register(r);
         let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
         r.register("disk_state", help, self.disk_state.clone());
@@ -325,6 +337,10 @@ impl NodeMetrics {
         for (peer, link) in status.nodes.iter().filter_map(|node| Some((node.id, node.round_trip?))) {
             self.update_peer(peer, &link);
         }
+        self.regions.clear();
+        for node in &status.nodes {
+            node.region.iter().for_each(|region| self.update_region(node.id, region, node.may_vote));
+        }
         self.batches.update(&stats.batches);
         self.set_disk_state(status.disk);
         self.set_bookkeeping(&status.bookkeeping);
@@ -335,6 +351,12 @@ impl NodeMetrics {
         for ((_, _, read), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
             family.get_or_create(&PeerLabels { peer: peer.0 }).set(read(link));
         }
+    }
+
+    /// Takes the region of a member.
+    pub fn update_region(&self, peer: NodeId, region: &str, votes: bool) {
+        let labels = RegionLabels { peer: peer.0, region: region.to_owned() };
+        self.regions.get_or_create(&labels).set(votes.into());
     }
 
     /// Takes the values of the process.

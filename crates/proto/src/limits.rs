@@ -416,6 +416,8 @@ pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
 pub const MAX_CLUSTER_NAME_BYTES: usize = 64;
 /// The longest name of a zone.
 pub const MAX_ZONE_BYTES: usize = 64;
+/// The longest name of a region.
+pub const MAX_REGION_BYTES: usize = 63;
 
 /// A command that a node relays to another (`QUARTET RELAY`), with one byte for each space.
 pub const MAX_RELAYED_COMMAND_BYTES: usize = MAX_KEY_BYTES + 4 * 1024;

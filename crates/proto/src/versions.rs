@@ -52,6 +52,8 @@ impl Versions {
     pub const LATER_KINDS: u8 = 14;
     /// Leaders report both the memory and the weight of their shards. Before, only the weight.
     pub const SHARD_WEIGHTS: u8 = 14;
+    /// Nodes have regions, and a shard may have more replicas than `MAX_REPLICAS`, with learners.
+    pub const REGIONS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

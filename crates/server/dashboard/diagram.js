@@ -11,7 +11,7 @@ const MAX_MESH_NODES = 12;
 const SILENT_AFTER_MS = 1000;
 
 /** @param {Status} status @param {number} from @param {number} to */
-const isCut = (status, from, to) => status.faults.cuts.some((cut) => cut.from === from && cut.to === to);
+export const isCut = (status, from, to) => status.faults.cuts.some((cut) => cut.from === from && cut.to === to);
 
 /** @param {Status} status @param {number} id */
 export const isIsolated = (status, id) => members().length > 1 &&

@@ -1,7 +1,7 @@
 // The playground's network: injects and heals faults, and shows the key's replicas as they change.
 
 import { asFailure, byOutcome, request } from './api.js';
-import { diagram } from './diagram.js';
+import { diagram, isCut as isDropped } from './diagram.js';
 import { byId, field, h, render } from './dom.js';
 import { Poll } from './poll.js';
 import { newestOf, replicaComparison, standing } from './replicas.js';
@@ -62,9 +62,25 @@ const controls = {
   },
 };
 
+/** A button for each region, if there are several. @param {Status} status */
+function regionButtons(status) {
+  const regions = [...new Set(members().map((node) => node.region))];
+  return regions.length > 1 && h('p.centered', regions.flatMap((region) => {
+    if (!region) return [];
+    const outside = members().filter((node) => node.region !== region);
+    const links = members().filter((node) => node.region === region).flatMap((a) => outside.map((b) => [a.id, b.id]));
+    const isCutOff = links.every(([a, b]) => isDropped(status, a, b));
+    const onclick = () => reporting(async () => {
+      if (isCutOff) for (const link of links) await inject('heal', ...link);
+      else await request('admin/faults', 'POST', { fault: 'isolate', region }).finally(() => statusPoll.refresh());
+    });
+    return [h('button', { type: 'button', onclick }, `${isCutOff ? 'Reconnect' : 'Cut off'} ${region}`), ' '];
+  }));
+}
+
 export function showNetwork() {
   if (!status) return;
-  render(byId('network'), diagram(status, controls),
+  render(byId('network'), diagram(status, controls), regionButtons(status),
     h('p.note.centered', 'Click a link to cut it, or a node to isolate it. Click again to heal.'));
 }
 

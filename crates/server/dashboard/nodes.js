@@ -30,6 +30,14 @@ function usage(own) {
   ];
 }
 
+/** Where a node is. The round trip is from the node that serves the page. @param {Member} node */
+const place = ({ region, may_vote: mayVote, zone, round_trip: roundTrip }) => [
+  region && `region ${region}`,
+  mayVote === false && 'non-voting',
+  zone && `zone ${zone}`,
+  region && roundTrip && `${integer(Math.round(roundTrip.min_us / 1000))} ms away`,
+];
+
 /** @param {Status} status @param {Resources[]} resources */
 export function nodeTable(status, resources) {
   const nodes = members();
@@ -40,7 +48,7 @@ export function nodeTable(status, resources) {
       const own = resources.find((found) => found.node === node.id);
       return [
         [h('strong', `Node ${node.id} `),
-          h('small', [node.id === status.node && 'this node', node.zone && `zone ${node.zone}`].filter(Boolean).join(', ')),
+          h('small', [node.id === status.node && 'this node', ...place(node)].filter(Boolean).join(', ')),
           // A long host name wraps at its dots.
           h('code.below', addressOf(node).split(/(?<=\.)/).map((part) => h('span', part)))],
         condition(node),

@@ -366,12 +366,14 @@ pub fn restore(
 }
 
 /// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
+/// The new cluster has regions of its own.
 fn setting_changes(
     manifest: &Manifest,
     set: &BootstrapSet,
 ) -> Result<(Vec<Change>, MetadataState), ServerError> {
     let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
-    for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
+    let is_restored = |name: &str| ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS].contains(&name);
+    for (name, value) in manifest.settings.iter().filter(|(name, _)| is_restored(name)) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };
         if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
             return Err(ServerError::new(format!("the backup's setting `{name}` is invalid: {why}")));

@@ -78,6 +78,10 @@ pub struct Config {
     pub audit_log_bytes: u64,
     /// This node's failure domain: a machine, rack or building.
     pub zone: Option<String>,
+    /// This node's region. An empty name removes the recorded one.
+    pub region: Option<String>,
+    /// For `dev`: the time that frames take to each of these nodes, in milliseconds.
+    pub simulated_distances: Vec<(u64, u64)>,
     /// Above this limit, writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
     /// The work units of a script, until `CONFIG SET script-budget` changes them.
@@ -160,6 +164,8 @@ impl Config {
             audit_log: None,
             audit_log_bytes: proto::limits::DEFAULT_AUDIT_LOG_BYTES,
             zone: None,
+            region: None,
+            simulated_distances: Vec::new(),
             memory_limit_bytes: None,
             script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,
@@ -324,6 +330,11 @@ impl Config {
         }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
             return reject(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
+        }
+        if let Some(Err(why)) =
+            self.region.as_deref().filter(|it| !it.is_empty()).map(metadata::regions::check_name)
+        {
+            return reject(format!("--region: {why}"));
         }
         for (option, is_set) in [
             ("--old-cluster-secret-file", self.old_secret.is_some()),

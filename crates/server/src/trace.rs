@@ -194,6 +194,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::CausalUse
             | MessageKind::SlowPeers
             | MessageKind::ShardWeights
+            | MessageKind::Region
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

@@ -243,6 +243,12 @@ stories! {
         no_leader_moves_unless_one_node_stands_out
         no_node_is_avoided_before_the_upgrade
     }
+    regions {
+        a_head_office_keeps_all_levels_while_its_shops_are_offline
+        a_silent_region_keeps_its_replicas
+        leaders_follow_the_order_of_the_voter_regions
+        requests_stay_in_their_region
+    }
     snapshots {
         a_follower_behind_a_truncated_log_gets_a_snapshot
         a_lost_piece_of_a_snapshot_is_sent_again

@@ -112,6 +112,8 @@ probes:
 # Where pods carry their machine's topology labels, use
 # "metadata.labels['topology.kubernetes.io/zone']". Empty sets no zone.
 zoneFieldPath: spec.nodeName
+# The region of these pods, for --region. Empty sets none.
+region: ""
 # How strictly pods are spread: DoNotSchedule or ScheduleAnyway.
 spread:
   machines: DoNotSchedule

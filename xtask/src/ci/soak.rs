@@ -247,6 +247,14 @@ fn simulation() -> Vec<Step> {
             commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 10 --aim wan"],
             ..LONG
         },
+        Step {
+            name: "region-seeds",
+            commands: &[
+                BUILD_SIMULATOR,
+                "{target}/soak/sim --from {seed} --minutes 10 --aim regions --short",
+            ],
+            ..LONG
+        },
     ]
 }
 

@@ -66,7 +66,7 @@ fn words(arguments: &Fault) -> Vec<String> {
         FaultAction::Pause => "PAUSE",
     };
     let mut words: Vec<String> = ["QUARTET", "FAULT", action].map(str::to_owned).into();
-    words.extend(arguments.numbers.iter().map(u64::to_string));
+    words.extend(arguments.targets.iter().cloned());
     words.extend(arguments.span.iter().flat_map(|span| ["FOR".to_owned(), span.clone()]));
     words
 }

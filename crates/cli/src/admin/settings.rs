@@ -1,6 +1,6 @@
 //! `settings`: shows or changes the replication factor, the time after which an unreachable node's
-//! replicas are replaced, stable reads, and the history of watches. Also shows the eviction
-//! settings, which CONFIG SET changes.
+//! replicas are replaced, stable reads, the history of watches, and the voter regions. Also shows
+//! the eviction settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -8,7 +8,7 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, WATCH_HISTORY};
+use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -17,15 +17,25 @@ use std::collections::BTreeMap;
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
-    /// A node of the previous release does not have this and the next.
+    /// A node of the previous release does not have this and the next two.
     stable_reads: Option<String>,
     watch_history_bytes: Option<u64>,
+    voter_regions: Option<Vec<String>>,
     #[serde(default)]
     eviction: BTreeMap<String, String>,
 }
 
+impl Current {
+    /// The voter regions as an operator writes them.
+    fn voter_regions(&self) -> Option<String> {
+        let regions = self.voter_regions.as_ref()?;
+        Some(if regions.is_empty() { metadata::regions::AUTO.to_owned() } else { regions.join(",") })
+    }
+}
+
 pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
-    let Settings { replicas, replace_after, stable_reads, watch_history, checks, access } = arguments;
+    let Settings { replicas, replace_after, stable_reads, watch_history, voter_regions, checks, access } =
+        arguments;
     let replace_after_ms = replace_after.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
     let mut now = current(access)?;
     let mut words = vec!["SETTINGS".to_owned()];
@@ -33,6 +43,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     words.extend(replace_after_ms.iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
     words.extend(stable_reads.iter().flat_map(|mode| [STABLE_READS.to_owned(), mode.clone()]));
     words.extend(watch_history.iter().flat_map(|bytes| [WATCH_HISTORY.to_owned(), bytes.to_string()]));
+    words.extend(voter_regions.iter().flat_map(|list| [VOTER_REGIONS.to_owned(), list.clone()]));
     if words.len() > 1 {
         let mut change = AdminRequest::new(&words);
         change.check(access, *checks)?;
@@ -44,7 +55,8 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
             let is_set = replicas.is_none_or(|count| count == now.replicas)
                 && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms)
                 && (stable_reads.is_none() || *stable_reads == now.stable_reads)
-                && (watch_history.is_none() || *watch_history == now.watch_history_bytes);
+                && (watch_history.is_none() || *watch_history == now.watch_history_bytes)
+                && (voter_regions.is_none() || *voter_regions == now.voter_regions());
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
@@ -59,6 +71,9 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     }
     if let Some(bytes) = now.watch_history_bytes {
         output::print(format_args!("{WATCH_HISTORY:<20} {}", size(bytes)))?;
+    }
+    if let Some(list) = now.voter_regions() {
+        output::print(format_args!("{VOTER_REGIONS:<20} {}", proto::printable::escape(&list)))?;
     }
     Ok(Exit::Done)
 }

@@ -65,7 +65,7 @@ pub(crate) enum FaultAction {
     Cut,
     /// Drop messages from the first node to the second
     Oneway,
-    /// Cut all links of a node
+    /// Cut a node or a region from all others
     Isolate,
     /// Add latency in each direction to one link or all links
     Delay,
@@ -78,7 +78,7 @@ pub(crate) enum FaultAction {
 #[derive(Debug, Args)]
 #[command(override_usage = "quartet fault [list] [OPTIONS]
        quartet fault cut|oneway A B [OPTIONS]
-       quartet fault isolate A [OPTIONS]
+       quartet fault isolate A|REGION [OPTIONS]
        quartet fault delay MS [A B] [OPTIONS]
        quartet fault pause A [--for TIME] [OPTIONS]
        quartet fault heal [A B] [OPTIONS]")]
@@ -86,9 +86,9 @@ pub(crate) struct Fault {
     /// Action to perform [default: list]
     #[arg(value_enum)]
     pub(crate) action: Option<FaultAction>,
-    /// Node IDs; for delay, preceded by the latency in milliseconds
+    /// Node IDs; for delay, preceded by the latency in milliseconds; for isolate, also a region
     #[arg(value_name = "NODE")]
-    pub(crate) numbers: Vec<u64>,
+    pub(crate) targets: Vec<String>,
     /// Duration of a pause, such as 500ms or 5s; at most 60s [default: 10s]
     #[arg(long = "for", value_name = "TIME")]
     pub(crate) span: Option<String>,

@@ -3,6 +3,7 @@
 use crate::connect::access::Access;
 use crate::terminal::values::seconds;
 use clap::Args;
+use metadata::regions;
 use proto::limits::MAX_REPLICAS;
 use std::time::Duration;
 
@@ -62,10 +63,19 @@ pub(crate) struct Settings {
     /// Set the size of each shard's history of changes for watches, such as 16mb
     #[arg(long, value_name = "SIZE", value_parser = metadata::settings::watch_history)]
     pub(crate) watch_history: Option<u64>,
+    /// Set the regions that get votes, such as us,eu,ap; leaders go to the first that is available,
+    /// and `auto` restores the default
+    #[arg(long, value_name = "LIST", value_parser = voter_regions)]
+    pub(crate) voter_regions: Option<String>,
     #[command(flatten)]
     pub(crate) checks: SafetyChecks,
     #[command(flatten)]
     pub(crate) access: Access,
+}
+
+/// The list without spaces.
+fn voter_regions(list: &str) -> Result<String, String> {
+    if list == regions::AUTO { Ok(list.to_owned()) } else { Ok(regions::parse_list(list)?.join(",")) }
 }
 
 #[derive(Debug, Args)]

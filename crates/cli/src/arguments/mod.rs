@@ -273,8 +273,8 @@ mod tests {
             Arguments::try_parse_from(["quartet", "fault", "--at", "h:1", "pause", "2", "--for", "5s"]);
         let Command::Fault(fault) = arguments.unwrap().command else { panic!("another command") };
         assert_eq!(
-            (fault.action, &*fault.numbers, fault.span.as_deref()),
-            (Some(FaultAction::Pause), &[2][..], Some("5s"))
+            (fault.action, &*fault.targets, fault.span.as_deref()),
+            (Some(FaultAction::Pause), &["2".to_owned()][..], Some("5s"))
         );
         assert!(Arguments::try_parse_from(["quartet", "fault", "sever", "1", "2"]).is_err());
         assert!(Arguments::try_parse_from(["quartet", "fault", "cut", "1", "two"]).is_err());

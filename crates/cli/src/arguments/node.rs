@@ -108,6 +108,10 @@ pub(crate) struct Start {
     /// spread across zones
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
+    /// Region or site of this node, such as eu; each region gets a replica of every shard, and
+    /// `quartet settings --voter-regions` chooses those that vote
+    #[arg(long, value_name = "NAME")]
+    pub(crate) region: Option<String>,
     /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi [default:
     /// no limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
@@ -181,6 +185,9 @@ pub(crate) struct Start {
     /// Switch stable reads on without waiting for a causal request (set by `dev`)
     #[arg(long, hide = true)]
     pub(crate) expect_causal: bool,
+    /// Delay the frames to these nodes, as if they were far away (set by `dev`)
+    #[arg(long, value_name = "NODE=MS", value_delimiter = ',', value_parser = distance, hide = true)]
+    pub(crate) simulate_distance: Vec<(u64, u64)>,
     /// Exit when the parent process, which must have this ID, exits (set by `dev`)
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,
@@ -193,6 +200,10 @@ pub(crate) struct Dev {
     /// Number of nodes [default: 3, or that of the existing cluster]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10))]
     pub(crate) nodes: Option<u64>,
+    /// Divide the nodes among these regions, such as us,eu,ap, with round trips of 70 ms or more
+    /// between them; leaders prefer the first
+    #[arg(long, value_name = "LIST")]
+    pub(crate) regions: Option<String>,
     /// Directory for the cluster's data; created if it does not exist
     #[arg(long, value_name = "DIR", default_value = "./quartet-dev")]
     pub(crate) data: PathBuf,
@@ -238,6 +249,11 @@ pub(crate) struct Dev {
     /// their links [default: the secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
+}
+
+fn distance(text: &str) -> Result<(u64, u64), String> {
+    let parsed = text.split_once('=').and_then(|(node, ms)| node.parse().ok().zip(ms.parse().ok()));
+    parsed.ok_or_else(|| "expected a node ID and milliseconds, such as 2=35".to_owned())
 }
 
 /// A size, or 0 for `off`.

@@ -62,6 +62,12 @@ pub struct View {
     /// Whether an operator has paused replica moves.
     #[serde(default)]
     pub moves_paused: bool,
+    /// How many voters each shard should have.
+    #[serde(default)]
+    pub replication_factor: usize,
+    /// The regions that leaders prefer, the best first.
+    #[serde(default)]
+    pub leader_regions: Vec<String>,
     /// Injected faults.
     #[serde(default)]
     pub faults: FaultsView,
@@ -144,6 +150,12 @@ pub struct NodeView {
     /// Its zone, if it has one.
     #[serde(default)]
     pub zone: Option<String>,
+    /// Its region, if it has one.
+    #[serde(default)]
+    pub region: Option<String>,
+    /// Whether its region gets votes. Earlier releases do not tell.
+    #[serde(default)]
+    pub may_vote: Option<bool>,
     /// How far its wall clock is ahead of a majority's, in milliseconds, if that is too far.
     /// Negative if the clock is behind.
     #[serde(default)]

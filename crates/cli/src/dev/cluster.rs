@@ -5,7 +5,7 @@
 //! a terminal reaches only `dev`, which then stops the nodes gracefully.
 
 use super::availability;
-use super::layout::{self, Layout};
+use super::layout;
 use super::plan::{NodePlan, Plan};
 use crate::connect::view::View;
 use proto::limits::MAX_CORES;
@@ -82,7 +82,8 @@ impl Cluster {
     /// The directory holds another cluster, a process cannot be started, or other processes use the
     /// ports or data directories of more nodes than the cluster can spare.
     pub fn start(plan: Plan) -> Result<Cluster, DevError> {
-        let resolved = layout::resolve(&plan.data, Some(plan.nodes), Some(plan.port))?;
+        let resolved =
+            layout::resolve(&plan.data, Some(plan.nodes), Some(plan.port), Some(plan.regions.clone()))?;
         let mut cluster = Cluster { nodes: Vec::with_capacity(plan.nodes), plan, left_out: Vec::new() };
         for mut node in cluster.plan.node_plans() {
             if let Err(why) = availability::wait_until_free(&node) {
@@ -99,7 +100,7 @@ impl Cluster {
         {
             return Err(why.clone());
         }
-        layout::save(&cluster.plan.data, Layout { ..resolved })?;
+        layout::save(&cluster.plan.data, &resolved)?;
         for id in free {
             cluster.restart(id)?;
         }

@@ -3,6 +3,7 @@
 
 use super::cluster::{Cluster, DevError, NodeExit};
 use super::plan::{Plan, shell_quoted};
+use super::regions::Regions;
 use super::{background, layout, lock};
 use crate::arguments::Dev;
 use crate::connect::secret;
@@ -105,13 +106,14 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
         plan.enable_tls().map_err(DevError)?;
     }
     output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
+    let is_new = plan.node_plans().iter().all(|node| server::stored_layout(&node.data).is_none());
     let mut cluster = Cluster::start(plan)?;
     // An earlier `dev` in this directory may have been exiting until now.
     let _lock = lock::take(&cluster.plan().data)?;
     for (id, why) in cluster.left_out() {
         output::eprint(format_args!("{why}; continuing without node {id}"));
     }
-    if !serves(&mut cluster, &stop)? {
+    if !serves(&mut cluster, is_new, &stop)? {
         return stopped(cluster);
     }
     let layout = server::stored_layout(&cluster.node(first_running(&cluster)).data);
@@ -136,12 +138,14 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
 
 pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     let nodes = arguments.nodes.map(|nodes| usize::try_from(nodes).expect("at most 10"));
-    let resolved = layout::resolve(&arguments.data, nodes, arguments.port)?;
+    let regions = arguments.regions.as_deref().map(Regions::parse).transpose().map_err(DevError)?;
+    let resolved = layout::resolve(&arguments.data, nodes, arguments.port, regions)?;
     let program = std::env::current_exe()
         .map_err(|error| Failure::bad_input(format!("cannot locate the quartet executable: {error}")))?;
     let data = std::path::absolute(&arguments.data)
         .map_err(|error| Failure::bad_input(format!("{}: {error}", arguments.data.display())))?;
     let mut plan = Plan::new(program, data, resolved.nodes, resolved.port);
+    plan.regions = resolved.regions;
     plan.password =
         secret::from_file_or_environment(arguments.requirepass_file.as_deref(), secret::REQUIREPASS)?;
     for (flag, file) in [
@@ -177,8 +181,9 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-/// Waits until the cluster is ready. Returns `false` if a signal interrupts the wait.
-fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
+/// Waits until the cluster is ready, and a new one has its voter regions. Returns `false` if a
+/// signal interrupts the wait.
+fn serves(cluster: &mut Cluster, is_new: bool, stop: &AtomicBool) -> Result<bool, Failure> {
     let mut reported = Instant::now();
     while !stop.load(Ordering::Relaxed) {
         for exit in cluster.exits() {
@@ -190,7 +195,9 @@ fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
             }
             report(cluster, &exit);
         }
-        let Some(problem) = cluster.problem() else { return Ok(true) };
+        let regions = Some(&cluster.plan().regions).filter(|regions| is_new && !regions.is_empty());
+        let configure = || regions?.configure(cluster, first_running(cluster));
+        let Some(problem) = cluster.problem().or_else(configure) else { return Ok(true) };
         if reported.elapsed() >= REPORT_INTERVAL {
             reported = Instant::now();
             output::eprint(format_args!("waiting: {problem}"));

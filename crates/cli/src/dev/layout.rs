@@ -1,7 +1,8 @@
-//! The file `dev.json` in the directory of a `dev` cluster. It stores the number of nodes and the
-//! first port, so that the cluster restarts with the same layout.
+//! The file `dev.json` in the directory of a `dev` cluster. It stores the number of nodes, their
+//! regions and the first port, so that the cluster restarts with the same layout.
 
 use super::cluster::DevError;
+use super::regions::Regions;
 use crate::terminal::text;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -10,10 +11,12 @@ const DEFAULT_NODES: usize = 3;
 const DEFAULT_PORT: u16 = 7001;
 
 /// The contents of `dev.json`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Layout {
     pub(super) nodes: usize,
     pub(super) port: u16,
+    #[serde(default, skip_serializing_if = "Regions::is_empty")]
+    pub(super) regions: Regions,
 }
 
 fn path(dir: &Path) -> PathBuf {
@@ -21,7 +24,12 @@ fn path(dir: &Path) -> PathBuf {
 }
 
 /// Returns the stored layout of this directory, or the requested one for a new cluster.
-pub(super) fn resolve(dir: &Path, nodes: Option<usize>, port: Option<u16>) -> Result<Layout, DevError> {
+pub(super) fn resolve(
+    dir: &Path,
+    nodes: Option<usize>,
+    port: Option<u16>,
+    regions: Option<Regions>,
+) -> Result<Layout, DevError> {
     let path = path(dir);
     let before: Layout = match text::read(&path) {
         Ok(text) => serde_json::from_str(&text).map_err(|error| {
@@ -31,7 +39,12 @@ pub(super) fn resolve(dir: &Path, nodes: Option<usize>, port: Option<u16>) -> Re
             ))
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Ok(Layout { nodes: nodes.unwrap_or(DEFAULT_NODES), port: port.unwrap_or(DEFAULT_PORT) });
+            let regions = regions.unwrap_or_default();
+            let nodes = nodes.unwrap_or(DEFAULT_NODES.max(regions.len()));
+            if nodes < regions.len() {
+                return Err(DevError(format!("{0} regions need at least --nodes {0}", regions.len())));
+            }
+            return Ok(Layout { nodes, port: port.unwrap_or(DEFAULT_PORT), regions });
         }
         Err(error) => return Err(DevError(format!("cannot read {}: {error}", path.display()))),
     };
@@ -48,12 +61,22 @@ pub(super) fn resolve(dir: &Path, nodes: Option<usize>, port: Option<u16>) -> Re
             before.port, before.port
         )));
     }
+    if regions.is_some_and(|regions| regions != before.regions) {
+        let stored = if before.regions.is_empty() {
+            "no regions".to_owned()
+        } else {
+            format!("the regions {}", before.regions.list())
+        };
+        return Err(DevError(format!(
+            "{dir} holds a cluster with {stored}: omit --regions, or choose another directory with --data"
+        )));
+    }
     Ok(before)
 }
 
 /// Writes `dev.json`.
-pub(super) fn save(dir: &Path, layout: Layout) -> Result<(), DevError> {
-    let text = serde_json::to_string(&layout).expect("two numbers are valid JSON");
+pub(super) fn save(dir: &Path, layout: &Layout) -> Result<(), DevError> {
+    let text = serde_json::to_string(layout).expect("numbers and names are valid JSON");
     let path = path(dir);
     std::fs::create_dir_all(dir).and_then(|()| std::fs::write(&path, text + "\n")).map_err(|error| {
         DevError(format!("cannot write {}: {error}; choose another directory with --data", path.display()))
@@ -68,13 +91,20 @@ mod tests {
     fn an_existing_cluster_restarts_only_with_its_stored_layout() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path();
-        assert_eq!(resolve(path, None, None).unwrap(), Layout { nodes: 3, port: 7001 });
-        save(path, Layout { nodes: 5, port: 8001 }).unwrap();
-        assert_eq!(resolve(path, None, None).unwrap(), Layout { nodes: 5, port: 8001 });
-        assert!(resolve(path, Some(5), Some(8001)).is_ok());
-        assert!(resolve(path, Some(3), None).unwrap_err().to_string().contains("--nodes 5"));
-        assert!(resolve(path, None, Some(7001)).unwrap_err().to_string().contains("--port 8001"));
+        let regions = |list| Regions::parse(list).ok();
+        assert_eq!(
+            resolve(path, None, None, None).unwrap(),
+            Layout { nodes: 3, port: 7001, regions: Regions::default() }
+        );
+        assert!(resolve(path, Some(1), None, regions("a,b")).unwrap_err().to_string().contains("--nodes 2"));
+        let layout = resolve(path, None, Some(8001), regions("a,b,c,d,e")).unwrap();
+        save(path, &layout).unwrap();
+        assert_eq!((layout.nodes, resolve(path, None, None, None).unwrap()), (5, layout));
+        assert!(resolve(path, None, None, regions("a")).unwrap_err().to_string().contains("a,b,c,d,e"));
+        assert!(resolve(path, Some(5), Some(8001), None).is_ok());
+        assert!(resolve(path, Some(3), None, None).unwrap_err().to_string().contains("--nodes 5"));
+        assert!(resolve(path, None, Some(7001), None).unwrap_err().to_string().contains("--port 8001"));
         std::fs::write(path.join("dev.json"), "{").unwrap();
-        assert!(resolve(path, None, None).is_err());
+        assert!(resolve(path, None, None, None).is_err());
     }
 }

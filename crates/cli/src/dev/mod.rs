@@ -20,6 +20,7 @@ mod layout;
 mod lock;
 mod parent;
 mod plan;
+mod regions;
 
 pub use availability::check_port;
 pub use cluster::{Cluster, DevError, NodeExit};
@@ -27,3 +28,4 @@ pub use plan::{Host, NodePlan, Plan};
 
 pub(crate) use command::run;
 pub(crate) use parent::exit_with_parent;
+pub use regions::Regions;

@@ -1,6 +1,7 @@
 //! The plan of a `dev` cluster: a data directory and the ports of each node, derived from the node
 //! count and the first port.
 
+use super::regions::Regions;
 use crate::certs::{Authority, Subject};
 use quartet_client::{ClientTls, Connector};
 use std::ffi::OsString;
@@ -38,6 +39,8 @@ pub struct Plan {
     pub data: PathBuf,
     /// The number of nodes.
     pub nodes: usize,
+    /// The regions among which they are divided.
+    pub regions: Regions,
     /// The first node's RESP port.
     pub port: u16,
     /// Whether each node opens a standalone port, provided that the port is free.
@@ -98,6 +101,7 @@ impl Plan {
             program: program.into(),
             data: data.into(),
             nodes,
+            regions: Regions::default(),
             port,
             has_standalone_ports: false,
             hosts: Vec::new(),
@@ -197,6 +201,7 @@ impl Plan {
         }
         // Development nodes allow fault injection, and a first causal request may follow a fault.
         arguments.extend(["--allow-faults".into(), "--expect-causal".into()]);
+        arguments.extend(self.regions.flags(node.id, self.nodes));
         arguments.extend(self.flags.iter().cloned());
         arguments
     }

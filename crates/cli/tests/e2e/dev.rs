@@ -296,3 +296,30 @@ fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
     expect_exit(&output, 2);
     assert!(stderr(&output).contains(&port), "{}", stderr(&output));
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_region_that_is_cut_off_serves_causal_requests() {
+    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
+    let port = ports.base.to_string();
+    let mut dev = Dev::start(dir.path(), &["--json", "--regions", "us,eu,ap", "--port", &port]);
+    let description = dev.description();
+    let at = |node: usize, line: &str| {
+        let address = description["nodes"][node]["resp"].as_str().expect("an address");
+        run(Command::new(QUARTET).args(line.split(' ')).args(["--at", address]), b"")
+    };
+    let says = |node, line| {
+        let output = at(node, line);
+        expect_exit(&output, 0);
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    assert!(says(0, "status").contains("prefer us, then eu, then ap"));
+    let unknown = at(0, "settings --voter-regions us,mars");
+    assert!(!unknown.status.success() && stderr(&unknown).contains("no node is in region mars"));
+    says(0, "fault isolate ap");
+    let address = description["nodes"][2]["resp"].as_str().expect("an address");
+    let mut shop = quartet_client::blocking::Connection::open(address, None, TIMEOUT).expect("it listens");
+    let sold = shop.call(&[b"INCR@causal", b"sold"], TIMEOUT).expect("a reply");
+    assert_eq!(sold, quartet_client::Reply::Int(1));
+    assert!(client(&description).set("office", "open", &SetOptions::new()).expect("a write"));
+}

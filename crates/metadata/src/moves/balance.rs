@@ -10,7 +10,7 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
-/// A move of one voter between two nodes.
+/// A move of one replica between two nodes of a pool.
 pub(super) struct Exchange {
     group: GroupId,
     from: NodeId,
@@ -25,7 +25,7 @@ impl Planner<'_> {
             let voters = || now.voters.iter().map(|voter| voter.node());
             let crowded = voters().filter(|from| self.state.neighbours(*from, voters()) > 0);
             let (from, to) = crowded
-                .flat_map(|from| self.candidates(now).map(move |to| (from, to)))
+                .flat_map(|from| self.candidates(now, self.pools.of(from)).map(move |to| (from, to)))
                 .filter(|(from, to)| self.crowding(now, *from, *to).is_lt())
                 .filter(|(from, to)| self.can_move(*group, now, *from, *to))
                 .min_by_key(|(from, to)| (self.load(*to), Reverse(self.load(*from)), *to, *from))?;
@@ -42,19 +42,21 @@ impl Planner<'_> {
         light.retain(|node| self.is_reachable(*node) && self.budget.knows(*node));
         light.sort_by_key(|node| (self.load(*node), *node));
         heavy.sort_by_key(|node| (Reverse(self.load(*node)), *node));
-        let mut votes: BTreeMap<NodeId, Vec<(GroupId, &ReplicaSet)>> = BTreeMap::new();
+        let mut movable: BTreeMap<NodeId, Vec<(GroupId, &ReplicaSet)>> = BTreeMap::new();
         for (group, placement) in self.resting_groups().rev().filter(|(group, _)| group.shard().is_some()) {
-            for voter in &placement.now.voters {
-                votes.entry(voter.node()).or_default().push((*group, &placement.now));
+            // Within one pool, a group with a learner is waiting to grow.
+            let now = &placement.now;
+            for replica in now.iter().filter(|_| now.learners.is_empty() || self.pools.are_several()) {
+                movable.entry(replica.node()).or_default().push((*group, now));
             }
         }
         let pairs = light.iter().flat_map(|to| heavy.iter().map(move |from| (*from, *to)));
+        let pairs = pairs.filter(|(from, to)| self.pools.of(*from) == self.pools.of(*to));
         pairs.filter(|(from, to)| self.load(*from) >= self.load(*to) + 2).find_map(|(from, to)| {
-            let &(group, _) = votes.get(&from)?.iter().find(|(group, now)| {
-                // A group with a learner is waiting to grow.
-                now.learners.is_empty()
-                    && now.on(to).is_none()
-                    && self.crowding(now, from, to).is_le()
+            let &(group, _) = movable.get(&from)?.iter().find(|(group, now)| {
+                let is_learner = now.learners.iter().any(|learner| learner.node() == from);
+                now.on(to).is_none()
+                    && (is_learner || self.crowding(now, from, to).is_le())
                     && self.can_move(*group, now, from, to)
             })?;
             let why = format!(

@@ -44,6 +44,7 @@ pub fn assess(state: &MetadataState, situation: &Situation, change: &Change) -> 
             )),
         },
         Change::Setting { name, .. } if name == settings::REPLICAS => forecast().new_replica_count(),
+        Change::Setting { name, .. } if name == settings::VOTER_REGIONS => forecast().new_voter_regions(),
         _ => Impact::default(),
     }
 }
@@ -114,15 +115,26 @@ impl<'a> Forecast<'a> {
     }
 
     fn new_replica_count(&self) -> Impact {
-        let (wanted, hosts) = (self.planner.state.map.replication_factor as usize, self.planner.hosts.len());
+        let (wanted, hosts) =
+            (self.planner.state.map.replication_factor as usize, self.planner.pools.voting_hosts());
         let mut warnings = self.reduced_tolerance();
         if wanted.is_multiple_of(2) {
             warnings.push(format!("{wanted} replicas tolerate no more failures than {}", wanted - 1));
         }
         if hosts < wanted {
-            warnings.push(format!("shards get {wanted} replicas only when the cluster has {wanted} nodes"));
+            let place = if self.planner.pools.are_several() { "voter regions have" } else { "cluster has" };
+            warnings.push(format!("shards get {wanted} replicas only when the {place} {wanted} nodes"));
         }
-        if let Some(groups) = self.which(|_, target| target.shortage == Some(Shortage::Room)) {
+        self.with_shortages(warnings)
+    }
+
+    fn new_voter_regions(&self) -> Impact {
+        self.with_shortages(self.reduced_tolerance())
+    }
+
+    /// Adds the reasons for which groups will not reach a new setting.
+    fn with_shortages(&self, mut warnings: Vec<String>) -> Impact {
+        if let Some(groups) = self.which(|_, target| target.lacks_room()) {
             warnings.push(format!("no node has room for another replica of {groups}. {MAKE_ROOM}"));
         }
         let lacks_nodes = self.which(|_, target| target.shortage == Some(Shortage::Nodes));
@@ -135,8 +147,7 @@ impl<'a> Forecast<'a> {
     /// Why replicas cannot leave a node, if some cannot.
     fn stuck(&self, node: NodeId) -> Option<String> {
         let stays = |target: &Target| target.replicas.iter().any(|planned| planned.node() == node);
-        if let Some(groups) = self.which(|_, target| stays(target) && target.shortage == Some(Shortage::Room))
-        {
+        if let Some(groups) = self.which(|_, target| stays(target) && target.lacks_room()) {
             return Some(format!(
                 "the other nodes have no room for node {node}'s replicas of {groups}. {MAKE_ROOM}"
             ));
@@ -191,6 +202,18 @@ impl<'a> Forecast<'a> {
                 }
                 false => format!("fault tolerance falls; {effect}"),
             });
+        }
+        let survives_regions = |voters: Vec<NodeId>| {
+            let region_of = |node: &NodeId| self.planner.state.regions.of(*node);
+            let in_region_of =
+                |node| voters.iter().filter(|other| region_of(other) == region_of(node)).count();
+            voters.iter().all(|node| 2 * in_region_of(node) < voters.len())
+        };
+        let loses_regions = self.which(|now, target| {
+            survives_regions(voter_nodes(now)) && !survives_regions(target.voter_nodes())
+        });
+        if failures > 0 && loses_regions.is_some() {
+            warnings.push("the cluster then no longer tolerates the failure of every region".to_owned());
         }
         if failures > 0 && loses_zones.is_some() {
             warnings.push("the cluster then no longer tolerates the failure of every zone".to_owned());

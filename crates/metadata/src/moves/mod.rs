@@ -10,8 +10,10 @@
 //!    *successor* gets its replicas.
 //! 3. A group grows from one voter to three: with two nodes it has one voter and one learner. A
 //!    group that shrinks to two nodes keeps two voters, so that every write stays on two disks.
-//! 4. The voters of each group, the metadata group included, are spread over zones (`balance`).
-//! 5. Then replicas move from the nodes with the most to those with the fewest.
+//! 4. Votes are spread over the voter regions, and every other region has a learner of each shard
+//!    (`pools`). All other moves stay within a region.
+//! 5. The voters of each group, the metadata group included, are spread over zones (`balance`).
+//! 6. Then replicas move from the nodes with the most to those with the fewest.
 //!
 //! A replica is placed only where it fits (`capacity`). A move that would wait for a silent node is
 //! not started, and one that is already waiting does not count towards `MAX_MOVES`.
@@ -19,6 +21,7 @@
 mod balance;
 pub mod impact;
 mod obstacles;
+mod pools;
 mod repair;
 
 pub use obstacles::obstacles;
@@ -27,6 +30,7 @@ use crate::capacity::{Budget, Capacities};
 use crate::change::Change;
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::MetadataState;
+use pools::Pools;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_MOVES;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +99,7 @@ struct Planner<'a> {
     successors: BTreeMap<NodeId, NodeId>,
     /// Nodes that may have replicas. Lost ones without a successor are included: they may return.
     hosts: BTreeSet<NodeId>,
+    pools: Pools,
     /// The number of shard replicas on each host, changes in progress included.
     loads: BTreeMap<NodeId, usize>,
     budget: Budget<'a>,
@@ -126,9 +131,9 @@ impl<'a> Planner<'a> {
             }
         }
         let budget = Budget::new(state, &situation.capacities);
-        let changing = BTreeSet::new();
+        let (pools, changing) = (Pools::new(&state.geography(), &hosts), BTreeSet::new());
         let mut planner =
-            Planner { state, situation, successors, hosts, loads, budget, changing, room: MAX_MOVES };
+            Planner { state, situation, successors, hosts, pools, loads, budget, changing, room: MAX_MOVES };
         for (group, placement) in groups {
             let Some(next) = &placement.next else { continue };
             planner.changing.insert(*group);
@@ -163,9 +168,9 @@ impl<'a> Planner<'a> {
         self.hosts.contains(&node) && !self.situation.lost.contains(&node)
     }
 
-    /// The nodes that could take a new replica of a group, if it fits there.
-    fn candidates(&self, now: &ReplicaSet) -> impl Iterator<Item = NodeId> {
-        let hosts = self.hosts.iter().copied();
+    /// The nodes of a pool that could take a new replica of a group, if it fits there.
+    fn candidates(&self, now: &ReplicaSet, pool: usize) -> impl Iterator<Item = NodeId> {
+        let hosts = self.hosts.iter().copied().filter(move |node| self.pools.of(*node) == pool);
         hosts.filter(move |node| {
             now.on(*node).is_none() && self.is_reachable(*node) && self.budget.knows(*node)
         })
@@ -204,15 +209,19 @@ impl<'a> Planner<'a> {
         planned
     }
 
-    /// A future voter on a silent node, if another node could take its place.
+    /// A future voter on a silent node, if another node could take its place, or its region is no
+    /// longer to get that vote.
     fn avoidable_wait(&self, group: GroupId, placement: &Placement, next: &ReplicaSet) -> Option<ReplicaId> {
         let now = &placement.now;
         let silent = next
             .voters
             .iter()
             .find(|voter| !now.voters.contains(voter) && !self.is_reachable(voter.node()))?;
-        let mut others = self.candidates(now).filter(|node| next.on(*node).is_none());
-        others.any(|node| self.budget.fits(group, node, now)).then_some(*silent)
+        let mut others =
+            self.candidates(now, self.pools.of(silent.node())).filter(|node| next.on(*node).is_none());
+        let is_outdated =
+            || self.pools.are_several() && !self.target(group, now).voter_nodes().contains(&silent.node());
+        (others.any(|node| self.budget.fits(group, node, now)) || is_outdated()).then_some(*silent)
     }
 
     /// A lost voter of this configuration, if too many are lost to change to it.

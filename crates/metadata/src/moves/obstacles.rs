@@ -1,6 +1,5 @@
 //! Explains why replicas are not where they should be, although no move is planned for them.
 
-use super::repair::Shortage;
 use super::{Planner, Situation, voter_nodes};
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
@@ -16,7 +15,7 @@ pub fn obstacles(state: &MetadataState, situation: &Situation) -> Vec<String> {
         let shortage = target.shortage.filter(|_| placement.next.is_none());
         if !planner.has_quorum(&voter_nodes(now)) {
             no_quorum.push(*group);
-        } else if shortage == Some(Shortage::Room) {
+        } else if target.lacks_room() && placement.next.is_none() {
             no_room.push(*group);
         } else if shortage.is_some() || next.iter().any(|node| !planner.is_reachable(*node)) {
             waiting.push(*group);

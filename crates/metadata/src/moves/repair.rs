@@ -1,6 +1,7 @@
 //! Chooses the replicas of a group that has too few or too many, or has some on nodes that are lost
 //! or drained.
 
+use super::pools::Share;
 use super::{Planned, Planner, name};
 use crate::change::Change;
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
@@ -17,11 +18,15 @@ pub(super) enum Shortage {
 }
 
 /// The best configuration that a group can get now.
+#[derive(Default)]
 pub(super) struct Target {
     /// Its replicas, the voters first.
     pub(super) replicas: Vec<PlannedReplica>,
     pub(super) voters: usize,
+    /// Why it lacks voters, or keeps some that should move.
     pub(super) shortage: Option<Shortage>,
+    /// Whether some region has no room for its learner.
+    pub(super) lacks_room_for_learner: bool,
 }
 
 impl Target {
@@ -30,7 +35,13 @@ impl Target {
             replicas: now.iter().map(PlannedReplica::Kept).collect(),
             voters: now.voters.len(),
             shortage,
+            lacks_room_for_learner: false,
         }
+    }
+
+    /// Whether some replica fits on no node that could take it.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.shortage == Some(Shortage::Room) || self.lacks_room_for_learner
     }
 
     pub(super) fn voter_nodes(&self) -> Vec<NodeId> {
@@ -68,64 +79,103 @@ impl Planner<'_> {
 
     /// The configuration that a group should change to.
     pub(super) fn target(&self, group: GroupId, now: &ReplicaSet) -> Target {
-        if self.hosts.is_empty() {
+        if self.pools.voting_hosts() == 0 {
             return Target::unchanged(now, Some(Shortage::Nodes));
         }
-        let (mut voters, learners) = self.wanted(group, now);
+        let mut wanted = self.wanted(group, now);
         let are_fit = now.iter().all(|replica| self.is_fit(replica.node()));
-        if now.voters.len() == voters && now.learners.len() == learners && are_fit {
+        if are_fit && self.pools.has_shares(now, &self.pools.shares(group, wanted)) {
             return Target::unchanged(now, None);
         }
-        let reachable = self.hosts.difference(&self.situation.silent).count();
-        if group == GroupId::METADATA && voters > 3 && reachable < voters {
-            voters = 3; // five are preferred, but too few nodes are reachable
+        let reachable = self.voting_hosts().filter(|node| !self.situation.silent.contains(node)).count();
+        if group == GroupId::METADATA && wanted.voters > 3 && reachable < wanted.voters {
+            wanted.voters = 3; // five are preferred, but too few nodes are reachable
         }
-        let target = self.fill(group, now, voters, learners);
+        let target = self.fill(group, now, wanted);
         // A group that cannot grow must still be able to replace a voter.
-        if target.shortage.is_some() && (3..voters).contains(&now.voters.len()) {
-            return Target { shortage: target.shortage, ..self.fill(group, now, now.voters.len(), 0) };
+        if target.shortage.is_some() && (3..wanted.voters).contains(&now.voters.len()) {
+            let unchanged = Share { voters: now.voters.len(), learners: 0 };
+            return Target { shortage: target.shortage, ..self.fill(group, now, unchanged) };
         }
         target
     }
 
-    /// How many voters and learners a group should have.
-    fn wanted(&self, group: GroupId, now: &ReplicaSet) -> (usize, usize) {
-        let hosts = self.hosts.len();
+    fn voting_hosts(&self) -> impl Iterator<Item = NodeId> {
+        self.hosts.iter().copied().filter(|node| self.pools.votes(self.pools.of(*node)))
+    }
+
+    /// How many voters a group should have, and how many learners that wait to become voters.
+    fn wanted(&self, group: GroupId, now: &ReplicaSet) -> Share {
+        let hosts = self.pools.voting_hosts();
         let factor = match group.shard() {
             Some(_) => self.state.map.replication_factor as usize,
             None => self.metadata_voters(),
         };
         let keeps_two = now.voters.len() == 2
             || now.voters.len() > 2 && self.state.protocol() >= Versions::KEEPS_TWO_VOTERS;
-        match hosts {
+        let (voters, learners) = match hosts {
             _ if hosts >= factor => (factor, 0),
             2 if keeps_two => (2, 0),
             2 => (1, 1),
             _ => (hosts - (hosts + 1) % 2, 0),
-        }
+        };
+        Share { voters, learners }
     }
 
-    /// Five voters where there are five nodes, unless only three can survive the loss of a zone.
+    /// Five voters where there are five nodes, unless only three can survive the loss of a region,
+    /// or in a single region that of a zone.
     fn metadata_voters(&self) -> usize {
-        let survives = |voters| self.state.can_survive_zone_loss(self.hosts.iter().copied(), voters);
+        let survives = |voters| {
+            let by_zones = || self.state.can_survive_zone_loss(self.voting_hosts(), voters);
+            self.pools.can_survive_loss(voters).unwrap_or_else(by_zones)
+        };
         // The metadata group must tolerate as many failures as shards with five replicas.
         let prefers_three = self.state.map.replication_factor < 5 && survives(3) && !survives(5);
-        if self.hosts.len() >= 5 && !prefers_three { 5 } else { 3 }
+        if self.pools.voting_hosts() >= 5 && !prefers_three { 5 } else { 3 }
     }
 
-    /// Chooses the given numbers of voters and learners.
-    fn fill(&self, group: GroupId, now: &ReplicaSet, voters: usize, learners: usize) -> Target {
-        let wanted = voters + learners;
+    /// Chooses the replicas of every pool. A region that lacks a node for its learner delays
+    /// nothing else.
+    fn fill(&self, group: GroupId, now: &ReplicaSet, wanted: Share) -> Target {
+        let (mut target, mut learners) = (Target::default(), Vec::new());
+        for (pool, share) in self.pools.shares(group, wanted).into_iter().enumerate() {
+            let (mut replicas, shortage) = self.fill_pool(group, now, pool, share);
+            if share.voters == 0 {
+                target.lacks_room_for_learner |= shortage == Some(Shortage::Room);
+            } else if replicas.len() < share.voters + share.learners {
+                return Target::unchanged(now, shortage);
+            } else {
+                target.shortage = target.shortage.or(shortage);
+            }
+            learners.extend(replicas.drain(share.voters..));
+            target.replicas.extend(replicas);
+        }
+        target.voters = target.replicas.len();
+        target.replicas.extend(learners);
+        target
+    }
+
+    /// Chooses the replicas of one pool, the voters first. There are too few if it lacks nodes.
+    fn fill_pool(
+        &self,
+        group: GroupId,
+        now: &ReplicaSet,
+        pool: usize,
+        share: Share,
+    ) -> (Vec<PlannedReplica>, Option<Shortage>) {
+        let wanted = share.voters + share.learners;
         // A silent learner cannot be promoted.
         let stays = |replica: &ReplicaId| {
-            let is_usable = learners > 0 || now.voters.contains(replica) || self.is_reachable(replica.node());
+            let is_usable =
+                share.learners > 0 || now.voters.contains(replica) || self.is_reachable(replica.node());
             self.is_fit(replica.node()) && is_usable
         };
-        let (fit, unfit): (Vec<ReplicaId>, Vec<ReplicaId>) = now.iter().partition(stays);
+        let present = now.iter().filter(|replica| self.pools.of(replica.node()) == pool);
+        let (fit, unfit): (Vec<ReplicaId>, Vec<ReplicaId>) = present.partition(stays);
         let mut replicas: Vec<PlannedReplica> = fit.into_iter().map(PlannedReplica::Kept).collect();
         let mut shortage = None;
         while replicas.len() < wanted && shortage.is_none() {
-            match self.best_node(group, now, &replicas) {
+            match self.best_node(group, now, pool, &replicas) {
                 Ok(node) => replicas.push(PlannedReplica::New(node)),
                 Err(why) => shortage = Some(why),
             }
@@ -133,9 +183,6 @@ impl Planner<'_> {
         // If no node can take its place, a replica stays.
         let missing = wanted.saturating_sub(replicas.len());
         replicas.extend(unfit.into_iter().take(missing).map(PlannedReplica::Kept));
-        if replicas.len() < wanted {
-            return Target::unchanged(now, shortage);
-        }
         while replicas.len() > wanted {
             let dispensable = |at: &usize| {
                 let node = replicas[*at].node();
@@ -146,19 +193,20 @@ impl Planner<'_> {
             let at = (0..replicas.len()).max_by_key(dispensable).expect("there are too many replicas");
             replicas.remove(at);
         }
-        Target { replicas, voters, shortage }
+        (replicas, shortage)
     }
 
-    /// The node for one more replica: a successor of one of the group's nodes, or else the least
-    /// loaded node in the zone with the fewest replicas of the group.
+    /// The node for one more replica in a pool: a successor of one of the group's nodes, or else
+    /// the least loaded node in the zone with the fewest replicas of the group.
     fn best_node(
         &self,
         group: GroupId,
         now: &ReplicaSet,
+        pool: usize,
         replicas: &[PlannedReplica],
     ) -> Result<NodeId, Shortage> {
         let taken = || replicas.iter().map(|planned| planned.node());
-        let free = || self.candidates(now).filter(|node| taken().all(|other| other != *node));
+        let free = || self.candidates(now, pool).filter(|node| taken().all(|other| other != *node));
         let is_successor =
             |node: NodeId| now.iter().any(|old| self.successors.get(&old.node()) == Some(&node));
         let rank = |node: &NodeId| {
@@ -188,6 +236,10 @@ fn reason(group: GroupId, now: &ReplicaSet, target: &Target) -> String {
             format!("{} moves from node {} to {}.", name(group), gone.join(" and "), new.join(" and "))
         }
         (true, false) => format!("{} drops its replica on node {}.", name(group), gone.join(" and ")),
+        (true, true) if target.voters == now.voters.len() => {
+            let voters: Vec<String> = target.voter_nodes().iter().map(NodeId::to_string).collect();
+            format!("{} moves its votes to nodes {}.", name(group), voters.join(", "))
+        }
         (true, true) => format!("{} changes to {} voters.", name(group), target.voters),
     }
 }

@@ -31,6 +31,7 @@ mod cut_sessions;
 pub(crate) mod in_flight;
 #[cfg(debug_assertions)]
 mod invariants;
+mod nearest;
 mod open_returns;
 mod out_of_reach;
 mod parts;

@@ -1,12 +1,13 @@
 //! Routes and retries the reads of this node's clients.
 //!
-//! A linearizable read goes to the leader. Any other read goes to a replica, preferably the local
-//! one. That replica may be partitioned from the leader, so that its safe time does not advance. If
-//! it does not reply, the coordinator tries the other replicas in turn. The first reply is used and
+//! A linearizable read goes to the leader. Any other read goes to the nearest replica (`nearest`).
+//! That replica may be partitioned from the leader, so that its safe time does not advance. If it
+//! does not reply, the coordinator tries the other replicas in turn. The first reply is used and
 //! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
 //! that replica.
 
 use crate::by_id::IdMap;
+use crate::coordinator::nearest::next_replica;
 use crate::coordinator::out_of_reach::Rejections;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
@@ -256,24 +257,6 @@ impl PendingReads {
     }
 }
 
-/// The next replica to try for a request that any replica can serve: the local one first, then the
-/// others in turn. The first attempt avoids a node that is back from an outage, because its replica
-/// may be far behind the session, and its link is busy. Every attempt avoids one that is stopping,
-/// because a weak write without a reply cannot be sent again.
-pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &Outbox) -> Option<NodeId> {
-    if last.is_none() && replicas.contains(&outbox.me()) {
-        return Some(outbox.me());
-    }
-    let after = last.and_then(|last| replicas.iter().position(|replica| *replica == last)).unwrap_or(0);
-    (1..=replicas.len())
-        .map(|step| replicas[(after + step) % replicas.len()])
-        .filter(|replica| outbox.may_hand_to(*replica))
-        .min_by_key(|replica| {
-            let is_back = last.is_none() && outbox.round_trips().may_be_catching_up(*replica);
-            (outbox.is_stopping(*replica), is_back)
-        })
-}
-
 #[cfg(debug_assertions)]
 impl PendingReads {
     /// Returns the number of reads that do not belong to a WAIT.
@@ -288,25 +271,5 @@ impl PendingReads {
             }
         }
         waiters
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_local_replica_is_tried_first_and_then_the_reachable_ones() {
-        let mut outbox = Outbox::new(NodeId(2));
-        outbox.set_hops(&[(NodeId(3), NodeId(3))].into());
-        let replicas = [NodeId(1), NodeId(2), NodeId(3)];
-        assert_eq!(next_replica(&replicas, None, &outbox), Some(NodeId(2)));
-        assert_eq!(next_replica(&replicas, Some(NodeId(2)), &outbox), Some(NodeId(3)));
-        assert_eq!(next_replica(&replicas, Some(NodeId(3)), &outbox), Some(NodeId(2)), "1 is not linked");
-        assert_eq!(next_replica(&[NodeId(1), NodeId(3)], None, &outbox), Some(NodeId(3)));
-        outbox.set_silent(NodeId(3), true);
-        assert_eq!(next_replica(&[NodeId(1), NodeId(3)], None, &outbox), None, "3 is unresponsive");
-        outbox.set_silent(NodeId(3), false);
-        assert_eq!(next_replica(&[], None, &outbox), None);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A weak write becomes a tentative write at the replica that accepts it, so at most one replica
 //! may accept it. The coordinator prefers the local replica, because that path loses no messages.
-//! Otherwise it picks a reachable replica, and tries another only after a rejection. Each forward
+//! Otherwise it picks the nearest replica, and tries another only after a rejection. Each forward
 //! has its own number, and a replica accepts a number only once (`seen_forwards`), so a rejection
 //! is final. If no reply arrives, the client gets *unknown*.
 //!
@@ -19,8 +19,8 @@
 //! in the order in which the clients sent them.
 
 use crate::coordinator::in_flight::behind;
+use crate::coordinator::nearest::next_replica;
 use crate::coordinator::out_of_reach::Rejections;
-use crate::coordinator::reads::next_replica;
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;

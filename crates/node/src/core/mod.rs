@@ -66,6 +66,7 @@ use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
 use crate::eviction::Eviction;
 use crate::group::leader_reads::{LeaseTerms, PendingRead};
+use crate::group::leader_regions::LeaderRegions;
 use crate::group::leadership::Leadership;
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshot_transfer::SnapshotTransfers;
@@ -190,6 +191,7 @@ pub struct Core {
     slow_peers: Detector,
     slow_nodes: Tally,
     leadership: Leadership,
+    leader_regions: LeaderRegions,
     routing: Routing,
     /// This node's copy of the cluster metadata, and the log index to which it corresponds.
     metadata: MetadataState,

@@ -87,6 +87,14 @@ impl Core {
         }
     }
 
+    /// The reply that a node is assumed to give. A message waits for another region only if that
+    /// link is congested, which slows its publisher down.
+    fn assumed_reply(&self, node: NodeId, order: &ToSubscribers) -> Option<Reply> {
+        let ToSubscribers::Publish(message) = order else { return None };
+        (!self.routing.geography().share_region(self.me, node) && !self.outbox.is_congested(node))
+            .then(|| Reply::Int(self.subscriber_counts.receivers_at(node, message)))
+    }
+
     /// Broadcasts a request to this node and all reachable nodes.
     pub(super) fn broadcast_to_subscribers(&mut self, order: ToSubscribers, requester: Option<Requester>) {
         if !self.layout.is_first() {
@@ -96,7 +104,8 @@ impl Core {
         let is_reached = |node: &&NodeId| {
             **node != self.me && self.peers.get(**node, now).is_some_and(|(_, is_silent, _)| !is_silent)
         };
-        let others = self.metadata.members.keys().filter(is_reached).copied().collect();
+        let others = self.metadata.members.keys().filter(is_reached);
+        let others = others.map(|node| (*node, self.assumed_reply(*node, &order))).collect();
         let times = (self.config.identity.incarnation, now);
         let answer =
             self.subscriptions.broadcast(order, requester, others, times, &mut self.outbox, &mut self.out);

@@ -9,6 +9,9 @@
 //! group that has no other eligible replica, and still takes over from a leader that must transfer
 //! at once and cannot do so to the preferred replica.
 //!
+//! With the setting `voter-regions`, a group goes to the first listed region that has such a node
+//! among its voters (`leader_regions`).
+//!
 //! The views of two nodes may differ briefly. A transfer to the wrong node costs a short delay and
 //! never affects safety.
 
@@ -36,31 +39,36 @@ pub struct Leadership {
     eligible: BTreeSet<NodeId>,
     /// The eligible nodes that are not slow.
     fast: BTreeSet<NodeId>,
+    /// Those of them in each region that leaders prefer, the best first.
+    by_region: Vec<BTreeSet<NodeId>>,
     /// The epoch of the shard map for which the plan was made.
     epoch: u64,
     /// The metadata replicas for which the plan was made. The epoch does not cover them.
     metadata_replicas: Vec<NodeId>,
     since: Mono,
     preferred: SmallMap<GroupId, NodeId>,
-    /// The plan as if no node were slow.
+    /// The plan as if no node were slow or preferred.
     fallback: SmallMap<GroupId, NodeId>,
     /// The groups that this node has tried to transfer under this plan.
     backoffs: SmallMap<GroupId, TransferBackoff>,
 }
 
 impl Leadership {
-    /// Updates the sets of live and of slow nodes, and recomputes the plan if anything has changed.
+    /// Updates the sets of live, of fast and of preferred nodes, and recomputes the plan if
+    /// anything has changed.
     pub fn update(
         &mut self,
         eligible: BTreeSet<NodeId>,
-        slow: &BTreeSet<NodeId>,
+        fast: BTreeSet<NodeId>,
+        by_region: Vec<BTreeSet<NodeId>>,
         routing: &Routing,
         metadata_replicas: &[NodeId],
         now: Mono,
     ) {
         let map = routing.voting_map();
         let is_same = eligible == self.eligible
-            && eligible.difference(slow).eq(&self.fast)
+            && fast == self.fast
+            && by_region == self.by_region
             && map.epoch == self.epoch
             && metadata_replicas == self.metadata_replicas;
         if is_same && !self.preferred.is_empty() {
@@ -70,15 +78,15 @@ impl Leadership {
         self.backoffs.clear();
         self.epoch = map.epoch;
         self.metadata_replicas = metadata_replicas.to_vec();
-        self.fast = eligible.difference(slow).copied().collect();
         self.fallback = plan(map, metadata_replicas, &eligible).collect();
         self.preferred = self.fallback.clone();
-        if self.fast != eligible {
-            for (group, leader) in plan(map, metadata_replicas, &self.fast) {
+        // Each better set of nodes takes the groups that it can lead.
+        for nodes in Some(&fast).filter(|fast| **fast != eligible).into_iter().chain(by_region.iter().rev()) {
+            for (group, leader) in plan(map, metadata_replicas, nodes) {
                 self.preferred.insert(group, leader);
             }
         }
-        self.eligible = eligible;
+        (self.eligible, self.fast, self.by_region) = (eligible, fast, by_region);
     }
 
     /// The preferred leader of a group.
@@ -178,7 +186,7 @@ mod tests {
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
             let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));
             for replicas in earlier.into_iter().chain([replicas]) {
-                leadership.update(all.clone(), &BTreeSet::new(), &routing, replicas, Mono(1));
+                leadership.update(all.clone(), all.clone(), Vec::new(), &routing, replicas, Mono(1));
             }
             leadership.preferred(GroupId::METADATA)
         };

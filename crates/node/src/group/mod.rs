@@ -16,6 +16,7 @@ pub mod channel_order;
 pub(crate) mod closed_series;
 mod deferred;
 pub mod leader_reads;
+pub(crate) mod leader_regions;
 pub mod leader_state;
 pub mod leadership;
 pub(crate) mod membership;

@@ -58,7 +58,7 @@ struct GroupDigests {
 pub(crate) enum Finding {
     /// Another node's state differs from this node's.
     Differs { index: LogIndex, node: NodeId },
-    /// A majority of the replicas agrees on a state that differs from this node's.
+    /// A majority of the voters agrees on a state that differs from this node's.
     Minority { index: LogIndex },
 }
 
@@ -99,8 +99,8 @@ fn at(points: &VecDeque<Point>, index: LogIndex) -> Option<u128> {
 }
 
 impl GroupDigests {
-    /// Compares the hashes at one entry. The group has this many `replicas`.
-    fn compare(&mut self, index: LogIndex, replicas: usize) -> Vec<Finding> {
+    /// Compares the hashes at one entry. Only voters can outvote a replica, and never a single one.
+    fn compare(&mut self, index: LogIndex, voters: &[NodeId]) -> Vec<Finding> {
         let Some(own) = at(&self.own, index) else { return Vec::new() };
         let peers: Vec<(NodeId, u128)> = self
             .others
@@ -113,11 +113,13 @@ impl GroupDigests {
                 findings.push(Finding::Differs { index, node: *node });
             }
         }
-        while self.reported.len() > 4 * MAX_DIGESTS * replicas {
+        while self.reported.len() > 4 * MAX_DIGESTS * (1 + self.others.len()) {
             self.reported.pop_first();
         }
-        let agree = |digest: u128| peers.iter().filter(|(_, other)| *other == digest).count();
-        if peers.iter().any(|(_, digest)| *digest != own && agree(*digest) > replicas / 2) {
+        let agree = |digest: u128| {
+            peers.iter().filter(|(node, other)| *other == digest && voters.contains(node)).count()
+        };
+        if peers.iter().any(|(_, digest)| *digest != own && agree(*digest) > (voters.len() / 2).max(1)) {
             findings.push(Finding::Minority { index });
         }
         findings
@@ -131,11 +133,11 @@ impl Digests {
         group: GroupId,
         index: LogIndex,
         digest: u128,
-        replicas: usize,
+        voters: &[NodeId],
     ) -> Vec<Finding> {
         let known = self.groups.entry(group).or_default();
         keep(&mut known.own, (index, digest));
-        known.compare(index, replicas)
+        known.compare(index, voters)
     }
 
     /// Records a digest from another replica.
@@ -145,11 +147,11 @@ impl Digests {
         node: NodeId,
         index: LogIndex,
         digest: u128,
-        replicas: usize,
+        voters: &[NodeId],
     ) -> Vec<Finding> {
         let known = self.groups.entry(group).or_default();
         keep(known.others.entry(node).or_default(), (index, digest));
-        known.compare(index, replicas)
+        known.compare(index, voters)
     }
 
     /// Drops all digests of a group whose local replica is removed or rebuilt.
@@ -208,17 +210,15 @@ impl Digests {
 
     /// A replica of this node has hashed its state.
     pub(crate) fn hashed(&mut self, ctx: &mut DigestContext<'_>, id: GroupId, index: LogIndex, digest: u128) {
-        let replicas = ctx.routing.replicas(id).len();
-        let findings = self.own(id, index, digest, replicas);
+        let findings = self.own(id, index, digest, ctx.routing.voters(id));
         self.found(ctx, id, findings);
     }
 
     /// Another node has sent its hashes.
     pub(crate) fn receive(&mut self, ctx: &mut DigestContext<'_>, from: NodeId, digests: Vec<StateDigest>) {
         for StateDigest { group, index, digest } in digests {
-            let replicas = ctx.routing.replicas(group);
-            if replicas.contains(&from) && ctx.groups.contains_key(&group) {
-                let findings = self.record_peer(group, from, index, digest, replicas.len());
+            if ctx.routing.replicas(group).contains(&from) && ctx.groups.contains_key(&group) {
+                let findings = self.record_peer(group, from, index, digest, ctx.routing.voters(group));
                 self.found(ctx, group, findings);
             }
         }
@@ -248,6 +248,10 @@ mod tests {
 
     const GROUP: GroupId = GroupId(3);
 
+    fn voters(count: u64) -> Vec<NodeId> {
+        (1..=count).map(NodeId).collect()
+    }
+
     fn differs(index: u64, node: u64) -> Finding {
         Finding::Differs { index: LogIndex(index), node: NodeId(node) }
     }
@@ -255,38 +259,50 @@ mod tests {
     #[test]
     fn diverged_replica_detects_itself_and_is_reported_by_others() {
         let mut odd = Digests::default();
-        assert_eq!(odd.own(GROUP, LogIndex(8), 1, 3), []);
-        assert_eq!(odd.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 3), [differs(8, 2)]);
-        let found = odd.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 3);
+        assert_eq!(odd.own(GROUP, LogIndex(8), 1, &voters(3)), []);
+        assert_eq!(odd.record_peer(GROUP, NodeId(2), LogIndex(8), 7, &voters(3)), [differs(8, 2)]);
+        let found = odd.record_peer(GROUP, NodeId(3), LogIndex(8), 7, &voters(3));
         assert_eq!(found, [differs(8, 3), Finding::Minority { index: LogIndex(8) }]);
 
         let mut even = Digests::default();
-        assert_eq!(even.record_peer(GROUP, NodeId(1), LogIndex(8), 1, 3), []);
-        assert_eq!(even.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 3), []);
-        assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [differs(8, 1)]);
-        assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [], "a difference is reported once");
+        assert_eq!(even.record_peer(GROUP, NodeId(1), LogIndex(8), 1, &voters(3)), []);
+        assert_eq!(even.record_peer(GROUP, NodeId(3), LogIndex(8), 7, &voters(3)), []);
+        assert_eq!(even.own(GROUP, LogIndex(8), 7, &voters(3)), [differs(8, 1)]);
+        assert_eq!(even.own(GROUP, LogIndex(8), 7, &voters(3)), [], "a difference is reported once");
     }
 
     #[test]
     fn difference_without_a_majority_is_only_reported() {
         let mut of_two = Digests::default();
-        of_two.own(GROUP, LogIndex(8), 1, 2);
-        assert_eq!(of_two.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 2), [differs(8, 2)]);
+        of_two.own(GROUP, LogIndex(8), 1, &voters(2));
+        assert_eq!(of_two.record_peer(GROUP, NodeId(2), LogIndex(8), 7, &voters(2)), [differs(8, 2)]);
         let mut of_five = Digests::default();
-        of_five.own(GROUP, LogIndex(8), 1, 5);
-        of_five.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 5);
-        assert_eq!(of_five.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 5), [differs(8, 3)]);
+        of_five.own(GROUP, LogIndex(8), 1, &voters(5));
+        of_five.record_peer(GROUP, NodeId(2), LogIndex(8), 7, &voters(5));
+        assert_eq!(of_five.record_peer(GROUP, NodeId(3), LogIndex(8), 7, &voters(5)), [differs(8, 3)]);
+    }
+
+    #[test]
+    fn learners_outvote_no_replica() {
+        let mut digests = Digests::default();
+        digests.own(GROUP, LogIndex(8), 1, &voters(3));
+        for node in 3..9 {
+            assert_eq!(
+                digests.record_peer(GROUP, NodeId(node), LogIndex(8), 7, &voters(3)),
+                [differs(8, node)]
+            );
+        }
     }
 
     #[test]
     fn digests_at_different_indexes_are_not_compared() {
         let mut digests = Digests::default();
-        digests.own(GROUP, LogIndex(8), 1, 3);
-        assert_eq!(digests.record_peer(GROUP, NodeId(2), LogIndex(9), 7, 3), []);
-        assert_eq!(digests.record_peer(GROUP, NodeId(3), LogIndex(9), 7, 3), []);
-        assert_eq!(digests.own(GROUP, LogIndex(9), 7, 3), []);
+        digests.own(GROUP, LogIndex(8), 1, &voters(3));
+        assert_eq!(digests.record_peer(GROUP, NodeId(2), LogIndex(9), 7, &voters(3)), []);
+        assert_eq!(digests.record_peer(GROUP, NodeId(3), LogIndex(9), 7, &voters(3)), []);
+        assert_eq!(digests.own(GROUP, LogIndex(9), 7, &voters(3)), []);
         for index in 10..30 {
-            digests.record_peer(GROUP, NodeId(2), LogIndex(index), 7, 3);
+            digests.record_peer(GROUP, NodeId(2), LogIndex(index), 7, &voters(3));
         }
         assert_eq!(digests.groups[&GROUP].others[&NodeId(2)].len(), MAX_DIGESTS);
     }

@@ -29,6 +29,10 @@ const SAMPLE_TTL: Duration = Duration::from_secs(3);
 /// A peer that returns is assumed to catch up for as long as it was away, and at most this long.
 const MAX_CATCH_UP: Duration = Duration::from_secs(60);
 
+/// A peer's distance rises only if its round trip has grown by half, and by this much. So load does
+/// not change which replica is the nearest.
+const MIN_DETOUR: Duration = Duration::from_millis(5);
+
 /// The round trip to one peer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RoundTrip {
@@ -39,6 +43,8 @@ pub(crate) struct RoundTrip {
     /// The minimum of the previous period, and of the current one.
     minima: [Duration; 2],
     samples_in_period: u8,
+    /// The shortest sample on the present route.
+    distance: Duration,
     /// When this node sent the newest announcement that the peer has echoed.
     pub(crate) echoed: Mono,
     /// Until when the peer may still lack what it missed in its last outage.
@@ -64,6 +70,9 @@ impl RoundTrip {
             0 => [self.minima[1], sample],
             _ => [self.minima[0], self.minima[1].min(sample)],
         };
+        if !(self.distance..self.distance + MIN_DETOUR.max(self.distance / 2)).contains(&self.minimum()) {
+            self.distance = self.minimum();
+        }
     }
 
     fn upper_bound(&self) -> Duration {
@@ -96,6 +105,7 @@ impl RoundTrips {
                     latest: sample,
                     minima: [sample; 2],
                     samples_in_period: 0,
+                    distance: sample,
                     echoed,
                     catches_up_until: Mono::default(),
                 };
@@ -125,6 +135,11 @@ impl RoundTrips {
     /// The round trip to a peer, once it is measured.
     pub(crate) fn of(&self, node: NodeId) -> Option<&RoundTrip> {
         self.peers.get(&node)
+    }
+
+    /// The round trip to a peer without any load, once it is measured.
+    pub(crate) fn distance(&self, node: NodeId) -> Option<Duration> {
+        self.of(node).map(|peer| peer.distance)
     }
 
     /// Whether a peer has recently returned from an outage, or has echoed nothing since one.

@@ -86,6 +86,9 @@ pub struct Status {
     pub moves_paused: bool,
     /// How many voting replicas each shard should have.
     pub replication_factor: u32,
+    /// The regions of the setting `voter-regions` that have nodes, in the order in which leaders
+    /// prefer them.
+    pub leader_regions: Vec<String>,
     /// The time after which a silent node counts as lost, in milliseconds.
     pub replace_after_ms: u64,
 }
@@ -132,6 +135,10 @@ pub struct NodeStatus {
     pub replaced_by: Option<NodeId>,
     /// Its zone, if it has one.
     pub zone: Option<String>,
+    /// Its region, if it has one.
+    pub region: Option<String>,
+    /// Whether its region gets votes.
+    pub may_vote: bool,
     /// How far its wall clock is ahead of a majority's, in milliseconds, if it counts as wrong.
     /// Negative if it is behind.
     pub clock_ahead_ms: Option<i64>,

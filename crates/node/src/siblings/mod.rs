@@ -94,6 +94,7 @@ impl Layout {
             | Message::CausalUse { .. }
             | Message::SlowPeers { .. }
             | Message::ShardWeights { .. }
+            | Message::Region(_)
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }

@@ -2,8 +2,8 @@
 //!
 //! The *baseline* is the round trip within which this node reaches a majority of the members. A
 //! peer is slow if its round trip exceeds that both by a factor and by a margin. So no peer is slow
-//! if all links are, or for a node that is slow itself. Only `Threshold` and `baseline` define
-//! slowness, and they do not distinguish it from distance.
+//! if all links are, or for a node that is slow itself. The members are those of this node's
+//! region; without regions, slowness cannot be told from distance.
 //!
 //! A report starts after `ONSET` of uninterrupted slowness. It ends once the peer has stayed below
 //! a lower threshold for its *hold*, which doubles with each relapse. Without a measurement a peer

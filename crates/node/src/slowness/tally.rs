@@ -1,4 +1,5 @@
-//! Counts the members' reports of slow peers, and marks the nodes that a majority reports.
+//! Counts the members' reports of slow peers, and marks the nodes that a majority of their
+//! region reports.
 //!
 //! The marks depend only on the members and their current reports. So all nodes that receive those
 //! mark the same nodes and plan the same leaders. One slow link marks no node, because only its two
@@ -45,15 +46,20 @@ impl Tally {
         }
     }
 
-    /// Updates the marks, and adds an event for each change. `members` is in ascending order.
-    pub(crate) fn count(&mut self, me: NodeId, members: &[NodeId], now: Mono, events: &mut Vec<Event>) {
-        self.members = members.len();
-        self.reports.retain(|from, report| members.contains(from) && now - report.received < REPORT_TTL);
-        let has_majority = |node: &NodeId| {
-            self.reports.values().filter(|report| report.slow.contains(node)).count() > members.len() / 2
-        };
-        let marked: BTreeSet<NodeId> =
-            members.iter().copied().filter(has_majority).take(minority(members.len())).collect();
+    /// Updates the marks, and adds an event for each change. Each region has its members in
+    /// ascending order, and is counted by itself.
+    pub(crate) fn count(&mut self, me: NodeId, regions: &[Vec<NodeId>], now: Mono, events: &mut Vec<Event>) {
+        self.members = regions.iter().map(Vec::len).sum();
+        let is_member = |node: &NodeId| regions.iter().any(|members| members.contains(node));
+        self.reports.retain(|from, report| is_member(from) && now - report.received < REPORT_TTL);
+        let mut marked = BTreeSet::new();
+        for members in regions {
+            let has_majority = |node: &NodeId| {
+                let reports = members.iter().filter_map(|from| self.reports.get(from));
+                reports.filter(|report| report.slow.contains(node)).count() > members.len() / 2
+            };
+            marked.extend(members.iter().copied().filter(has_majority).take(minority(members.len())));
+        }
         events.extend(marked.symmetric_difference(&self.marked).map(|node| Event::SlowNode {
             node: *node,
             is_own: *node == me,
@@ -91,7 +97,7 @@ mod tests {
 
     fn marked(reports: &[(u64, &[u64])]) -> Vec<u64> {
         let mut tally = with_reports(reports);
-        tally.count(NodeId(1), &FIVE, Mono(0), &mut Vec::new());
+        tally.count(NodeId(1), &[FIVE.into()], Mono(0), &mut Vec::new());
         tally.marked().iter().map(|node| node.0).collect()
     }
 
@@ -105,6 +111,13 @@ mod tests {
     }
 
     #[test]
+    fn only_the_reports_of_its_own_region_mark_a_node() {
+        let mut tally = with_reports(&[(1, &[3, 5]), (2, &[3, 5]), (3, &[5]), (4, &[5])]);
+        tally.count(NodeId(1), &[FIVE[..3].into(), FIVE[3..].into()], Mono(0), &mut Vec::new());
+        assert_eq!(*tally.marked(), [NodeId(3)].into());
+    }
+
+    #[test]
     fn a_majority_is_never_marked() {
         let reports: [(u64, &[u64]); 5] = [(1, &[3, 4]), (2, &[3, 5]), (3, &[4, 5]), (4, &[3, 5]), (5, &[4])];
         assert_eq!(marked(&reports), [3, 4]);
@@ -115,7 +128,7 @@ mod tests {
         let mut tally = with_reports(&[(2, &[1]), (3, &[1]), (4, &[1])]);
         let mut count = |seconds| {
             let mut events = Vec::new();
-            tally.count(NodeId(1), &FIVE, Mono(0) + Duration::from_secs(seconds), &mut events);
+            tally.count(NodeId(1), &[FIVE.into()], Mono(0) + Duration::from_secs(seconds), &mut events);
             events
         };
         let event = |is_slow| vec![Event::SlowNode { node: NodeId(1), is_own: true, is_slow }];

@@ -2,18 +2,27 @@
 
 use crate::planted::Planted;
 use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::peer::GroupBits;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
 
-/// What all shards of a node have reached.
+/// What all shards of a node or a region have reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
-    /// The *stable time*: every shard's state is final up to here, and depends only on `dots`.
+    /// The *stable time*, at which requests read. No mate's horizon is earlier.
     pub time: Timestamp,
-    /// The *stable dots*: no shard lacks a write that they cover. They omit the node's own origin,
-    /// whose writes it always has.
+    /// The *stable dots*: no shard lacks a write that they cover. They need not have the node's own
+    /// origin, and have all numbers of its mates: their writes are never far away.
     pub dots: Dots,
+    /// Every shard's state is final up to here, and depends only on `dots`. It is `time` if the
+    /// node has no mates.
+    pub horizon: Timestamp,
+    /// The node's own shards, and the dots of which none of them lacks a write.
+    pub shards: GroupBits,
+    /// See `shards`.
+    pub covered: Dots,
 }
 
 /// Whether `bound` covers these dots, apart from those of the origin `own`.
@@ -31,6 +40,18 @@ impl Cut {
     pub fn covers(&self, session: &Session, own: Origin) -> bool {
         session.hlc <= self.time && are_within(&session.dots, &self.dots, own)
     }
+
+    /// Whether a session can have come from this cut, or from a mate's.
+    pub(super) fn admits(&self, session: &Session, own: Origin) -> bool {
+        session.hlc <= self.horizon && self.admits_dots(&session.dots, own)
+    }
+
+    /// The same for its dots alone. A mate's stable dots are within this node's coverage.
+    pub(super) fn admits_dots(&self, dots: &Dots, own: Origin) -> bool {
+        dots.iter().all(|it| {
+            it.origin == own || it.number <= self.dots.of(it.origin).max(self.covered.of(it.origin))
+        })
+    }
 }
 
 /// What one request may see.
@@ -43,20 +64,28 @@ pub(crate) struct Lens {
     own: Origin,
     /// Whether all sessions that the cut covers have this lens.
     is_shared: bool,
+    /// Whether the cut's coverage holds for the shard.
+    is_reported: bool,
     planted: Planted,
 }
 
 impl Lens {
     /// The lens of a session on a shard that cannot be read before the time `base`.
-    pub(super) fn new(cut: &Cut, session: &Session, base: Timestamp, own: Origin, planted: Planted) -> Lens {
+    pub(super) fn new(
+        cut: &Cut,
+        session: &Session,
+        (id, base): (GroupId, Timestamp),
+        own: Origin,
+        planted: Planted,
+    ) -> Lens {
         let time = cut.time.max(base).max(session.hlc);
         let mut bound = cut.dots.clone();
         if !planted.is(Planted::SessionDotsHidden) {
             session.dots.iter().filter(|dot| dot.origin != own).for_each(|dot| bound.add(dot));
         }
         let is_shared = time == cut.time.max(base) && bound == cut.dots;
-        let bound = (time == cut.time && !planted.is(Planted::UnstableWriteShown)).then_some(bound);
-        Lens { time, bound, cut: cut.clone(), own, is_shared, planted }
+        let bound = (time <= cut.horizon && !planted.is(Planted::UnstableWriteShown)).then_some(bound);
+        Lens { time, bound, cut: cut.clone(), own, is_shared, is_reported: cut.shards.contains(id), planted }
     }
 
     /// The time at which the request reads the committed state.
@@ -103,7 +132,7 @@ impl Lens {
 
     /// Those of these dots that the cut does not vouch for.
     pub(crate) fn unstable(&self, dots: &Dots) -> Dots {
-        dots.iter().filter(|dot| dot.number > self.cut.dots.of(dot.origin)).collect()
+        dots.iter().filter(|dot| !self.is_reported || dot.number > self.cut.covered.of(dot.origin)).collect()
     }
 }
 
@@ -117,8 +146,9 @@ mod tests {
     }
 
     fn lens(session: &Session) -> Lens {
-        let cut = Cut { time: Timestamp(10), dots: dots(&[(2, 5)]) };
-        Lens::new(&cut, session, Timestamp(3), Origin::first_of(NodeId(1)), Planted::Nothing)
+        let cut =
+            Cut { time: Timestamp(10), dots: dots(&[(2, 5)]), horizon: Timestamp(11), ..Cut::default() };
+        Lens::new(&cut, session, (GroupId(1), Timestamp(3)), Origin::first_of(NodeId(1)), Planted::Nothing)
     }
 
     #[test]
@@ -137,6 +167,12 @@ mod tests {
         assert!(!by_dots.allows(Timestamp(10), &dots(&[(2, 9)])));
         let by_time = lens(&Session::at(Timestamp(12)));
         assert!(!by_time.is_shared() && by_time.allows(Timestamp(12), &dots(&[(3, 9)])));
+    }
+
+    #[test]
+    fn a_session_that_has_seen_a_mates_cut_is_not_ahead() {
+        let lens = lens(&Session::at(Timestamp(11)));
+        assert!(lens.allows(Timestamp(11), &dots(&[(2, 5)])) && !lens.allows(Timestamp(1), &dots(&[(2, 6)])));
     }
 
     #[test]

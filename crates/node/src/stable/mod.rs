@@ -6,9 +6,10 @@
 //! the partition lasts.
 //!
 //! Each worker reports how far its shards are, and the first worker combines the reports
-//! (`publisher`). `switch` decides whether the node does this at all. A request sees its shard
-//! through a lens (`cut`). The shards keep the earlier versions of their keys
-//! (`state_machine::images`), and `tentative::at_cut` serves the requests.
+//! (`publisher`), with those of the region's other nodes if it needs them (`site`). `switch`
+//! decides whether the node does this at all. A request sees its shard through a lens (`cut`). The
+//! shards keep the earlier versions of their keys (`state_machine::images`), and
+//! `tentative::at_cut` serves the requests.
 //!
 //! Invariants:
 //! * While a worker serves from a cut, each of its shards has all images after that cut's time.
@@ -16,6 +17,7 @@
 
 mod cut;
 mod publisher;
+mod site;
 mod switch;
 
 pub use cut::Cut;
@@ -35,13 +37,14 @@ use cut::{are_within, meet};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
-use proto::ids::{CoreId, GroupId, LogIndex};
+use proto::ids::{CoreId, GroupId, LogIndex, NodeId};
 use proto::level::Level;
-use proto::peer::Message;
+use proto::peer::{GroupBits, Message, RegionMessage};
 use proto::session::Session;
 use proto::tentative::{Dots, Origin};
 use proto::time::{Mono, Now};
 use publisher::Publisher;
+use site::Site;
 use std::time::Duration;
 
 /// How often a worker tells the first that its clients make causal requests.
@@ -89,6 +92,8 @@ impl Publication {
 /// How far the shards of one worker are.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ShardsReport {
+    /// The node's shards, as that worker knows them. It reports on its own among them.
+    shards: GroupBits,
     /// Their states are final up to this time, and depend only on stable dots.
     time: Timestamp,
     /// None of them lacks a write that these dots cover. `None` if the worker has no shard.
@@ -147,6 +152,7 @@ pub(crate) struct StableReads {
     seed: u64,
     planted: Planted,
     state: Publication,
+    site: Site,
     /// Only the first worker has one.
     publisher: Option<Publisher>,
     /// The last report, and whether the next flush makes another.
@@ -188,6 +194,7 @@ impl StableReads {
             seed,
             planted,
             state: Publication::default(),
+            site: Site::default(),
             publisher: layout.is_first().then(|| Publisher::new(layout.count())),
             reported: None,
             is_due: false,
@@ -211,9 +218,10 @@ impl StableReads {
 
     /// Applies the cluster's setting. `expects_causal` is that of the node's configuration.
     pub(crate) fn configure(&mut self, metadata: &MetadataState, expects_causal: bool) {
+        self.site = Site::of(metadata, self.own.node);
         if let Some(publisher) = &mut self.publisher {
             let expects_use = expects_causal || metadata.users.start_with(Level::Causal);
-            publisher.configure(metadata.stable_reads(), expects_use);
+            publisher.configure(metadata.stable_reads(), expects_use, self.site.clone());
         }
     }
 
@@ -221,6 +229,26 @@ impl StableReads {
     #[inline]
     pub(crate) fn cut(&self) -> Option<&Cut> {
         self.state.is_serving.then_some(&self.state.cut)
+    }
+
+    /// Whether the requests of this coordinator are served from the cut.
+    pub(crate) fn serves(&self, coordinator: NodeId) -> bool {
+        coordinator == self.own.node || self.site.mates.contains(&coordinator)
+    }
+
+    /// Whether the cut is about to start again, because a mate has left.
+    pub(crate) fn has_former_mate(&self) -> bool {
+        self.site.has_former_mate(&self.state.announced, self.own.node)
+    }
+
+    /// The other nodes that share the cut.
+    pub(crate) fn mates(&self) -> &[NodeId] {
+        &self.site.mates
+    }
+
+    /// Whether a session has seen nothing beyond the cuts of this node and its mates.
+    pub(crate) fn admits(&self, session: &Session) -> bool {
+        self.cut_for(session).is_some_and(|cut| cut.admits(session, self.own))
     }
 
     /// The highest gc floor that this origin may promise, because it can still accept writes that
@@ -250,19 +278,19 @@ impl StableReads {
     pub(crate) fn cut_for(&self, session: &Session) -> Option<&Cut> {
         let Publication { announced, .. } = &self.state;
         let has_seen_next = |cut: &Cut| {
-            !self.layout.is_alone() && !cut.covers(session, self.own) && announced.covers(session, self.own)
+            !self.layout.is_alone() && !cut.admits(session, self.own) && announced.admits(session, self.own)
         };
         self.cut().map(|cut| if has_seen_next(cut) { announced } else { cut })
     }
 
     /// Whether a session has dots that its cut does not cover.
     pub(crate) fn has_unstable_dots(&self, session: &Session) -> bool {
-        self.cut_for(session).is_none_or(|cut| !are_within(&session.dots, &cut.dots, self.own))
+        self.cut_for(session).is_none_or(|cut| !cut.admits_dots(&session.dots, self.own))
     }
 
     /// The lens of a session on a shard that cannot be read before the time `base`.
-    pub(crate) fn lens(&self, session: &Session, base: Timestamp) -> Option<Lens> {
-        Some(Lens::new(self.cut_for(session)?, session, base, self.own, self.planted))
+    pub(crate) fn lens(&self, session: &Session, id: GroupId, base: Timestamp) -> Option<Lens> {
+        Some(Lens::new(self.cut_for(session)?, session, (id, base), self.own, self.planted))
     }
 
     /// Makes the cut cover `target` as soon as possible, for a request that waits until this time.
@@ -313,6 +341,26 @@ impl StableReads {
         }
     }
 
+    /// Handles a mate's message, at the first worker.
+    pub(crate) fn mate_said(&mut self, ctx: &mut StableContext<'_>, from: NodeId, message: RegionMessage) {
+        let Some(publisher) = self.publisher.as_mut().filter(|_| self.site.mates.contains(&from)) else {
+            return;
+        };
+        match message {
+            RegionMessage::Report(report) => {
+                publisher.take_mate_report(from, report, ctx.now.mono);
+                self.is_due |= self.is_on();
+            }
+            RegionMessage::CutWanted { target, within_ms } => {
+                let until = ctx.now.mono + Duration::from_millis(within_ms.into());
+                if self.is_on() && self.join_hurry(&target, until) {
+                    ctx.outbox
+                        .post_to_all(|| WorkerMessage::Stable(StableMessage::Wanted(target.clone(), until)));
+                }
+            }
+        }
+    }
+
     /// Lets the first worker change the node's state, and passes the result on.
     fn change(
         &mut self,
@@ -356,7 +404,7 @@ impl StableReads {
 
     /// Handles the notice that the first worker's journal is durable up to this index.
     pub(crate) fn journal_synced(&mut self, ctx: &mut StableContext<'_>, journal: LogIndex) {
-        self.change(ctx, |publisher, _, state| publisher.synced(journal, state));
+        self.change(ctx, |publisher, ctx, state| publisher.synced(ctx, journal, state));
     }
 
     /// Whether this worker keeps images, and so has work after each batch of the WAL.
@@ -369,8 +417,8 @@ impl StableReads {
     pub(crate) fn tick(&mut self, ctx: &mut StableContext<'_>) {
         if self.is_on() {
             let lacks_quorum = |id: &GroupId| {
-                let replicas = ctx.routing.replicas(*id).iter();
-                replicas.filter(|node| ctx.outbox.may_hand_to(**node)).count()
+                let voters = ctx.routing.voters(*id).iter();
+                voters.filter(|node| ctx.outbox.may_hand_to(**node)).count()
                     < ctx.routing.committed_copies(*id)
             };
             let mut all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
@@ -414,8 +462,9 @@ impl StableReads {
                 ),
             }
         }
+        let own = self.own;
         self.change(ctx, |publisher, ctx, state| {
-            is_announced = publisher.announce(ctx, state, hurries);
+            is_announced = publisher.announce(ctx, (own, state), hurries);
             publisher.update_status(state);
         });
         is_announced && hurries
@@ -434,6 +483,11 @@ impl StableReads {
             ctx.outbox.post_to_all(|| {
                 WorkerMessage::Stable(StableMessage::Wanted(hurry.target.clone(), hurry.until))
             });
+            let within_ms = (hurry.until - ctx.now.mono).as_millis() as u32;
+            for mate in &self.site.mates {
+                let wanted = RegionMessage::CutWanted { target: hurry.target.clone(), within_ms };
+                ctx.outbox.send(*mate, Message::Region(Box::new(wanted)));
+            }
         }
         // Dots become stable when all shards have reached their watermark.
         let at = ctx.tentative.watermarks.newest().map(|it| it.at).fold(hurry.target.hlc, Timestamp::max);
@@ -450,10 +504,16 @@ impl StableReads {
 
     fn report(&self, ctx: &mut StableContext<'_>) -> ShardsReport {
         let (never, zero) = (Timestamp(u64::MAX), Timestamp::ZERO);
-        let mut report =
-            ShardsReport { time: never, covered: None, base: zero, newest: zero, image_bytes: 0 };
+        let mut report = ShardsReport {
+            shards: self.site.shards.clone(),
+            time: never,
+            covered: None,
+            base: zero,
+            newest: zero,
+            image_bytes: 0,
+        };
         let all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
-        for id in all.filter(|id| self.layout.has(*id)) {
+        for id in all.filter(|id| self.layout.has(*id) && self.site.shards.contains(*id)) {
             let mut covered = Dots::NONE;
             if let Some(group) = ctx.groups.get_mut(&id) {
                 group.machine.begin_images(self.own, self.seed);
@@ -478,7 +538,7 @@ impl StableReads {
             Some(publisher) => publisher.dots_with(report.covered.as_ref(), &self.state),
             None => self.state.announced.dots.clone(),
         };
-        for group in shards(ctx.groups) {
+        for group in shards(ctx.groups).filter(|group| self.site.shards.contains(group.id())) {
             report.time =
                 report.time.min(group.machine.stable_time(|dots| are_within(dots, &stable, self.own)));
         }
@@ -518,12 +578,11 @@ impl StableReads {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::ids::NodeId;
 
     #[test]
     fn a_session_that_has_seen_the_announced_cut_at_a_sibling_is_served_from_it() {
         let layout = Layout { me: CoreId(1), last: CoreId(1), shards: 2 };
-        let at = |time| Cut { time: Timestamp(time), dots: Dots::NONE };
+        let at = |time| Cut { time: Timestamp(time), horizon: Timestamp(time), ..Cut::default() };
         let (worker, groups) = ((layout, Origin::first_of(NodeId(1))), &mut GroupMap::default());
         let mut stable = StableReads::recover(worker, (0, Planted::Nothing), Some(at(10)), groups, Mono(0));
         stable.state.announced = at(20);

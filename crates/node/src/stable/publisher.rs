@@ -2,12 +2,15 @@
 //! makes that durable, and tells the other nodes when clients make causal requests.
 //!
 //! A cut is first *announced* to the workers, and *published* once it is in the WAL. So every
-//! worker knows a cut before any session can have seen it.
+//! worker knows a cut before any session can have seen it. Likewise, the mates (`site`) first tell
+//! each other how far they could serve, and the stable time follows the earliest of these horizons.
 //!
-//! Invariants: while stable reads stay on, neither part of the cut decreases. A published cut is
-//! durable, and so is the applied index of every shard that it was computed from.
+//! Invariants: while stable reads stay on, neither the time nor the dots of the cut decrease. A
+//! published cut is durable, and so is the applied index of every shard that it was computed from.
+//! So is a report that a mate has.
 
 use super::cut::{Cut, meet};
+use super::site::{MateReports, Site};
 use super::switch::{Conditions, StableStatus, Switch, USE_LASTS};
 use super::{Publication, ShardsReport, StableContext};
 use crate::marks::{Mark, reached};
@@ -16,8 +19,8 @@ use metadata::settings::StableReadsMode;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, LogIndex, NodeId};
 use proto::limits::MAX_IMAGE_BYTES;
-use proto::peer::Message;
-use proto::tentative::Dots;
+use proto::peer::{GroupBits, Message, NodeReport, RegionMessage};
+use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use proto::versions::Versions;
 use std::time::Duration;
@@ -26,6 +29,8 @@ use std::time::Duration;
 const CUT_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a node tells its peers that its clients use the causal level.
 const USE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often it repeats its report to its mates.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
@@ -41,6 +46,12 @@ pub(super) struct Publisher {
     /// The journal entry of the announced cut, until it is durable.
     unsynced: Option<LogIndex>,
     next_cut: Mono,
+    site: Site,
+    mates: MateReports,
+    /// The node's report as of the announced cut, and the last durable one.
+    announced_report: Option<NodeReport>,
+    report: Option<NodeReport>,
+    next_report: Mono,
 }
 
 impl Publisher {
@@ -48,8 +59,19 @@ impl Publisher {
         Publisher { reports: vec![None; workers], ..Publisher::default() }
     }
 
-    pub(super) fn configure(&mut self, mode: StableReadsMode, expects_use: bool) {
-        (self.mode, self.expects_use) = (mode, expects_use);
+    pub(super) fn configure(&mut self, mode: StableReadsMode, expects_use: bool, site: Site) {
+        (self.mode, self.expects_use, self.site) = (mode, expects_use, site);
+    }
+
+    pub(super) fn take_mate_report(&mut self, from: NodeId, report: Option<NodeReport>, now: Mono) {
+        self.mates.record(from, report, now);
+    }
+
+    fn report_to_mates(&mut self, ctx: &mut StableContext<'_>) {
+        self.next_report = ctx.now.mono + REPORT_INTERVAL;
+        for mate in &self.site.mates {
+            ctx.outbox.send(*mate, Message::Region(Box::new(RegionMessage::Report(self.report.clone()))));
+        }
     }
 
     /// Records a causal request of this node's clients.
@@ -84,8 +106,7 @@ impl Publisher {
 
     /// Switches stable reads on or off in `state`. Called once per tick.
     pub(super) fn tick(&mut self, ctx: &mut StableContext<'_>, state: &mut Publication, is_isolated: bool) {
-        let (now, me, has_protocol) =
-            (ctx.now.mono, ctx.outbox.me(), ctx.routing.protocol() >= Versions::STABLE_READS);
+        let (now, has_protocol) = (ctx.now.mono, ctx.routing.protocol() >= Versions::STABLE_READS);
         if self.expects_use {
             self.switch.note_use(now, Duration::ZERO);
         }
@@ -102,13 +123,21 @@ impl Publisher {
         let conditions = Conditions {
             mode: self.mode,
             has_protocol,
-            has_all_shards: ctx.routing.map().shards.iter().all(|shard| shard.replicas.contains(&me)),
+            has_all_shards: self.site.is_complete,
             is_isolated,
             are_images_too_large: self.image_bytes() > limit_bytes,
             newest: self.newest(),
             cut: state.cut.time,
         };
-        match self.switch.update(now, conditions) {
+        let objection = self.switch.update(now, conditions);
+        if objection.is_none() && now >= self.next_report {
+            self.report_to_mates(ctx);
+        }
+        // An isolated region keeps its cut, so that a mate can restart and serve from it again.
+        let are_prepared = self.mates.are_prepared(&self.site, state.keeps_images(), now);
+        let has_mates =
+            are_prepared && !self.site.has_former_mate(&state.announced, ctx.outbox.me()) || is_isolated;
+        match objection.or((!has_mates).then_some(StableStatus::LacksShards)) {
             None if !state.keeps_images() => {
                 *state = Publication {
                     epoch: state.epoch + 1,
@@ -123,7 +152,7 @@ impl Publisher {
                 }
                 *state = Publication { epoch: state.epoch, status, ..Publication::default() };
                 self.reports.fill(None);
-                self.unsynced = None;
+                (self.unsynced, self.announced_report, self.report) = (None, None, None);
                 if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
                     ctx.tentative.record_cut(ctx.log, None);
                 }
@@ -131,16 +160,55 @@ impl Publisher {
         }
     }
 
-    /// The stable dots that follow from the reports, with `covered` in place of the first worker's.
-    pub(super) fn dots_with(&self, covered: Option<&Dots>, state: &Publication) -> Dots {
-        let mut dots = state.announced.dots.clone();
-        if self.reports[1..].iter().all(Option::is_some) {
-            let all = self.reports[1..].iter().flatten().filter_map(|report| report.covered.as_ref());
-            dots.join(
-                &all.chain(covered).cloned().reduce(|one, other| meet(&one, &other)).unwrap_or_default(),
-            );
+    /// What the node's shards cover, if all workers have reported on them. `first` stands for the
+    /// first worker's report.
+    fn coverage(&self, first: Option<&Dots>, shards: &GroupBits, state: &Publication) -> Option<Dots> {
+        let others = self.reports[1..].iter().map(|report| report.as_ref().filter(|it| it.shards == *shards));
+        let others: Vec<&ShardsReport> = others.collect::<Option<_>>()?;
+        let all = others.iter().filter_map(|report| report.covered.as_ref()).chain(first);
+        let mut covered = all.cloned().reduce(|one, other| meet(&one, &other)).unwrap_or_default();
+        if *shards == state.announced.shards {
+            covered.join(&state.announced.covered);
+        }
+        Some(covered)
+    }
+
+    /// The stable dots that follow from the reports, with `first` in place of the first worker's.
+    pub(super) fn dots_with(&self, first: Option<&Dots>, state: &Publication) -> Dots {
+        let (mut dots, shards) = (state.announced.dots.clone(), &self.site.shards);
+        if let Some((covered, mates)) =
+            self.coverage(first, shards, state).zip(self.mates.all(&self.site, shards))
+        {
+            dots.join(&mates.iter().fold(covered, |all, mate| meet(&all, &mate.covered)));
+            mates.iter().for_each(|mate| dots.join(&mate.stable));
         }
         dots
+    }
+
+    /// The cut that follows from the reports, and the node's own report; `None` until all workers
+    /// have reported on the node's present shards.
+    fn next_cut(&self, own: Origin, state: &Publication) -> Option<(Cut, NodeReport)> {
+        let (before, shards) = (&state.announced, &self.site.shards);
+        let first = self.reports[0].as_ref().filter(|report| report.shards == *shards)?.covered.as_ref();
+        let covered = self.coverage(first, shards, state)?;
+        let reached = self.reports.iter().flatten().map(|report| report.time).min()?;
+        let (dots, (mut time, mut horizon)) = (self.dots_with(first, state), (before.time, before.horizon));
+        if let Some(mates) = self.mates.all(&self.site, shards) {
+            horizon = mates.iter().map(|mate| mate.time).fold(reached, Timestamp::min).max(horizon);
+            time = mates.iter().map(|mate| mate.horizon).fold(horizon, Timestamp::min).max(time);
+        }
+        let mut stable = dots.clone();
+        stable.add(Dot { origin: own, number: u64::MAX });
+        let is_ready = time > Timestamp::ZERO && self.reaches_bases(time);
+        let report = NodeReport {
+            shards: shards.clone(),
+            time: reached,
+            covered: covered.clone(),
+            stable,
+            horizon,
+            is_ready,
+        };
+        Some((Cut { time, dots, horizon, shards: shards.clone(), covered }, report))
     }
 
     /// Announces a new cut in `state` and appends it to the journal, if one is due. Returns whether
@@ -148,22 +216,20 @@ impl Publisher {
     pub(super) fn announce(
         &mut self,
         ctx: &mut StableContext<'_>,
-        state: &mut Publication,
+        (own, state): (Origin, &mut Publication),
         hurries: bool,
     ) -> bool {
         let is_due =
             self.unsynced.is_none() && ctx.takes_entries && (hurries || ctx.now.mono >= self.next_cut);
-        let Some(first) = self.reports[0].as_ref().filter(|_| is_due) else { return false };
-        let times = self.reports.iter().map(|report| report.as_ref().map_or(Timestamp::ZERO, |it| it.time));
-        let time = times.min().unwrap_or_default().max(state.announced.time);
-        let cut = Cut { time, dots: self.dots_with(first.covered.as_ref(), state) };
-        if cut == state.announced {
+        let Some((cut, report)) = is_due.then(|| self.next_cut(own, state)).flatten() else { return false };
+        let report = Some(report).filter(|_| !self.site.mates.is_empty());
+        if cut == state.announced && report == self.announced_report {
             return false;
         }
         let is_recorded =
-            (state.is_serving || self.reaches_bases(time)) && !ctx.planted.is(Planted::CutNotDurable);
+            (state.is_serving || self.reaches_bases(cut.time)) && !ctx.planted.is(Planted::CutNotDurable);
         self.unsynced = Some(ctx.tentative.record_cut(ctx.log, is_recorded.then(|| cut.clone())));
-        (self.next_cut, state.announced) = (ctx.now.mono + CUT_INTERVAL, cut);
+        (self.next_cut, state.announced, self.announced_report) = (ctx.now.mono + CUT_INTERVAL, cut, report);
         true
     }
 
@@ -172,11 +238,13 @@ impl Publisher {
     }
 
     /// Publishes the announced cut in `state`, if the journal is durable up to it.
-    pub(super) fn synced(&mut self, journal: LogIndex, state: &mut Publication) {
+    pub(super) fn synced(&mut self, ctx: &mut StableContext<'_>, journal: LogIndex, state: &mut Publication) {
         if self.unsynced.take_if(|at| *at <= journal).is_some() {
             reached(Mark::CutPublished);
             state.cut = state.announced.clone();
             self.update_status(state);
+            self.report.clone_from(&self.announced_report);
+            self.report_to_mates(ctx);
         }
     }
 
@@ -184,7 +252,10 @@ impl Publisher {
     pub(super) fn update_status(&self, state: &mut Publication) {
         if state.keeps_images() && self.reports.iter().all(Option::is_some) {
             let has_reached = state.cut.time > Timestamp::ZERO && self.reaches_bases(state.cut.time);
-            state.status = if has_reached { StableStatus::On } else { StableStatus::Starting };
+            let mates = self.mates.all(&self.site, &self.site.shards);
+            let are_mates_ready = mates.is_some_and(|all| all.iter().all(|mate| mate.is_ready));
+            state.status =
+                if has_reached && are_mates_ready { StableStatus::On } else { StableStatus::Starting };
             state.is_serving |= has_reached;
         }
     }

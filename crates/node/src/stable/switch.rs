@@ -31,7 +31,7 @@ pub enum StableStatus {
     Disabled,
     /// A rolling upgrade is incomplete.
     Upgrading,
-    /// The node lacks a replica of some shard.
+    /// The node lacks a shard, and so do the nodes of its region that keep a cut.
     LacksShards,
     /// It has paused, because its images grew too large.
     TooLarge,

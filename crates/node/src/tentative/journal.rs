@@ -526,9 +526,15 @@ mod tests {
     #[test]
     fn a_cut_keeps_its_encoding() {
         let dots = [Dot { origin: Origin::first_of(NodeId(2)), number: 7 }].into_iter().collect();
-        let cut = JournalEntry::Cut(Some(Cut { time: Timestamp(300), dots }));
+        let cut = JournalEntry::Cut(Some(Cut {
+            time: Timestamp(300),
+            dots,
+            horizon: Timestamp(301),
+            shards: [SHARD].into_iter().collect(),
+            covered: Dots::NONE,
+        }));
         let encoded = [cut, JournalEntry::Cut(None)].map(|entry| postcard::to_stdvec(&entry).unwrap());
-        assert_eq!(encoded, [&[6, 1, 172, 2, 1, 2, 0, 1, 7][..], &[6, 0]]);
+        assert_eq!(encoded, [&[6, 1, 172, 2, 1, 2, 0, 1, 7, 173, 2, 1, 2, 0][..], &[6, 0]]);
     }
 
     #[test]

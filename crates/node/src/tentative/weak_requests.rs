@@ -10,8 +10,8 @@
 //! wait if the overlay contains only assignments of whole keys, because such a result depends on
 //! nothing else.
 //!
-//! With stable reads, the causal requests of this node's clients see the shard through a lens
-//! (`at_cut`). Each may wait once, briefly, for the cut to advance.
+//! With stable reads, the causal requests of this node's clients and its mates' see the shard
+//! through a lens (`at_cut`). Each may wait once, briefly, for the cut to advance.
 //!
 //! While requests wait, the replica keeps requesting a later safe time (an empty entry) from the
 //! leader, and missing writes from the other replicas. If it cannot reach them, it returns the
@@ -361,7 +361,7 @@ impl Tentative {
             // It has waited in vain, so the newest state serves it better.
             Weak::SequentialRead(_) if !may_wait && !ctx.stable.is_isolated() => false,
             Weak::Read(Read::Key(KeyRead::Versions { .. })) => false,
-            what => request.coordinator.node() == ctx.outbox.me() && !is_wait_query(what),
+            what => ctx.stable.serves(request.coordinator.node()) && !is_wait_query(what),
         };
         let session = request.session.as_mut()?;
         let Some(cut) = ctx.stable.cut_for(session).filter(|_| uses_cut) else {
@@ -372,7 +372,7 @@ impl Tentative {
         let limit = Some(cut.time).filter(|_| !ctx.stable.has_unstable_dots(session));
         self.watermarks.fold_session_until(session, limit);
         session.see(request.bound);
-        ctx.stable.lens(session, machine.base().max(self.promised(id)))
+        ctx.stable.lens(session, id, machine.base().max(self.promised(id)))
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{A, B, each_leads_its_shard, group, is_outcome, only_without, reply_of};
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
+use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
 use node::planted::Planted;
@@ -594,6 +595,74 @@ fn a_node_without_a_reachable_replica_fails_a_causal_request_at_once() {
     assert_eq!(cluster.fails(outsider, "GET@causal a"), ErrorKind::Behind);
     assert_eq!(cluster.fails(outsider, "INCR@causal a"), ErrorKind::NoQuorum);
     assert!(cluster.now.wall_ms - began_ms < 100);
+}
+
+/// Two nodes that each have one of two shards. `b` is in the first.
+fn divided_site(region: &str) -> (Cluster, [usize; 2]) {
+    let mut cluster = Cluster::new(4, 2).upgraded();
+    cluster.inputs.push_back((0, Input::Change { change: metadata::moves::pause(true) }));
+    cluster.pass(5_000);
+    let routing = away(&cluster).routing();
+    let site = [0, 1].map(|shard| {
+        let is_free = |node: &&_| !routing.replicas(group(1 - shard)).contains(*node);
+        *routing.replicas(group(shard)).iter().find(is_free).expect("the shards have different nodes")
+    });
+    for node in site {
+        cluster
+            .inputs
+            .push_back((0, Input::Change { change: Change::Region { node, region: region.to_owned() } }));
+    }
+    cluster.call(0, "MSET a 1 b 1");
+    cluster.call(0, "GET@causal a");
+    cluster.pass(3_000);
+    (cluster, site.map(|node| node.0 as usize - 1))
+}
+
+fn status_of(cluster: &Cluster, node: usize) -> StableStatus {
+    cluster.cores[node].as_ref().expect("it runs").stable_reads().status
+}
+
+#[test]
+fn the_nodes_of_a_region_share_a_cut_also_across_a_restart() {
+    for (region, has_cut) in [("shop", true), ("", false)] {
+        let (mut cluster, site @ [first, second]) = divided_site(region);
+        let cluster = &mut cluster;
+        let is_for_second = move |it: &Message| matches!(it, Message::Consensus { to, .. } if to.node().0 == second as u64 + 1);
+        cluster.lost = Some(Box::new(is_for_second));
+        cluster.call(0, "SET b 2");
+        cluster.pass(200);
+        cluster.part(&site);
+        cluster.lost = None;
+        cluster.pass(5_000);
+        let client = Client::new(cluster, first);
+        assert_eq!(client.reads(cluster, &[("b", "1"), ("a", "1")]), has_cut, "region {region:?}");
+        if has_cut {
+            assert_eq!(client.ask(cluster, "INCR@causal a"), Some(Reply::Int(2)));
+            assert_eq!(client.ask(cluster, "INCR@causal b"), Some(Reply::Int(2)));
+            cluster.kill(second);
+            cluster.pass(5_000);
+            assert!(client.reads(cluster, &[("b", "2")]));
+            cluster.start(second);
+            cluster.pass(1_000);
+            assert!(client.reads(cluster, &[("a", "2"), ("b", "2")]));
+            assert!(Client::new(cluster, second).reads(cluster, &[("b", "2"), ("a", "2")]));
+        }
+    }
+}
+
+#[test]
+fn a_connected_region_has_no_cut_while_one_of_its_nodes_is_down() {
+    let (mut cluster, [first, second]) = divided_site("shop");
+    assert_eq!(status_of(&cluster, first), StableStatus::On);
+    cluster.kill(second);
+    cluster.call(first, "SET b 2");
+    cluster.pass(4_000);
+    assert_eq!(status_of(&cluster, first), StableStatus::LacksShards);
+    assert_eq!(cluster.call(first, "GET@causal b"), text("2"));
+    cluster.start(second);
+    cluster.until("both are on", |it| {
+        [first, second].iter().all(|node| status_of(it, *node) == StableStatus::On)
+    });
 }
 
 #[test]

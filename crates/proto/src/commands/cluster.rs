@@ -123,7 +123,10 @@ pub(super) const ROWS: &[Row] = &[
         Family::Server(ServerCommand::QuartetSettings),
     )
     .docs("quartet", "quartet", "Returns the cluster settings as JSON, or changes them.")
-    .syntax("[REPLICAS count] [REPLACE-AFTER time] [UNSAFE] [DRYRUN]"),
+    .syntax(
+        "[REPLICAS count] [REPLACE-AFTER time] [STABLE-READS mode] [WATCH-HISTORY size] \
+         [VOTER-REGIONS list] [UNSAFE] [DRYRUN]",
+    ),
     Row::new("quartet|status", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetStatus))
         .docs("quartet", "quartet", "Returns nodes, links, shards, leaders and lag as JSON.")
         .acl(&["@dangerous"]),

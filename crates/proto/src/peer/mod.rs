@@ -11,11 +11,13 @@
 mod announce;
 mod consensus;
 mod forward;
+mod region;
 mod snapshot;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
+pub use region::{GroupBits, NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
 use crate::admin::AdminMessage;
@@ -557,4 +559,6 @@ pub enum Message {
         /// The shards in that report whose weight is greater than their memory.
         weights: Vec<(GroupId, u64)>,
     },
+    /// Between the nodes of a region that share a cut (`Versions::REGIONS`).
+    Region(Box<RegionMessage>),
 }

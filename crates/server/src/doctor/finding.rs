@@ -110,6 +110,7 @@ kinds! {
     UnderReplicated "under_replicated" Warning,
     ShardZoneRisk "shard_zone_risk" Warning,
     MetadataZoneRisk "metadata_zone_risk" Warning,
+    RegionMissing "region_missing" Warning,
     MemoryLow "memory_low" Warning,
     MemoryTooSmall "memory_too_small" Warning,
     DiskLow "disk_low" Warning,
@@ -131,6 +132,7 @@ kinds! {
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
     CausalUnprotected "causal_unprotected" Info,
+    LeadersSpread "leaders_spread" Info,
 }
 
 impl Kind {

@@ -2,7 +2,7 @@
 //! behind.
 
 use super::finding::{Finding, Kind, node_list};
-use super::status::GroupId;
+use super::status::{GroupId, Member};
 use super::survey::{Group, Survey};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,7 +124,11 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
-    let too_few = match first.active().count() {
+    let too_few = match first.active().filter(|member| member.may_vote()).count() {
+        1 | 2 if !first.active().all(Member::may_vote) => Some((
+            "the voter regions have fewer than three nodes: one failure can stop strong requests",
+            "start more nodes there with --join, or list more regions with `quartet settings --voter-regions`",
+        )),
         1 => Some((
             "the cluster has one node: if it fails, all data is unavailable",
             "start two more with --join",
@@ -135,7 +139,7 @@ fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     if let Some((message, action)) = too_few {
         return found.push(Kind::TooFewNodes.finding([], message, action));
     }
-    let hosts = first.hosts().count();
+    let hosts = first.hosts().filter(|host| host.may_vote()).count();
     let wanted = if first.replication_factor <= hosts { first.replication_factor } else { 0 };
     let [mut single, mut two, mut even, mut short]: [Affected; 4] = Default::default();
     for group in groups {
@@ -202,8 +206,12 @@ fn zones(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
             }
         }
     }
-    let zones: BTreeSet<Result<&str, u64>> =
-        survey.first().hosts().map(|host| host.zone.as_deref().ok_or(host.id)).collect();
+    let zones: BTreeSet<Result<&str, u64>> = survey
+        .first()
+        .hosts()
+        .filter(|host| host.may_vote())
+        .map(|host| host.zone.as_deref().ok_or(host.id))
+        .collect();
     let action = match zones.len() {
         0..3 => "run nodes in at least three zones (--zone)",
         _ => "`quartet plan` shows whether replicas are moving; if not, add nodes in other zones",

@@ -16,6 +16,7 @@ mod capacity;
 mod finding;
 mod groups;
 mod nodes;
+mod regions;
 mod request_ids;
 mod security;
 mod stable_reads;
@@ -35,12 +36,14 @@ impl Survey {
         let mut findings = Vec::new();
         groups::check(self, &mut findings);
         nodes::check(self, &mut findings);
+        findings.extend(regions::missing(self));
         security::check(self, &mut findings);
         capacity::check(self, &mut findings);
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
-        Report { node: self.first().node, findings, notes: stable_reads::check(self) }
+        let notes = stable_reads::check(self).into_iter().chain(regions::spread_leaders(self)).collect();
+        Report { node: self.first().node, findings, notes }
     }
 }
 

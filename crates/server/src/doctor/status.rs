@@ -63,6 +63,8 @@ pub(super) struct Status {
     pub clock: String,
     #[serde(default)]
     pub moves_paused: bool,
+    #[serde(default)]
+    pub leader_regions: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -113,7 +115,16 @@ pub(super) struct Member {
     #[serde(default)]
     pub leaving: String,
     pub zone: Option<String>,
+    pub region: Option<String>,
+    /// Earlier releases have no regions, so all their nodes may.
+    pub may_vote: Option<bool>,
+    pub round_trip: Option<RoundTrip>,
     pub clock_ahead_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(super) struct RoundTrip {
+    pub min_us: u64,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -207,6 +218,10 @@ impl Status {
 }
 
 impl Member {
+    pub(super) fn may_vote(&self) -> bool {
+        self.may_vote != Some(false)
+    }
+
     pub(super) fn is_up(&self) -> bool {
         self.state == "up"
     }

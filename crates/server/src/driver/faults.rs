@@ -27,7 +27,13 @@ impl Driver {
         while let Some((client, command)) = self.held_faults.pop(now) {
             let members = self.worker.core.metadata().members.keys().copied().collect();
             let is_allowed = links.faults().is_allowed();
-            self.pending_faults.begin(client, command, &members, is_allowed, now);
+            self.pending_faults.begin(
+                client,
+                command,
+                (&members, self.worker.core.routing().geography()),
+                is_allowed,
+                now,
+            );
         }
         self.pending_faults.tick(now);
         while let Some((node, number, request)) = self.pending_faults.next_request() {

@@ -1,13 +1,15 @@
 //! Parsing and validation of fault commands, from the Redis port or from JSON over HTTP.
 //!
-//! `CUT a b` · `ONEWAY a b` · `ISOLATE a` · `DELAY ms [a b]` · `HEAL [a b]` · `PAUSE a [FOR span]`
-//! · `LIST`. The default is `LIST`.
+//! `CUT a b` · `ONEWAY a b` · `ISOLATE a` or a region · `DELAY ms [a b]` · `HEAL [a b]` ·
+//! `PAUSE a [FOR span]` · `LIST`. The default is `LIST`.
 //!
 //! A command may only name cluster members, and a link needs two different ones. Validation happens
 //! before any request is sent, so an invalid command has no effect.
 
 use super::{Delay, Direction, FaultRequest};
 use bytes::Bytes;
+use metadata::geography::Geography;
+use metadata::regions;
 use proto::ids::NodeId;
 use proto::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
 use proto::span::DurationFormat;
@@ -15,7 +17,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 /// A fault command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FaultCommand {
     /// List the cuts and delays.
     List,
@@ -25,6 +27,8 @@ pub(crate) enum FaultCommand {
     Oneway(NodeId, NodeId),
     /// Cut a node from all others.
     Isolate(NodeId),
+    /// Cut the nodes of a region from all others.
+    IsolateRegion(String),
     /// Delay every frame on all links by this many milliseconds.
     Delay(u64),
     /// Delay every frame on one link by this many milliseconds.
@@ -82,14 +86,18 @@ pub(super) struct Plan {
     pub affected: BTreeSet<NodeId>,
 }
 
-const USAGE: &str =
-    "expected one of: CUT a b, ONEWAY a b, ISOLATE a, DELAY ms [a b], HEAL [a b], PAUSE a [FOR 5s], LIST";
+const USAGE: &str = "expected one of: CUT a b, ONEWAY a b, ISOLATE a, ISOLATE region, DELAY ms [a b], HEAL [a b], PAUSE a [FOR 5s], LIST";
 
 impl FaultCommand {
     /// Parses the arguments of `QUARTET FAULT`.
     pub(crate) fn from_words(words: &[Bytes]) -> Result<FaultCommand, FaultError> {
         let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
         let Some((first, rest)) = words.split_first() else { return Ok(FaultCommand::List) };
+        if let [region] = rest
+            && let Ok(command) = FaultCommand::of_region(first, region)
+        {
+            return Ok(command);
+        }
         let (nodes, span) = match rest {
             [nodes @ .., word, span] if word.eq_ignore_ascii_case("for") => (nodes, Some(&**span)),
             nodes => (nodes, None),
@@ -102,6 +110,15 @@ impl FaultCommand {
         };
         let nodes = nodes.iter().map(|word| node(word)).collect::<Result<Vec<_>, _>>()?;
         FaultCommand::new(first, &nodes, span, ms)
+    }
+
+    /// Builds a command for a region.
+    pub(crate) fn of_region(fault: &str, region: &str) -> Result<FaultCommand, FaultError> {
+        if !fault.eq_ignore_ascii_case("isolate") {
+            return Err(FaultError::invalid("only isolate takes a region"));
+        }
+        regions::check_name(region).map_err(FaultError::invalid)?;
+        Ok(FaultCommand::IsolateRegion(region.to_owned()))
     }
 
     /// Builds a command from its parts. Only `pause` takes `span`, and only `delay` takes `ms`.
@@ -154,14 +171,14 @@ impl FaultCommand {
     }
 
     /// The request and its recipients in a cluster with these members.
-    pub(super) fn plan(self, members: &BTreeSet<NodeId>) -> Result<Plan, FaultError> {
+    pub(super) fn plan(&self, members: &BTreeSet<NodeId>, geography: &Geography) -> Result<Plan, FaultError> {
         let all = members.clone();
         let plan = |request, affected: &[NodeId]| Plan {
             request,
             recipients: all.clone(),
             affected: affected.iter().copied().collect(),
         };
-        Ok(match self {
+        Ok(match *self {
             FaultCommand::List => plan(FaultRequest::Query, &[]),
             FaultCommand::Cut(a, b) => {
                 pair(a, b, members)?;
@@ -182,6 +199,10 @@ impl FaultCommand {
                 }
                 plan(FaultRequest::Cut(directions), &members.iter().copied().collect::<Vec<_>>())
             }
+            FaultCommand::IsolateRegion(ref region) => plan(
+                FaultRequest::Cut(around(region, geography)?),
+                &members.iter().copied().collect::<Vec<_>>(),
+            ),
             FaultCommand::Delay(ms) => {
                 let pairs = all.iter().flat_map(|&a| all.range(a..).skip(1).map(move |&b| [a, b]));
                 let delays: Vec<_> = pairs.map(|nodes| Delay { nodes, ms }).collect();
@@ -214,6 +235,7 @@ impl fmt::Display for FaultCommand {
             FaultCommand::Cut(a, b) => write!(f, "cut {a} {b}"),
             FaultCommand::Oneway(from, to) => write!(f, "oneway {from} {to}"),
             FaultCommand::Isolate(a) => write!(f, "isolate {a}"),
+            FaultCommand::IsolateRegion(region) => write!(f, "isolate {region}"),
             FaultCommand::Delay(ms) => write!(f, "delay {ms}"),
             FaultCommand::DelayPair(a, b, ms) => write!(f, "delay {ms} {a} {b}"),
             FaultCommand::Heal => f.write_str("heal"),
@@ -222,6 +244,21 @@ impl fmt::Display for FaultCommand {
             FaultCommand::Pause(a, ms) => write!(f, "pause {a} for {ms}ms"),
         }
     }
+}
+
+/// All directions between a region and the others.
+fn around(region: &str, geography: &Geography) -> Result<Vec<Direction>, FaultError> {
+    let mut others = geography.by_region();
+    let Some(inside) = others.remove(region) else {
+        let known: Vec<&str> = others.into_keys().filter(|name| !name.is_empty()).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        return Err(FaultError::invalid(format!("there is no region {region}; the cluster has {known}")));
+    };
+    if others.is_empty() {
+        return Err(FaultError::invalid("cannot isolate the region: this cluster has no other"));
+    }
+    let pairs = others.values().flatten().flat_map(|b| inside.iter().map(|a| Direction::both(*a, *b)));
+    Ok(pairs.flatten().collect())
 }
 
 fn node(word: &str) -> Result<NodeId, FaultError> {
@@ -288,6 +325,7 @@ mod tests {
         assert_eq!(parse("CUT 1 2"), Ok(FaultCommand::Cut(one, two)));
         assert_eq!(parse("oneway 2 1"), Ok(FaultCommand::Oneway(two, one)));
         assert_eq!(parse("isolate 2"), Ok(FaultCommand::Isolate(two)));
+        assert_eq!(parse("isolate ap"), Ok(FaultCommand::IsolateRegion("ap".to_owned())));
         assert_eq!(parse("delay 10"), Ok(FaultCommand::Delay(10)));
         assert_eq!(parse("DELAY 1000 2 1"), Ok(FaultCommand::DelayPair(two, one, 1_000)));
         assert_eq!(parse("heal"), Ok(FaultCommand::Heal));
@@ -337,22 +375,35 @@ mod tests {
     #[test]
     fn commands_need_members_and_links_need_two_nodes() {
         let members: BTreeSet<_> = (1..=3).map(NodeId).collect();
-        let error = |line| parse(line).expect("it parses").plan(&members).expect_err("rejected").message;
+        let error = |line| {
+            parse(line)
+                .expect("it parses")
+                .plan(&members, &Geography::default())
+                .expect_err("rejected")
+                .message
+        };
         assert!(error("cut 1 4").contains("no node 4") && error("cut 1 4").contains("1, 2, 3"));
         assert!(error("cut 2 2").contains("two different nodes"));
         assert!(error("isolate 0").contains("no node 0"));
+        assert!(error("isolate ap").contains("no region ap; the cluster has none"));
         assert!(error("pause 9").contains("no node 9"));
         assert!(error("delay 10 1 4").contains("no node 4"));
         assert!(error("delay 10 2 2").contains("two different nodes"));
-        let plan = parse("delay 10").expect("it parses").plan(&members).expect("it is possible");
+        let plan = parse("delay 10")
+            .expect("it parses")
+            .plan(&members, &Geography::default())
+            .expect("it is possible");
         let pairs = [[1, 2], [1, 3], [2, 3]].map(|pair| Delay { nodes: pair.map(NodeId), ms: 10 });
         assert_eq!((plan.request, plan.affected), (FaultRequest::Delay(pairs.into()), members.clone()));
-        assert!(FaultCommand::Delay(10).plan(&[NodeId(1)].into()).is_err());
+        assert!(FaultCommand::Delay(10).plan(&[NodeId(1)].into(), &Geography::default()).is_err());
         assert!(FaultCommand::new("cut", &[NodeId(1), NodeId(2)], None, Some(10)).is_err());
         assert!(FaultCommand::new("delay", &[], None, None).is_err());
-        let plan = parse("isolate 3").expect("it parses").plan(&members).expect("it is possible");
+        let plan = parse("isolate 3")
+            .expect("it parses")
+            .plan(&members, &Geography::default())
+            .expect("it is possible");
         assert_eq!(plan.affected, members);
         assert!(matches!(plan.request, FaultRequest::Cut(directions) if directions.len() == 4));
-        assert!(FaultCommand::Isolate(NodeId(1)).plan(&[NodeId(1)].into()).is_err());
+        assert!(FaultCommand::Isolate(NodeId(1)).plan(&[NodeId(1)].into(), &Geography::default()).is_err());
     }
 }

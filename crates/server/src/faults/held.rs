@@ -25,8 +25,13 @@ impl<C> HeldFaults<C> {
 
     /// Adds a command. `has_cut` says whether stable reads are on.
     pub(crate) fn push(&mut self, client: C, command: FaultCommand, has_cut: bool, now: Mono) {
-        let cuts =
-            matches!(command, FaultCommand::Cut(..) | FaultCommand::Oneway(..) | FaultCommand::Isolate(_));
+        let cuts = matches!(
+            command,
+            FaultCommand::Cut(..)
+                | FaultCommand::Oneway(..)
+                | FaultCommand::Isolate(_)
+                | FaultCommand::IsolateRegion(_)
+        );
         self.0.push_back((if cuts && has_cut { now + CUT_LAG } else { now }, client, command));
     }
 
@@ -49,7 +54,7 @@ mod tests {
     #[test]
     fn a_partition_waits_for_the_cut_and_is_not_overtaken() {
         let (mut held, isolate) = (HeldFaults::new(), FaultCommand::Isolate(NodeId(3)));
-        held.push(1, isolate, false, Mono(0));
+        held.push(1, isolate.clone(), false, Mono(0));
         held.push(2, isolate, true, Mono(0));
         held.push(3, FaultCommand::Heal, true, Mono(0));
         let mut begun =

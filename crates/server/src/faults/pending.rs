@@ -16,6 +16,7 @@
 
 use super::command::{FaultCommand, FaultError, FaultErrorKind, Plan};
 use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
+use metadata::geography::Geography;
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
@@ -127,7 +128,7 @@ impl PendingFaults {
         &mut self,
         client: FaultClient,
         command: FaultCommand,
-        members: &BTreeSet<NodeId>,
+        (members, geography): (&BTreeSet<NodeId>, &Geography),
         is_allowed: bool,
         now: Mono,
     ) {
@@ -140,7 +141,7 @@ impl PendingFaults {
         } else {
             None
         };
-        let plan = match error.map_or_else(|| command.plan(members), Err) {
+        let plan = match error.map_or_else(|| command.plan(members, geography), Err) {
             Ok(plan) => plan,
             Err(error) => {
                 self.ended.push(Ended { client, result: Err(error), silent: Vec::new() });
@@ -395,7 +396,13 @@ mod tests {
                 now: Mono::default(),
             };
             let client = FaultClient::Resp(ConnectionId(1), RequestId(1));
-            fixture.pending_faults.begin(client, command, &NODES.into(), true, fixture.now);
+            fixture.pending_faults.begin(
+                client,
+                command,
+                (&NODES.into(), &Geography::default()),
+                true,
+                fixture.now,
+            );
             fixture.send();
             fixture
         }
@@ -500,7 +507,7 @@ mod tests {
             FaultCommand::Isolate(three),
             FaultCommand::DelayPair(two, three, 10),
         ] {
-            let mut fixture = Fixture::begin(command);
+            let mut fixture = Fixture::begin(command.clone());
             fixture.is_down(2);
             assert!(fixture.end().is_none(), "{command}: one end may run");
             fixture.is_down(3);
@@ -544,7 +551,13 @@ mod tests {
         assert_eq!(fixture.failure().kind, FaultErrorKind::Partly);
         let mut pending_faults = PendingFaults::new(NodeId(1));
         let client = FaultClient::Resp(ConnectionId(1), RequestId(1));
-        pending_faults.begin(client, FaultCommand::List, &NODES.into(), false, Mono::default());
+        pending_faults.begin(
+            client,
+            FaultCommand::List,
+            (&NODES.into(), &Geography::default()),
+            false,
+            Mono::default(),
+        );
         assert!(pending_faults.next_request().is_none(), "no request is sent");
         let error = pending_faults.ended().pop().expect("it has ended").result.expect_err("rejected");
         assert!(error.kind == FaultErrorKind::NotAllowed && error.message.contains("--allow-faults"));

@@ -48,6 +48,9 @@ pub(crate) struct Faults {
     is_allowed: bool,
     cuts: Cuts,
     delays: Delays,
+    /// The delays that stand for the distance between the regions of a `dev` cluster. They are no
+    /// faults, so healing leaves them.
+    distances: Delays,
     pause: Option<Duration>,
     has_changed: bool,
 }
@@ -59,9 +62,17 @@ impl Faults {
             is_allowed,
             cuts: Cuts::default(),
             delays: Delays::default(),
+            distances: Delays::default(),
             pause: None,
             has_changed: true,
         }
+    }
+
+    /// Permanently delays the frames from `me` to these nodes, by milliseconds.
+    pub(crate) fn set_distances(&mut self, me: NodeId, distances: &[(u64, u64)]) {
+        distances
+            .iter()
+            .for_each(|&(node, ms)| self.distances.delay(&[Delay { nodes: [me, NodeId(node)], ms }]));
     }
 
     /// Whether the node was started with `--allow-faults`.
@@ -76,7 +87,11 @@ impl Faults {
 
     /// How long frames between these two are held.
     pub(crate) fn delay(&self, a: NodeId, b: NodeId) -> Option<Duration> {
-        self.delays.between(a, b)
+        self.delays
+            .between(a, b)
+            .into_iter()
+            .chain(self.distances.between(a, b))
+            .reduce(|one, other| one + other)
     }
 
     /// Applies the request immediately; a pause begins with [`Faults::take_pause`].

@@ -10,10 +10,11 @@ use metadata::moves::{self, Situation, impact};
 use metadata::settings;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use proto::ids::NodeId;
+use std::collections::BTreeSet;
 
 const MEMBER: &str = "use QUARTET MEMBER DRAIN node, KEEP node, REMOVE node [FORCE] or ZONE node name; UNSAFE or DRYRUN may follow DRAIN and REMOVE";
 const PLAN: &str = "use QUARTET PLAN, QUARTET PLAN PAUSE or QUARTET PLAN RESUME";
-const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [UNSAFE] [DRYRUN]";
+const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [STABLE-READS mode] [WATCH-HISTORY size] [VOTER-REGIONS list] [UNSAFE] [DRYRUN]";
 
 /// A request that passed the checks.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,9 +61,10 @@ pub(crate) fn check(
         words.pop();
     }
     let mut changes = parse(&words, argv).map_err(Rejected::Invalid)?;
-    let mut warnings = Vec::new();
+    let (mut warnings, mut after) = (Vec::new(), metadata.clone());
     for change in &changes {
-        if let ChangeOutcome::Rejected(why) = metadata.clone().apply(change) {
+        after.check_setting(change).map_err(Rejected::Invalid)?;
+        if let ChangeOutcome::Rejected(why) = after.apply(change) {
             return Err(Rejected::Invalid(why.to_string()));
         }
         let impact = impact::assess(metadata, situation, change);
@@ -91,11 +93,7 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
         ["plan", "pause"] => moves::pause(true),
         ["plan", "resume"] => moves::pause(false),
         ["plan", ..] => return Err(PLAN.to_owned()),
-        ["settings", name, value] => settings::change(name, value)?,
-        ["settings", name, value, other, other_value] if name != other => {
-            return Ok(vec![settings::change(name, value)?, settings::change(other, other_value)?]);
-        }
-        ["settings", ..] => return Err(SETTINGS.to_owned()),
+        ["settings", pairs @ ..] => return parse_settings(pairs),
         ["member", "drain", _] => Change::Drain { node: node()?, drains: true },
         ["member", "keep", _] => Change::Drain { node: node()?, drains: false },
         ["member", "remove", _] => Change::Remove { node: node()?, force: false },
@@ -107,6 +105,19 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
         _ => return Err(MEMBER.to_owned()),
     };
     Ok(vec![change])
+}
+
+/// Parses the names and values of different settings. The voter regions come last, because whether
+/// they can be met depends on the number of replicas.
+fn parse_settings(words: &[&str]) -> Result<Vec<Change>, String> {
+    let (pairs, rest) = words.as_chunks::<2>();
+    let names: BTreeSet<&str> = pairs.iter().map(|[name, _]| *name).collect();
+    if pairs.is_empty() || !rest.is_empty() || names.len() < pairs.len() {
+        return Err(SETTINGS.to_owned());
+    }
+    let mut pairs = pairs.to_vec();
+    pairs.sort_by_key(|[name, _]| *name == settings::VOTER_REGIONS);
+    pairs.into_iter().map(|[name, value]| settings::change(name, value)).collect()
 }
 
 #[cfg(test)]
@@ -157,7 +168,9 @@ mod tests {
         assert_eq!(changes("QUARTET MEMBER REMOVE 3 FORCE"), [Change::Remove { node, force: true }]);
         assert_eq!(changes("QUARTET MEMBER ZONE 3 DryRun"), [Change::Zone { node, zone: "DryRun".into() }]);
         assert_eq!(changes("QUARTET PLAN PAUSE"), [moves::pause(true)]);
-        assert_eq!(changes("QUARTET SETTINGS REPLICAS 5 replace-after 10m").len(), 2);
+        assert_eq!(changes("QUARTET SETTINGS REPLICAS 5 replace-after 10m stable-reads on").len(), 3);
+        assert!(invalid("QUARTET SETTINGS REPLICAS 5 REPLICAS 3").contains("REPLICAS count"));
+        assert!(invalid("QUARTET SETTINGS VOTER-REGIONS us").contains("no node is in region us"));
         assert!(invalid("QUARTET MEMBER REMOVE 2").contains("drain it first"));
         assert!(invalid("QUARTET MEMBER DRAIN 9").contains("no node 9"));
         assert!(invalid("QUARTET MEMBER DRAIN two").contains("invalid node ID"));

@@ -89,6 +89,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
         start: crate::os::random::number(),
         peer: Some(bootstrap::local_node(&config, 0).peer),
     });
+    runtime.links.faults().set_distances(identity.node, &config.simulated_distances);
     tracing::info!("node {} of cluster {}, start {}", identity.node, identity.cluster, identity.incarnation);
     let own = bootstrap::local_node(&config, bootstrap::data_dir_id(&mut disk)?);
     let discovery = Discovery::new(own.clone(), &config.join, config.zone.clone());
@@ -233,6 +234,7 @@ fn start_cores(
         .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
         .collect();
     settings.memory_limit_bytes = config.memory_limit_bytes;
+    settings.region.clone_from(&config.region);
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);

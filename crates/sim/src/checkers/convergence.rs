@@ -3,8 +3,10 @@
 //! the newest users, and leaders are balanced.
 //!
 //! *Balanced* means that no leader's node leads two shards more than the node of another replica of
-//! that shard, so no leadership transfer would improve the balance.
+//! that shard, so no leadership transfer would improve the balance. If leaders prefer some regions,
+//! each is in the first, and only the nodes there are compared.
 
+use crate::faults::regions::check_placement;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::MILLISECOND;
@@ -54,6 +56,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
             return Err(Failure::liveness("tentative writes are resolved", explanation));
         }
         settled(node, core)?;
+        check_placement(&world.params, core.first().metadata())?;
         world.checkers.users.converged(node, core)?;
         for probe in core.probes() {
             // A digest is expensive, but the check comes here only once clients are done.
@@ -120,7 +123,14 @@ fn spread(world: &World, leads: &[i64], leaders: &BTreeMap<GroupId, usize>) -> R
         let Some(&leader) = leaders.get(&placement.shard.group()) else {
             return Err(Failure::liveness("every shard has replicas", format!("shard {}", placement.shard)));
         };
-        for replica in &placement.replicas {
+        let geography = core.first().routing().geography();
+        let is_preferred =
+            |node| geography.leader_regions().first().is_none_or(|it| it == geography.region_of(node));
+        if !is_preferred(id_of(leader)) {
+            let explanation = format!("node {} leads shard {}", id_of(leader), placement.shard);
+            return Err(Failure::liveness("leaders are in the preferred region", explanation));
+        }
+        for replica in placement.replicas.iter().filter(|replica| is_preferred(**replica)) {
             if leads[leader] - leads[number_of(*replica)] > 1 {
                 return Err(Failure::liveness(
                     "leaders are balanced",

@@ -24,6 +24,8 @@ const REQUESTS: usize = 6;
 const MAX_REQUEST_BYTES: u64 = 60_000;
 /// The same for a scan, which may copy small shards.
 const MAX_SCAN_BYTES: u64 = 200_000;
+/// What a world with regions may add to both.
+const REGION_BYTES: u64 = 40_000;
 
 /// A type, as command lines in which `K` is the large key, `O` a key of another shard, and `E` a
 /// new element.
@@ -160,6 +162,9 @@ impl Meter {
         let reply = caller.call(world, body)?;
         world.run_until(world.now().after(SECOND / 50 + 4 * world.round_ns()));
         let idle_bytes = self.idle_bytes_per_second * (world.now().0 - began.0) / SECOND;
+        // The nodes of a region also report their progress to each other, for as long as a distant
+        // request takes.
+        let allowed = if world.params.network.regions.is_some() { allowed + REGION_BYTES } else { allowed };
         let bytes = (world.wires.sent_bytes() - before).saturating_sub(idle_bytes);
         world.trace.add(world.schedule.now(), None, "drill", &[], || format!("{bytes} of {allowed} bytes"));
         if bytes > allowed {

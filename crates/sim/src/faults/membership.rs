@@ -38,6 +38,9 @@ pub struct MemberParams {
 impl MemberParams {
     /// Draws them, given the world's other parameters.
     pub fn draw(random: &mut Random, params: &Params) -> MemberParams {
+        if let Some(layout) = params.network.regions {
+            return MemberParams { newcomers: random.between(0, layout.sites() as u64) as usize, leavers: 0 };
+        }
         let may = params.moves.is_on && params.nodes >= 3 && params.disasters.at_end == Disaster::None;
         if !may || !random.chance(1, 3) {
             return MemberParams::default();
@@ -108,6 +111,7 @@ pub(crate) fn store_welcome(
 impl World {
     /// Begins the operator's work, if the world has some.
     pub(crate) fn begin_members(&mut self) {
+        self.begin_regions();
         let first = self.params.initial_members();
         for machine in &mut self.machines[first..] {
             machine.is_outside = true;

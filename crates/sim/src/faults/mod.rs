@@ -13,6 +13,7 @@
 pub(crate) mod disk;
 pub(crate) mod inject;
 pub mod membership;
+pub mod regions;
 pub(crate) mod replica_moves;
 pub mod silent_links;
 pub mod upgrade;

@@ -13,6 +13,7 @@
 
 use crate::disasters::{Disaster, DisasterParams};
 use crate::faults::Kind;
+use crate::faults::regions::Layout;
 use crate::faults::replica_moves::MoveParams;
 use crate::params::Params;
 use crate::world::random::Random;
@@ -53,11 +54,13 @@ pub enum Aim {
     Wan,
     /// Weak writes of keys with short expiries, partitions that outlast them, and small budgets.
     Offline,
+    /// Regions that vote and sites that do not, on such links, and cuts around them.
+    Regions,
 }
 
 impl Aim {
     /// All aims.
-    pub const ALL: [Aim; 13] = [
+    pub const ALL: [Aim; 14] = [
         Aim::Nowhere,
         Aim::Elections,
         Aim::StaleLeaders,
@@ -71,6 +74,7 @@ impl Aim {
         Aim::Watches,
         Aim::Wan,
         Aim::Offline,
+        Aim::Regions,
     ];
 
     /// The value for `--aim`.
@@ -89,6 +93,7 @@ impl Aim {
             Aim::Watches => "watches",
             Aim::Wan => "wan",
             Aim::Offline => "offline",
+            Aim::Regions => "regions",
         }
     }
 
@@ -113,6 +118,7 @@ impl Aim {
                 return;
             }
             Aim::Wan => return widen(params, random),
+            Aim::Regions => return divide(params, random),
             Aim::Cache => {
                 (params.memory_limit_bytes, params.has_cache) = (Some(random.between(30, 80) * 1_024), true);
                 (params.workload.cold_keys, params.workload.cold_value_bytes) = (20, 64);
@@ -264,6 +270,18 @@ fn widen(params: &mut Params, random: &mut Random) {
         params.snapshot_log_bytes = 8 << 20;
         params.memory_limit_bytes = None;
     }
+}
+
+/// Divides a wide-area world into regions.
+fn divide(params: &mut Params, random: &mut Random) {
+    widen(params, random);
+    let layout = Layout::draw(random);
+    (params.nodes, params.replicas, params.network.regions) = (layout.nodes(), 3, Some(layout));
+    params.shards = params.shards.min(4);
+    params.moves.is_on = true;
+    params.checks_traffic = false;
+    params.faults.kinds.push(Kind::Partition);
+    params.faults.kinds.sort_unstable();
 }
 
 impl fmt::Display for Aim {

@@ -13,6 +13,7 @@ pub mod overrides;
 
 use crate::disasters::DisasterParams;
 use crate::faults::membership::MemberParams;
+use crate::faults::regions::Layout;
 use crate::faults::replica_moves::MoveParams;
 use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
@@ -215,6 +216,7 @@ impl Params {
                 reordering_ppm: *draw.pick(&[0, 1_000, 10_000, 100_000]),
                 notice_ns: draw.between(200, 4_000) * MILLISECOND,
                 bits_per_second: None,
+                regions: None,
             },
             disk: DiskParams {
                 sync_ns: *draw.pick(&[20, 100, 500, 2_000, 8_000]) * 1_000,
@@ -293,7 +295,8 @@ impl Params {
         }
         if weak.is_on() {
             // At the end a separate client reads from each node.
-            params.workload.clients = params.workload.clients.max(nodes);
+            params.workload.clients =
+                params.workload.clients.max(params.network.regions.map_or(nodes, Layout::nodes));
         }
         if weak.is_focused {
             params.workload.hot_keys = 1;
@@ -306,7 +309,7 @@ impl Params {
         self.moves.is_on = true;
         self.faults.kinds.extend(vec![Kind::ReplicaMoves; 1 + self.faults.kinds.len() / 4]);
         self.faults.kinds.sort_unstable();
-        if self.nodes == self.replicas {
+        if self.nodes == self.replicas && self.network.regions.is_none() {
             self.replicas = self.replicas.min(3);
             self.nodes = self.nodes.max(self.replicas + 1);
             self.workload.clients = self.workload.clients.max(self.nodes);
@@ -343,7 +346,8 @@ impl Params {
     /// Whether each node has a causal session that stays there. Only a node with all shards
     /// promises it anything.
     pub(crate) fn has_pinned_sessions(&self) -> bool {
-        self.workload.weak.is_on() && self.replicas >= self.nodes && self.limits.only_clients.is_none()
+        let may_have_all = self.replicas >= self.nodes || self.network.regions.is_some();
+        self.workload.weak.is_on() && may_have_all && self.limits.only_clients.is_none()
     }
 
     /// The number of initial members.
@@ -388,6 +392,9 @@ impl fmt::Display for Params {
                 network.wide_round_trip_ns().div_ceil(MILLISECOND),
                 if self.checks_traffic { ", traffic checked" } else { "" }
             )?;
+        }
+        if let Some(layout) = network.regions {
+            writeln!(f, "  {layout}")?;
         }
         write!(
             f,

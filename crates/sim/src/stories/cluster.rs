@@ -112,6 +112,8 @@ pub(super) struct Cluster {
     pub(super) set: BootstrapSet,
     pub(super) machines: Vec<Machine>,
     pub(super) controls: Vec<MachineControls>,
+    /// The region with which each machine starts, if it is given one.
+    pub(super) regions: Vec<Option<String>>,
     pub(super) links: Links,
     pub(super) clients: Clients,
     pub(super) writers: Writers,
@@ -189,6 +191,7 @@ impl Cluster {
             set,
             machines: (0..machines).map(|_| Machine::new(clocks(), Random::new(0))).collect(),
             controls: vec![controls; machines],
+            regions: vec![None; machines],
             links: Links::new(machines),
             clients: Clients::default(),
             writers: Writers::default(),
@@ -240,6 +243,7 @@ impl Cluster {
             bootstrap::member(controls.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
+        config.region.clone_from(&self.regions[node]);
         config.lease = self.settings.lease;
         config.settle = self.settings.settle;
         config.speaks = self.settings.protocol;

@@ -89,7 +89,9 @@ impl Cluster {
                 self.enqueue(at.ok_or("no node is running")?, Input::Change { change });
                 self.run(LATENCY_NS)?;
             }
-            "add" | "zone" | "drain" | "setting" | "await" | "voters" => return self.operate(name, words),
+            "add" | "zone" | "region" | "drain" | "setting" | "await" | "voters" | "learners" => {
+                return self.operate(name, words);
+            }
             // clients
             "fill-up" => self.fill_up(first()?)?,
             "join" => match words {

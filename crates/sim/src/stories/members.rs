@@ -1,4 +1,5 @@
-//! The operator in a story: adds and replaces nodes, sets zones and cluster settings, and waits.
+//! The operator in a story: adds and replaces nodes, sets zones, regions and cluster settings, and
+//! waits.
 //!
 //! Invariant: waiting prints no elections or transfers, because their order depends on the plan.
 
@@ -35,10 +36,18 @@ impl Cluster {
                     self.change(&Change::Zone { node, zone: (*zone).to_owned() })?;
                 }
             }
+            ("region", [region, members @ ..]) => {
+                for node in members {
+                    let node = id_of(syntax::node(node, nodes)?);
+                    self.change(&Change::Region { node, region: (*region).to_owned() })?;
+                }
+            }
             ("drain", [node]) => {
                 self.change(&Change::Drain { node: id_of(syntax::node(node, nodes)?), drains: true })?;
             }
-            ("setting", [name, value]) => self.change(&metadata::settings::change(name, value)?)?,
+            ("setting", [name, values @ ..]) => {
+                self.change(&metadata::settings::change(name, &values.join(","))?)?
+            }
             ("await", ["ready", node]) => {
                 let node = syntax::node(node, nodes)?;
                 if !self.wait(|cluster| cluster.machines[node].core().is_some_and(|core| core.is_ready()))? {
@@ -66,6 +75,7 @@ impl Cluster {
             }
             ("await", ["settled"]) => return self.settle(),
             ("voters", []) => return self.voters(),
+            ("learners", []) => return self.learners(),
             _ => return Err(format!("invalid arguments for '{name}'")),
         }
         Ok(String::new())
@@ -114,6 +124,7 @@ impl Cluster {
             match key {
                 "at" => self.controls[node].address_of = Some(syntax::node(value, self.machines.len())?),
                 "memory" => self.controls[node].memory_limit_bytes = Some(number()?),
+                "region" => self.regions[node] = Some(value.to_owned()),
                 "disk" => free_bytes = Some(number()?),
                 _ => return Err(format!("unknown setting '{key}' for 'add'")),
             }
@@ -149,6 +160,17 @@ impl Cluster {
         let mut lines = obstacles(core.metadata(), &core.situation());
         lines.extend((!is_settled).then(|| "replicas are still moving".to_owned()));
         Ok(lines.into_iter().map(|line| line + "\n").collect())
+    }
+
+    /// The number of learners on each node.
+    fn learners(&self) -> Result<String, String> {
+        let groups = self.asked()?.1.metadata().membership.groups.values();
+        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+        groups
+            .flat_map(|group| &group.now.learners)
+            .for_each(|it| *counts.entry(it.node().0).or_default() += 1);
+        let counts: Vec<String> = counts.iter().map(|(node, count)| format!("{count} at {node}")).collect();
+        Ok(format!("learners: {}\n", if counts.is_empty() { "none".to_owned() } else { counts.join(", ") }))
     }
 
     /// The voters of the metadata group, and the number of shards in which each node votes.

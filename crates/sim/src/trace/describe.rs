@@ -123,6 +123,7 @@ fn message(message: &Message) -> String {
         | Message::CausalUse { .. }
         | Message::SlowPeers { .. }
         | Message::ShardWeights { .. }
+        | Message::Region(_)
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

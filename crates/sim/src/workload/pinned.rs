@@ -4,22 +4,22 @@
 //! They read the keys that any client has changed last, and add to shared counters. A session lives
 //! in its token, so it outlasts restarts and reaches all workers.
 //!
-//! A session is *excused* from the moment its node lacks a cut that has reached every base, or
-//! another node serves it, until the cut covers it again. A request that has used up its time was
-//! held up by a pause or a slow disk.
+//! A session is *excused* from the moment its node or a mate lacks a cut that has reached every
+//! base, or some other node serves it, until the cut covers it again. A request that has used up
+//! its time was held up by a pause or a slow disk.
 
 use super::offline::elements::KEY_PREFIX;
 use super::transacting::request;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::{Answer, Event, World, id_of};
+use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
 use proto::command::{Command, InSession, Request};
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, RequestId};
+use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::level::{Ladder, Level};
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
@@ -100,17 +100,34 @@ impl World {
         self.enqueue(node, Input::Request { connection, request: RequestId(1), body });
     }
 
-    /// Notes whether a node keeps the promise after a step.
+    /// Notes whether a node and its mates keep the promise after a step.
     pub(crate) fn pinned_session_sees_step(&mut self, node: usize) {
         let (Some(all), Some(core)) = (&mut self.pinned, self.machines[node].core()) else { return };
-        let Some(client) = all.clients.get_mut(node) else { return };
-        client.is_promised = core.cores().all(Core::keeps_sessions_available);
-        client.is_excused |= !client.is_promised;
+        let site = || core.first().mates().iter().map(|mate| number_of(*mate)).chain([node]);
+        // A mate that is down keeps its cut, and no request reaches it.
+        let keeps_promise = |member: usize| {
+            self.machines[member].core().is_none_or(|other| {
+                let agrees = |mate: &NodeId| site().any(|it| id_of(it) == *mate);
+                let mates = other.first().mates();
+                other.cores().all(Core::keeps_sessions_available)
+                    && mates.len() + 1 == site().count()
+                    && mates.iter().all(agrees)
+            })
+        };
+        let is_promised = site().all(keeps_promise);
+        for member in site() {
+            let Some(client) = all.clients.get_mut(member) else { continue };
+            client.is_promised = is_promised;
+            client.is_excused |= !is_promised;
+        }
     }
 
     /// Takes a reply, if one of these sessions waits for it.
     pub(crate) fn pinned_session_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
         let (now, connection) = (self.now(), answer.connection);
+        let core = self.machines[node].core().map(|core| core.first());
+        let mates = core.map(|core| core.mates().to_vec()).unwrap_or_default();
+        let lacks_mate = core.is_none_or(|core| mates.iter().any(|mate| !core.may_hand_to(*mate)));
         let Some(client) = self.pinned.as_mut().and_then(|all| all.clients.get_mut(node)) else {
             return Ok(());
         };
@@ -120,11 +137,15 @@ impl World {
         let took_ms = (now.0 - pending.sent.0) / MILLISECOND;
         match &answer.outcome {
             Outcome::Done { certificate, .. } => {
-                client.is_excused |= certificate.served_by != id_of(node);
+                client.is_excused |=
+                    certificate.served_by != id_of(node) && !mates.contains(&certificate.served_by);
                 client.token = answer.achieved.token.clone().unwrap_or_default();
             }
             Outcome::Failed(it)
-                if it.kind == ErrorKind::Behind && !client.is_excused && took_ms < DEADLINE_MS / 2 =>
+                if it.kind == ErrorKind::Behind
+                    && !client.is_excused
+                    && !lacks_mate
+                    && took_ms < DEADLINE_MS / 2 =>
             {
                 return Err(Failure::safety(INVARIANT, format!("connection {} got BEHIND", connection.0)));
             }
@@ -135,12 +156,11 @@ impl World {
         let session = Session::claimed(client.token.as_bytes()).unwrap_or_default();
         // The node may have lost power just after this reply. The next one then shows the result.
         let Some(core) = self.machines[node].core() else { return Ok(()) };
-        let is_covered = core.first().cut_covers(&session);
-        if !is_covered && !client.is_excused {
+        if !core.cores().any(|core| core.cut_admits(&session)) && !client.is_excused {
             let explanation = format!("connection {} has left its session at {session:?}", connection.0);
             return Err(Failure::safety(INVARIANT, explanation));
         }
-        client.is_excused &= !(is_covered && client.is_promised);
+        client.is_excused &= !(core.first().cut_covers(&session) && client.is_promised);
         self.enqueue(node, Input::ConnectionClosed { connection });
         Ok(())
     }

@@ -86,6 +86,8 @@ impl World {
         }
         config.moves_replicas = self.params.moves.is_on;
         config.reports_usage = false;
+        config.region = self.params.network.regions.map(|layout| layout.region_of(node).to_owned());
+        config.region_settle = Duration::from_secs(5);
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
         config.segment_sizes.first_bytes = self.params.segment_bytes;
         config.segment_sizes.largest_bytes = 4 * self.params.segment_bytes;

@@ -118,6 +118,8 @@ pub(crate) enum Event {
     Upgrades { node: usize },
     /// The operator polls the cluster for membership changes.
     OperatorPolls,
+    /// The operator checks the voter regions.
+    RegionsPolled,
     /// A backup is started or polled.
     BacksUp,
     /// The next fault of the plan begins.
@@ -363,6 +365,7 @@ impl World {
             Event::Upgrades { node } => self.upgrade(node),
             Event::BacksUp => self.backs_up(),
             Event::OperatorPolls => self.operator_polls(),
+            Event::RegionsPolled => self.poll_regions(),
             Event::FaultBegins(fault) => self.fault_begins(*fault),
             Event::FaultEnds(ending) => self.fault_ends(ending),
         }

@@ -14,6 +14,7 @@
 //! Invariant: this file only keeps link state and draws delays. `World` schedules the resulting
 //! events.
 
+use crate::faults::regions::Layout;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
@@ -32,9 +33,18 @@ pub struct NetworkParams {
     pub notice_ns: u64,
     /// The rate of each direction of a link, if this is a wide-area network.
     pub bits_per_second: Option<u64>,
+    /// The regions, if it has any. Only the links between them have the latency above.
+    pub regions: Option<Layout>,
 }
 
+/// The one-way latency within a region, in nanoseconds.
+const LOCAL_NS: u64 = MILLISECOND / 5;
+
 impl NetworkParams {
+    fn share_region(&self, a: usize, b: usize) -> bool {
+        self.regions.is_some_and(|layout| layout.region_of(a) == layout.region_of(b))
+    }
+
     /// Whether this is a wide-area network.
     pub fn is_wide(&self) -> bool {
         self.bits_per_second.is_some()
@@ -52,7 +62,7 @@ impl NetworkParams {
 pub enum Shape {
     /// Two sides that do not reach each other.
     Split,
-    /// One node can neither send nor receive.
+    /// One node can neither send nor receive, or its region cannot.
     Isolate,
     /// One node can send and not receive.
     Deaf,
@@ -118,6 +128,7 @@ impl Network {
         for from in 0..nodes {
             for to in 0..from {
                 let distance = params.latency_ns / 2 + random.below(params.latency_ns + 1);
+                let distance = if params.share_region(from, to) { LOCAL_NS } else { distance };
                 base_ns[from * nodes + to] = distance;
                 base_ns[to * nodes + from] = distance;
             }
@@ -214,9 +225,14 @@ impl Network {
             }
             Shape::Isolate => {
                 let lonely = if self.random.chance(3, 4) { leader } else { first };
-                for other in 0..nodes {
-                    cut(lonely, other);
-                    cut(other, lonely);
+                let with_region = self.params.regions.is_some() && self.random.chance(3, 4);
+                let is_inside =
+                    |node| node == lonely || with_region && self.params.share_region(lonely, node);
+                for inside in (0..nodes).filter(|node| is_inside(*node)) {
+                    for other in (0..nodes).filter(|node| !is_inside(*node)) {
+                        cut(inside, other);
+                        cut(other, inside);
+                    }
                 }
             }
             Shape::Deaf => (0..nodes).for_each(|other| cut(other, first)),
@@ -327,6 +343,7 @@ mod tests {
             reordering_ppm: 100_000,
             notice_ns: SECOND,
             bits_per_second: None,
+            regions: None,
         };
         Network::new(nodes, params, Random::new(seed))
     }

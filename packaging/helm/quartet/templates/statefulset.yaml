@@ -140,6 +140,10 @@ spec:
                 fieldRef:
                   fieldPath: {{ quote . }}
             {{- end }}
+            {{- with .Values.region }}
+            - name: QUARTET_REGION
+              value: {{ quote . }}
+            {{- end }}
             # This key exists only while the cluster secret is being rotated.
             - name: QUARTET_OLD_CLUSTER_SECRET
               valueFrom:

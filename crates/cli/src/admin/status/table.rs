@@ -46,6 +46,7 @@ pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
     if all {
         headers.insert(4, "PEER");
     }
+    headers.extend(has_regions(view).then_some("REGION"));
     let rows = view.nodes.iter().map(|node| node_row(view, node, all)).collect();
     let severities = view.nodes.iter().map(|node| match &*node.state {
         "up" if node.via.is_none() => Severity::Plain,
@@ -56,6 +57,10 @@ pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
     lines.push((Severity::Plain, String::new()));
     shards(view, all, &mut lines);
     lines
+}
+
+fn has_regions(view: &View) -> bool {
+    view.nodes.iter().any(|node| node.region.is_some())
 }
 
 fn node_summary(view: &View) -> Vec<Line> {
@@ -70,6 +75,9 @@ fn node_summary(view: &View) -> Vec<Line> {
         Severity::Plain,
         format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),
     ));
+    if !view.leader_regions.is_empty() {
+        lines.push((Severity::Plain, format!("leaders  prefer {}", view.leader_regions.join(", then "))));
+    }
     if view.unresolved > 0 {
         let text = format!(
             "pending  {} unresolved tentative writes, including {} hints",
@@ -132,7 +140,7 @@ fn snapshot_transfer(transfer: &TransferView) -> Line {
 fn single_voter_warning(view: &View) -> Option<Line> {
     let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.learners.len());
     let alone = view.shards.iter().filter(|shard| votes(shard) == 1).count();
-    let text = match view.nodes.len() {
+    let text = match view.nodes.iter().filter(|node| node.may_vote != Some(false)).count() {
         _ if alone == 0 => return None,
         0 | 1 => return None,
         2 => {
@@ -223,6 +231,8 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     let round_trip =
         node.round_trip.map_or("-".to_owned(), |link| format!("{:.1} ms", link.mean_us as f64 / 1e3));
     row.extend([node.leads.to_string(), links(view, node), round_trip]);
+    let role = if node.may_vote == Some(false) { " (non-voting)" } else { "" };
+    row.extend(has_regions(view).then(|| format!("{}{role}", node.region.as_deref().unwrap_or("-"))));
     row
 }
 

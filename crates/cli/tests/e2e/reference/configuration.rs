@@ -63,7 +63,9 @@ fn cluster_settings_are_documented() {
          | `stable-reads` | `auto` | `auto`, `on`, `off` | Whether nodes use \
          [stable reads](../guide/consistency.md#stable-reads) for causal requests |\n\
          | `watch-history` | `4mb` | `64kb` to `256mb` | Size of each shard's \
-         [history of changes](../guide/watches.md#history) |\n"
+         [history of changes](../guide/watches.md#history) |\n\
+         | `voter-regions` | `auto` | regions, separated by commas | The [regions](../operations/regions.md) \
+         that get votes, in the order in which leaders prefer them |\n"
     );
     assert_generated(PAGE, "settings", &table);
 }

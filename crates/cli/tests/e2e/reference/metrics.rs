@@ -19,6 +19,7 @@ fn scrape() -> String {
     metrics.security.certificate_expiry("tls-cert", 0);
     metrics.node.started("0", 0);
     metrics.node.update_peer(node, &Default::default());
+    metrics.node.update_region(node, "eu", true);
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });

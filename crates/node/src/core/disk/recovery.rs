@@ -30,6 +30,7 @@ use crate::event::Event;
 use crate::eviction::Eviction;
 use crate::group::Group;
 use crate::group::leader_reads::LeaseTerms;
+use crate::group::leader_regions::LeaderRegions;
 use crate::group::leadership::Leadership;
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshot_transfer::SnapshotTransfers;
@@ -184,6 +185,7 @@ impl Core {
             slow_peers: Detector::default(),
             slow_nodes: Tally::default(),
             leadership: Leadership::default(),
+            leader_regions: LeaderRegions::default(),
             routing: Routing::new(&metadata.1),
             key_events: key_events(&metadata.1),
             metadata: metadata.1,

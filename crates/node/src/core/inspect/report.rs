@@ -100,12 +100,9 @@ impl Core {
         &self.config.bootstrap_set
     }
 
-    /// Whether a majority of the members is reachable, including this node.
+    /// Whether a majority of the members in voter regions is reachable, including this node.
     pub fn reaches_majority(&self) -> bool {
-        let hears = |node: &&NodeId| {
-            **node == self.me || self.peers.get(**node, self.now.mono).is_some_and(|(_, silent, _)| !silent)
-        };
-        2 * self.metadata.members.keys().filter(hears).count() > self.metadata.active_members()
+        self.routing.geography().is_majority(|node| self.answers(node))
     }
 
     /// The shard and leader of each slot.
@@ -189,13 +186,35 @@ impl Core {
     }
 
     /// Whether this worker serves causal requests from a cut that has reached the bases of all its
-    /// shards.
+    /// shards, and none of those has just moved away from a mate.
     pub fn keeps_sessions_available(&self) -> bool {
-        let mut shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
-        let base = |id| Some(self.groups.get(&id)?.machine.as_shard()?.base());
-        self.stable.cut().is_some_and(|cut| {
-            shards.all(|id| !self.layout.has(id) || base(id).is_some_and(|base| base <= cut.time))
-        })
+        let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_mate()) else { return false };
+        let is_ready = |id: GroupId| {
+            let Some(shard) = self.groups.get(&id).and_then(|group| group.machine.as_shard()) else {
+                return false;
+            };
+            let has_left = |mate: &NodeId| {
+                !self.routing.replicas(id).contains(mate) && shard.origins.iter().any(|it| it.node == *mate)
+            };
+            cut.shards.contains(id) && shard.base() <= cut.time && !self.mates().iter().any(has_left)
+        };
+        let own = self.routing.map().shards.iter().filter(|placement| placement.replicas.contains(&self.me));
+        own.map(|placement| placement.shard.group()).filter(|id| self.layout.has(*id)).all(is_ready)
+    }
+
+    /// Whether this node sends requests to another.
+    pub fn may_hand_to(&self, node: NodeId) -> bool {
+        self.outbox.may_hand_to(node)
+    }
+
+    /// The other nodes that share this node's cut.
+    pub fn mates(&self) -> &[NodeId] {
+        self.stable.mates()
+    }
+
+    /// Whether a session has seen nothing beyond the cuts of this worker and its node's mates.
+    pub fn cut_admits(&self, session: &proto::session::Session) -> bool {
+        self.stable.admits(session)
     }
 
     /// Whether this worker's cut covers a session.
@@ -312,6 +331,7 @@ impl Core {
             transfers: self.transfers.in_progress(now.mono),
             moves_paused: metadata::moves::is_paused(&self.metadata),
             replication_factor: self.metadata.map.replication_factor,
+            leader_regions: self.routing.geography().leader_regions().to_vec(),
             replace_after_ms: u64::try_from(self.replace_after().as_millis()).unwrap_or(u64::MAX),
         }
     }
@@ -359,6 +379,8 @@ impl Core {
             },
             replaced_by: self.replaced_by(id),
             zone: membership.zones.get(&id).cloned(),
+            region: Some(self.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
+            may_vote: self.routing.geography().may_vote(id),
             clock_ahead_ms: self.time.ahead_ms(id),
         }
     }
@@ -402,6 +424,17 @@ impl Core {
     /// The leader of the metadata group, as far as this node can tell. Ask the first worker.
     pub fn metadata_leader(&self) -> Option<NodeId> {
         self.known_leader(GroupId::METADATA)
+    }
+
+    /// The node that Sentinel names: that leader, unless it is in another region. Then it is the
+    /// first reachable node of this one, on which the region's nodes agree.
+    pub fn sentinel_master(&self) -> Option<NodeId> {
+        let (leader, geography) = (self.metadata_leader()?, self.routing.geography());
+        let is_near = |node: &NodeId| geography.share_region(self.me, *node);
+        let is_usable =
+            |node: &NodeId| self.answers(*node) && !self.metadata.membership.removed.contains(node);
+        let first = || self.metadata.members.keys().copied().filter(is_near).find(is_usable);
+        Some(leader).filter(is_near).or_else(first)
     }
 
     /// The round trip to a peer, with this worker's send window.

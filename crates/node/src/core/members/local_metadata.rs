@@ -26,14 +26,15 @@ impl Core {
     }
 
     /// Whether enough nodes are reachable to change the metadata: a quorum of the group's voters,
-    /// and half of the members. Every majority that [`Core::is_metadata_current`] counts then
-    /// includes one of them.
+    /// and half of the voting members. Every majority that [`Core::is_metadata_current`] counts
+    /// then includes one of them.
     pub fn can_change_metadata(&self) -> bool {
-        let members = self.metadata.members.keys().filter(|node| self.answers(**node)).count();
+        let geography = self.routing.geography();
+        let members = geography.voting_members().filter(|node| self.answers(*node)).count();
         let has_quorum = self.metadata.membership.groups.get(&GroupId::METADATA).is_some_and(|group| {
             group.now.voters.iter().filter(|voter| self.answers(voter.node())).count() >= group.now.quorum()
         });
-        has_quorum && 2 * members >= self.metadata.active_members()
+        has_quorum && 2 * members >= geography.active_voting_members()
     }
 
     /// Whether the metadata can be changed, and every reachable node has a copy at least as new as
@@ -49,14 +50,11 @@ impl Core {
     /// majority is reachable and no node has a newer one.
     pub fn is_metadata_current(&self) -> bool {
         let heard = self.metadata.members.keys().filter_map(|node| self.peers.get(*node, self.now.mono));
-        let heard: Vec<LogIndex> =
-            heard.filter(|(_, is_silent, _)| !is_silent).map(|(_, _, announce)| announce.metadata).collect();
+        let newest =
+            heard.filter(|(_, is_silent, _)| !is_silent).map(|(_, _, announce)| announce.metadata).max();
         self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
-            || heard.len() >= (self.metadata.active_members() / 2).max(1)
-                && heard
-                    .iter()
-                    .max()
-                    .is_some_and(|newest| (LogIndex(1)..=self.metadata_index).contains(newest))
+            || self.reaches_majority()
+                && newest.is_some_and(|newest| (LogIndex(1)..=self.metadata_index).contains(&newest))
     }
 
     /// Copies the state of the replica here.

@@ -285,14 +285,19 @@ impl Core {
         }
     }
 
-    /// Records which nodes are silent, and since when.
+    /// Records which nodes are silent, and since when. The time does not run while a node's whole
+    /// region is silent. Otherwise the first of them to return would get the replicas of the
+    /// others.
     fn note_silence(&mut self) {
-        let (now, me) = (self.now.mono, self.me);
-        for node in self.metadata.members.keys().filter(|node| **node != me) {
-            if self.peers.get(*node, now).is_some_and(|(_, is_silent, _)| !is_silent) {
-                self.replica_changes.silent_since.remove(node);
-            } else {
-                self.replica_changes.silent_since.entry(*node).or_insert(now);
+        let now = self.now.mono;
+        for nodes in self.routing.geography().by_region().values() {
+            let is_region_silent = !nodes.iter().any(|node| self.answers(*node));
+            for node in nodes {
+                if self.answers(*node) {
+                    self.replica_changes.silent_since.remove(node);
+                } else if is_region_silent || !self.replica_changes.silent_since.contains_key(node) {
+                    self.replica_changes.silent_since.insert(*node, now);
+                }
             }
         }
         self.replica_changes.silent_since.retain(|node, _| self.metadata.members.contains_key(node));

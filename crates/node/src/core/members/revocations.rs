@@ -75,8 +75,7 @@ impl Core {
     /// Returns whether this node is out of touch: from the loss of the majority until it knows that
     /// its metadata is current. Call it before each announcement.
     pub(in crate::core) fn check_contact(&mut self) -> bool {
-        let in_touch = self.metadata.members.keys().filter(|node| self.is_in_touch_with(**node)).count();
-        let is_out_of_touch = 2 * in_touch <= self.metadata.active_members()
+        let is_out_of_touch = !self.routing.geography().is_majority(|node| self.is_in_touch_with(node))
             || self.replica_changes.revocations.is_out_of_touch && !self.is_metadata_current();
         self.replica_changes.revocations.is_out_of_touch = is_out_of_touch;
         is_out_of_touch

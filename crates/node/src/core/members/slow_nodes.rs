@@ -1,5 +1,7 @@
 //! Passes this node's round trips to `slowness`, and exchanges reports of slow peers.
 //!
+//! Nodes are compared only within their region, so distance alone is not slowness.
+//!
 //! Only the first worker does this, with each announcement, and only once the cluster uses
 //! `Versions::SLOW_PEERS`. An older node would plan other leaders and transfer them back.
 
@@ -16,9 +18,11 @@ impl Core {
             return;
         }
         let (now, metadata) = (self.now.mono, &self.metadata);
-        let members: Vec<NodeId> =
-            metadata.members.keys().copied().filter(|node| !metadata.is_replaced(*node)).collect();
-        let peers = members.iter().copied().filter(|node| *node != self.me);
+        let mut regions: Vec<Vec<NodeId>> = self.routing.geography().by_region().into_values().collect();
+        regions.iter_mut().for_each(|nodes| nodes.retain(|node| !metadata.is_replaced(*node)));
+        let is_peer =
+            |node: &NodeId| *node != self.me && self.routing.geography().share_region(self.me, *node);
+        let peers = regions.iter().flatten().copied().filter(is_peer);
         let round_trips: Vec<_> = peers.map(|node| (node, self.usable_round_trip(node))).collect();
         self.slow_peers.observe(&round_trips, now);
 
@@ -29,7 +33,7 @@ impl Core {
             }
             self.slow_nodes.record(self.me, slow, now);
         }
-        self.slow_nodes.count(self.me, &members, now, &mut self.events);
+        self.slow_nodes.count(self.me, &regions, now, &mut self.events);
     }
 
     /// The minimum ignores pauses and short queues. A peer that runs a slow command is not checked,

@@ -63,8 +63,11 @@ impl Core {
         let metadata = &self.metadata;
         let predecessors: Vec<NodeId> =
             metadata.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
-        let is_joining =
-            is_in_progress && metadata.membership.newcomers.contains_key(&self.me) && !is_paused(metadata);
+        let geography = self.routing.geography();
+        let is_joining = is_in_progress
+            && geography.may_vote(self.me)
+            && metadata.membership.newcomers.contains_key(&self.me)
+            && !is_paused(metadata);
         if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(self.me) {
             self.replica_changes.takeover.missing.clear();
             self.replica_changes.takeover.is_complete = true;
@@ -73,7 +76,7 @@ impl Core {
 
         // Right after startup, a peer may be up although nothing has arrived from it.
         let may_be_up = |node: NodeId| self.answers(node) || self.now.mono - started < self.config.silence;
-        let hosts = || metadata.members.keys().copied().filter(|node| metadata.takes_replicas(*node));
+        let hosts = || geography.voting_members().filter(|node| metadata.takes_replicas(*node));
         let running = hosts().filter(|node| may_be_up(*node)).count();
         let possible = hosts().filter(|node| may_be_up(*node) || !metadata.is_replaced(*node)).count();
         let is_missing = |id: &GroupId, placement: &Placement, hosts: usize| {

@@ -10,9 +10,12 @@ use proto::peer::{Message, Usage};
 use proto::versions::Versions;
 
 impl Core {
-    /// Sends this node's report to every peer.
+    /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
+    /// new one waits until its region is recorded, and takes no vote by mistake.
     pub(in crate::core) fn report_usage(&mut self) {
-        if !self.config.reports_usage {
+        let awaits_region =
+            self.unrecorded_region().is_some() && !self.metadata.membership.has_replicas(self.me);
+        if !self.config.reports_usage || awaits_region {
             return;
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);

@@ -16,6 +16,7 @@ use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::tentative::Watermark;
+use proto::versions::Versions;
 
 impl Core {
     /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
@@ -23,7 +24,9 @@ impl Core {
     pub(in crate::core) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
-            let news = self.time.compare_clocks(now, self.metadata.active_members(), self.clock.newest());
+            let geography = self.routing.geography();
+            let (members, counts) = (geography.active_voting_members(), |node| geography.may_vote(node));
+            let news = self.time.compare_clocks(now, members, counts, self.clock.newest());
             self.events.extend(news);
             self.check_contact();
             self.outbox.round_trips_mut().retain(|node| self.metadata.members.contains_key(&node));
@@ -38,8 +41,22 @@ impl Core {
         if self.stopping.is_none() && self.may_lead() {
             eligible.insert(self.me);
         }
-        let slow = self.slow_nodes.marked();
-        self.leadership.update(eligible, slow, &self.routing, &self.metadata.metadata_replicas(), now);
+        let fast = eligible.difference(self.slow_nodes.marked()).copied().collect();
+        let by_region = self.leader_regions.rank(
+            self.me,
+            &fast,
+            self.routing.geography(),
+            self.config.region_settle,
+            now,
+        );
+        self.leadership.update(
+            eligible,
+            fast,
+            by_region,
+            &self.routing,
+            &self.metadata.metadata_replicas(),
+            now,
+        );
         let (outbox, busy) = (&self.outbox, &self.busy);
         let begun = self.leadership.hand_over(
             self.me,
@@ -76,6 +93,7 @@ impl Core {
         }
         self.cores[0].report = report;
         self.register();
+        self.register_region();
         self.reconcile_cluster();
         self.send_announcement();
         self.report_usage();
@@ -130,6 +148,20 @@ impl Core {
     /// Whether this node should lead: its disk is healthy and its wall clock is correct.
     fn may_lead(&self) -> bool {
         self.disk_health.may_lead() && !self.time.is_own_wrong()
+    }
+
+    /// This node's region, if the cluster metadata has another.
+    pub(in crate::core) fn unrecorded_region(&self) -> Option<&String> {
+        self.config.region.as_ref().filter(|region| *region != self.metadata.regions.of(self.me))
+    }
+
+    /// Proposes this node's region until the cluster metadata has it.
+    fn register_region(&mut self) {
+        if let Some(region) =
+            self.unrecorded_region().filter(|_| self.metadata.protocol() >= Versions::REGIONS)
+        {
+            self.propose_to_metadata(&Change::Region { node: self.me, region: region.clone() });
+        }
     }
 
     /// Proposes this incarnation and its addresses until the cluster metadata has them.

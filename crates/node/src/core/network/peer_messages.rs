@@ -173,6 +173,7 @@ impl Core {
             Message::CausalUse { age_ms } => {
                 self.stable.note_use_elsewhere(now, Duration::from_millis(age_ms))
             }
+            Message::Region(message) => self.with_stable(|stable, ctx| stable.mate_said(ctx, from, *message)),
             Message::QuotaReport { budget_bytes, shards } => {
                 self.quotas.reported(now, from, budget_bytes, &shards, &self.routing);
             }

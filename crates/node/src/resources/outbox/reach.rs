@@ -56,8 +56,7 @@ impl Outbox {
 
     /// Whether requests may be handed to a majority of a shard's voters.
     pub(crate) fn reaches_quorum(&self, group: GroupId, routing: &Routing) -> bool {
-        let placement = group.shard().and_then(|shard| routing.voting_map().shards.get(shard.0 as usize));
-        let voters = placement.map_or(&[][..], |placement| &placement.replicas);
+        let voters = if group.shard().is_some() { routing.voters(group) } else { &[] };
         2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
     }
 
@@ -82,10 +81,10 @@ impl Outbox {
         !self.absences.is_empty()
     }
 
-    /// Whether so many replicas of a group are absent that the local one cannot advance. Nodes of
+    /// Whether so many voters of a group are absent that the local one cannot advance. Nodes of
     /// the previous protocol would not understand the rejection that follows from this.
     pub(crate) fn is_cut_off_from(&self, routing: &Routing, id: GroupId) -> bool {
-        let present = || routing.replicas(id).iter().filter(|node| !self.is_absent(**node)).count();
+        let present = || routing.voters(id).iter().filter(|node| !self.is_absent(**node)).count();
         self.has_absences()
             && self.version >= Versions::STABLE_READS
             && present() < routing.committed_copies(id)

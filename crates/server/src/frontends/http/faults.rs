@@ -19,12 +19,15 @@ const MAX_BODY_BYTES: usize = 4 * 1024;
 #[serde(deny_unknown_fields)]
 pub(super) struct NewFault {
     /// `cut` (the link between two nodes), `oneway` (messages from the first node to the second),
-    /// `isolate` (one node from all others), `delay` (two nodes, or none for all links), `pause`
-    /// (one node), or `heal` (two nodes, or none for all).
+    /// `isolate` (one node or a region from all others), `delay` (two nodes, or none for all
+    /// links), `pause` (one node), or `heal` (two nodes, or none for all).
     fault: String,
     /// The node IDs.
     #[serde(default)]
     nodes: Vec<u64>,
+    /// For `isolate`: a region, in place of a node.
+    #[serde(default)]
+    region: Option<String>,
     /// For `pause`: the duration, such as `500ms` or `5s`. The default is 10 s, the maximum 60 s.
     #[serde(default, rename = "for")]
     span: Option<String>,
@@ -65,9 +68,18 @@ pub(super) async fn list(Extension(caller): Extension<Caller>) -> Result<Respons
 ))]
 pub(super) async fn make(Extension(caller): Extension<Caller>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
-    let NewFault { fault, nodes, span, ms } = parse(&body, EXAMPLE)?;
+    let NewFault { fault, nodes, region, span, ms } = parse(&body, EXAMPLE)?;
     let nodes: Vec<_> = nodes.into_iter().map(NodeId).collect();
-    run(&caller, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
+    let command = match region {
+        None => FaultCommand::new(&fault, &nodes, span.as_deref(), ms),
+        Some(region) if nodes.is_empty() && span.is_none() && ms.is_none() => {
+            FaultCommand::of_region(&fault, &region)
+        }
+        Some(_) => {
+            return Err(Problem::bad_request("bad_fault", "`region` excludes `nodes`, `for` and `ms`"));
+        }
+    };
+    run(&caller, command.map_err(problem)?).await
 }
 
 /// Heals all faults, or the link between two nodes.
@@ -142,7 +154,8 @@ fn problem(error: FaultError) -> Problem {
 
 /// Parses bodies as the handlers do; for the fuzz targets.
 pub(super) fn read_all(body: &[u8]) {
-    if let Ok(NewFault { fault, nodes, span, ms }) = parse(body, EXAMPLE) {
+    if let Ok(NewFault { fault, nodes, span, ms, region }) = parse(body, EXAMPLE) {
+        let _ = region.map(|region| FaultCommand::of_region(&fault, &region));
         let nodes: Vec<_> = nodes.into_iter().map(NodeId).collect();
         let _ = FaultCommand::new(&fault, &nodes, span.as_deref(), ms);
     }

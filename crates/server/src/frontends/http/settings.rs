@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, WATCH_HISTORY};
+use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -28,6 +28,10 @@ pub(super) struct NewSettings {
     /// The size of each shard's history of changes, in bytes; from 64 KiB to 256 MiB.
     #[serde(default)]
     watch_history_bytes: Option<u64>,
+    /// The regions that get votes, in the order in which leaders prefer them. An empty list
+    /// restores the default.
+    #[serde(default)]
+    voter_regions: Option<Vec<String>>,
     /// Make the change even if it would lose a quorum.
     #[serde(default)]
     allow_unsafe: bool,
@@ -38,7 +42,7 @@ pub(super) struct NewSettings {
 
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
-    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes` and `eviction`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions` and `eviction`", body = serde_json::Value, content_type = "application/json"),
     (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
@@ -64,8 +68,15 @@ pub(super) async fn change_settings(
     body: Body,
 ) -> Result<Response, Problem> {
     let body = read(body).await?;
-    let NewSettings { replicas, replace_after_ms, stable_reads, watch_history_bytes, allow_unsafe, dry_run } =
-        parse(&body, "{\"replicas\":5}")?;
+    let NewSettings {
+        replicas,
+        replace_after_ms,
+        stable_reads,
+        watch_history_bytes,
+        voter_regions,
+        allow_unsafe,
+        dry_run,
+    } = parse(&body, "{\"replicas\":5}")?;
     let mut words = vec!["SETTINGS".to_owned()];
     words.extend(replicas.into_iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
     words.extend(replace_after_ms.into_iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
@@ -73,10 +84,14 @@ pub(super) async fn change_settings(
     words.extend(
         watch_history_bytes.into_iter().flat_map(|bytes| [WATCH_HISTORY.to_owned(), bytes.to_string()]),
     );
+    if let Some(regions) = voter_regions {
+        let list = if regions.is_empty() { metadata::regions::AUTO.to_owned() } else { regions.join(",") };
+        words.extend([VOTER_REGIONS.to_owned(), list]);
+    }
     if words.len() == 1 {
         return Err(Problem::bad_request(
             "bad_order",
-            "set `replicas`, `replace_after_ms`, `stable_reads` or `watch_history_bytes`",
+            "set `replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes` or `voter_regions`",
         ));
     }
     order(&caller, words, allow_unsafe, dry_run).await

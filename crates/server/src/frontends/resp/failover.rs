@@ -108,7 +108,7 @@ impl RespFrontend {
 
     fn check_majority(&mut self, core: &mut Core, now: Now) {
         self.failover.next_check = now.mono + CHECK_INTERVAL;
-        if self.shared.sentinel.advertises_main_port() && core.metadata_leader() == Some(self.me) {
+        if self.shared.sentinel.advertises_main_port() && core.sentinel_master() == Some(self.me) {
             self.failover.last_master = Some(now.mono);
         }
         if !core.has_lost_majority() {

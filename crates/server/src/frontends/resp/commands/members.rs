@@ -52,6 +52,7 @@ pub(crate) fn settings(core: &Core) -> serde_json::Value {
         "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
         "stable_reads": core.metadata().stable_reads().name(),
         "watch_history_bytes": core.metadata().watch_history_bytes().unwrap_or(proto::limits::DEFAULT_WATCH_HISTORY_BYTES),
+        "voter_regions": core.metadata().listed_voter_regions().collect::<Vec<_>>(),
         "eviction": super::cluster_settings::of_eviction(core),
     })
 }

@@ -164,6 +164,8 @@ mod tests {
             replicas: 3,
             leaving: "no",
             zone: None,
+            region: None,
+            may_vote: true,
             replaced_by: None,
             clock_ahead_ms: None,
         };

@@ -4,6 +4,9 @@
 //! to name the same master. So the master is the leader of the metadata group: the nodes agree on
 //! it, it has a majority, and it changes only when it must.
 //!
+//! In a cluster with regions, each region has a master of its own, and a sentinel lists only the
+//! nodes of its region. So a client stays in the region of the sentinels that it was given.
+//!
 //! A node that knows no leader names no master, so that clients ask the next sentinel.
 
 use crate::config::Config;
@@ -64,9 +67,9 @@ impl Sentinel {
 
     pub(super) fn run(&self, command: SentinelCommand, argv: &[Bytes], core: &Core) -> Reply {
         let name = self.names.iter().find(|name| argv.get(2).is_some_and(|asked| asked == name.as_bytes()));
-        let (me, master, count) = (core.node(), core.metadata_leader(), core.metadata().active_members());
+        let (me, master, count) = (core.node(), core.sentinel_master(), core.metadata().active_members());
         let all_but = |excluded: NodeId, role: &str| {
-            let others = members(core).filter(|node| *node != excluded);
+            let others = neighbours(core).filter(|node| *node != excluded);
             Reply::Array(others.filter_map(|node| self.describe(node, role, None, core)).collect())
         };
         let describe_master = |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), core);
@@ -101,13 +104,13 @@ impl Sentinel {
 
     /// The fields that Redis Sentinel shows for an instance. Only a master has a `name`.
     fn describe(&self, node: NodeId, role: &str, name: Option<&String>, core: &Core) -> Option<Reply> {
-        let ([host, port], master) = (self.address(node, core)?, core.metadata_leader());
+        let ([host, port], master) = (self.address(node, core)?, core.sentinel_master());
         let state = match name {
             Some(_) if master.is_none() => ",s_down,o_down",
             _ if !core.answers(node) => ",s_down,disconnected",
             _ => "",
         };
-        let others = members(core).count().saturating_sub(1);
+        let others = neighbours(core).count().saturating_sub(1);
         let mut fields = vec![
             ("name", name.cloned().unwrap_or_else(|| format!("{host}:{port}"))),
             ("ip", host),
@@ -116,7 +119,7 @@ impl Sentinel {
             ("flags", format!("{role}{state}")),
         ];
         if name.is_some() {
-            let quorum = core.metadata().active_members() / 2 + 1;
+            let quorum = core.routing().geography().active_voting_members() / 2 + 1;
             fields.extend(
                 [("num-slaves", others), ("num-other-sentinels", others), ("quorum", quorum)]
                     .map(|(field, count)| (field, count.to_string())),
@@ -148,6 +151,11 @@ fn members(core: &Core) -> impl Iterator<Item = NodeId> {
         .filter(|node| !metadata.is_replaced(*node) && !metadata.membership.removed.contains(node))
 }
 
+/// Those of them in this node's region.
+fn neighbours(core: &Core) -> impl Iterator<Item = NodeId> {
+    members(core).filter(|node| core.routing().geography().share_region(core.node(), *node))
+}
+
 fn id_of(node: NodeId, core: &Core) -> String {
     super::cluster::id_of(core.metadata().cluster, node)
 }
@@ -164,7 +172,7 @@ impl MasterWatch {
     /// The `+switch-master` messages for this node's subscribers.
     pub(crate) fn poll(&mut self, sentinel: &Sentinel, core: &Core, now: Mono) -> Vec<Publication> {
         let (me, announced) = (core.node(), self.announced.as_ref().map(|(node, _)| *node));
-        let next = match core.metadata_leader() {
+        let next = match core.sentinel_master() {
             Some(leader) => {
                 self.leaderless_since = None;
                 Some(leader)
