@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use storage::disk::{Disk, run};
 use storage::identity::{self, IDENTITY_FILE, Identity};
 use storage::log::{HardState, Log, LogOwner, Record, SegmentSizes};
-use storage::snapshot::{self, Partial, SlotAssembler, SlotPieces, SnapshotWriter};
+use storage::snapshot::{self, Base, Partial, SlotAssembler, SlotPieces, SnapshotWriter};
 use storage::state::{Item, SlotState};
 
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 8192, largest_bytes: 16_384 };
@@ -147,16 +147,29 @@ fn valid_slot() -> SlotState {
 /// A snapshot file.
 pub(crate) fn valid_snapshot() -> &'static Files {
     static SNAPSHOT: OnceLock<Files> = OnceLock::new();
-    SNAPSHOT.get_or_init(|| {
-        let mut dir = MemoryDisk::default();
-        let point = SnapshotPoint { index: INDEX, term: Term(2), ..SnapshotPoint::default() };
-        let slots = vec![(slot_of(b"{tag}"), Arc::new(valid_slot()))];
-        let mut writer = SnapshotWriter::new(GROUP, point, slots, Bytes::from_static(b"tables"));
+    SNAPSHOT.get_or_init(|| snapshots_at(&[INDEX]))
+}
+
+/// A delta and its base.
+fn valid_delta() -> &'static Files {
+    static DELTA: OnceLock<Files> = OnceLock::new();
+    DELTA.get_or_init(|| snapshots_at(&[LogIndex(INDEX.0 - 1), INDEX]))
+}
+
+/// The first is the base of the others.
+fn snapshots_at(indexes: &[LogIndex]) -> Files {
+    let (mut dir, mut base) = (MemoryDisk::default(), None);
+    let slots = vec![(slot_of(b"{tag}"), Arc::new(valid_slot()))];
+    for &index in indexes {
+        let point = SnapshotPoint { index, term: Term(2), ..SnapshotPoint::default() };
+        let mut writer =
+            SnapshotWriter::after(base.as_ref(), GROUP, point, slots.clone(), Bytes::from_static(b"tables"));
         while let Some(ops) = writer.next(1 << 20) {
             run(&mut dir, &ops).expect("in-memory I/O cannot fail");
         }
-        files(&mut dir)
-    })
+        base.get_or_insert_with(|| Base::new(index, &slots));
+    }
+    files(&mut dir)
 }
 
 fn read_snapshot(files: &[(String, Vec<u8>)]) {
@@ -179,6 +192,7 @@ pub fn snapshot_files(bytes: &[u8]) {
 /// Corruption of a valid snapshot.
 pub fn snapshot_damage(bytes: &[u8]) {
     read_snapshot(&damaged(valid_snapshot(), bytes));
+    read_snapshot(&damaged(valid_delta(), bytes));
 }
 
 /// Pieces of a slot from a peer. Each is preceded by a two-byte length, whose top bit marks the

@@ -68,3 +68,24 @@ fn the_log_returns_to_its_limit_after_everything_is_deleted() {
     let log = files(&mut cluster, "log-");
     assert!(log.1 <= 128 * MIB, "{log:?}");
 }
+
+#[test]
+fn a_hot_key_does_not_rewrite_the_other_slots_and_survives_a_restart() {
+    let mut cluster = Cluster::new(1, 1).upgraded();
+    fill(&mut cluster, 6);
+    let rewrite = |cluster: &mut Cluster| {
+        for _ in 0..8 {
+            fill(cluster, 1);
+        }
+        files(cluster, "snapshot-1-")
+    };
+    let (first, (second, bytes)) = (rewrite(&mut cluster).0, rewrite(&mut cluster));
+    assert!(second.len() == 2 && second != first && bytes < 8 * MIB, "{first:?}, {second:?}, {bytes}");
+    assert!(first.iter().any(|base| second.contains(base)));
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.ready();
+    assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(6));
+    let merged = rewrite(&mut cluster).0;
+    assert!(!merged.iter().any(|file| second.contains(file)), "{merged:?}");
+}

@@ -7,6 +7,9 @@
 //! A snapshot is due when the log since the last one is larger than the state, so snapshots write
 //! no more than the log did. It is also due when a group pins the oldest WAL segment.
 //!
+//! If most of the data is as in the group's last full snapshot, the file is a delta of that one.
+//! The first snapshot after a start or a transfer is full.
+//!
 //! Deletions add little to the log, so neither rule frees their disk space on an idle node. A
 //! periodic check does: it replaces snapshots that hold more than twice the group's current data.
 //!
@@ -15,6 +18,7 @@
 use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::group::snapshot_pace::PIECES_PER_TICK;
+use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
@@ -22,11 +26,11 @@ use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use proto::time::Mono;
-use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::log::Record;
-use storage::snapshot::{self, SnapshotWriter};
+use storage::snapshot::{self, Base, SnapshotWriter};
 use storage::state::LazyFree;
 
 /// Each file costs fsyncs, however small it is. So for this many ticks after a snapshot, the
@@ -39,12 +43,33 @@ struct InProgress {
     group: GroupId,
     point: SnapshotPoint,
     writer: SnapshotWriter,
+    /// Its description, unless it is a delta.
+    full: Option<Base>,
     data_bytes: u64,
     /// The time of its last entry.
     last: Timestamp,
     /// Whether its next piece waits for a tick.
     is_paused: bool,
     paced_pieces: u64,
+}
+
+/// The files of a group's durable snapshot.
+#[derive(Default)]
+struct Stored {
+    /// Its last entry.
+    index: LogIndex,
+    /// That of its base, if it is a delta.
+    base: Option<LogIndex>,
+    /// The full one among them, if this start has written it.
+    full: Option<Base>,
+    /// The size of the data in them.
+    data_bytes: u64,
+}
+
+impl Stored {
+    fn files(&self) -> impl Iterator<Item = LogIndex> {
+        self.base.into_iter().chain([self.index])
+    }
 }
 
 /// Groups that need a snapshot so that the WAL can be truncated.
@@ -62,10 +87,7 @@ pub struct UrgentSnapshots {
 pub struct Snapshots {
     in_progress: Option<InProgress>,
     rest_ticks: u64,
-    /// For each group the last entry in its durable snapshot.
-    durable: SmallMap<GroupId, LogIndex>,
-    /// For each group the size of the data in that snapshot.
-    data_bytes: SmallMap<GroupId, u64>,
+    stored: SmallMap<GroupId, Stored>,
     /// Groups whose next snapshot frees disk space, and when they were chosen.
     reclaiming: Vec<GroupId>,
     reclaimed_at: Mono,
@@ -77,14 +99,24 @@ pub struct Snapshots {
 
 impl Snapshots {
     /// Begins with the snapshots that were found at the start. `groups` have their states.
-    pub fn new(durable: SmallMap<GroupId, LogIndex>, groups: &GroupMap<Group>, now: Mono) -> Snapshots {
-        let data_bytes = groups.iter().map(|(id, group)| (*id, group.machine.bytes())).collect();
-        Snapshots { durable, data_bytes, reclaimed_at: now, ..Snapshots::default() }
+    pub fn new(
+        marks: &BTreeMap<GroupId, LogIndex>,
+        bases: &BTreeMap<GroupId, LogIndex>,
+        groups: &GroupMap<Group>,
+        now: Mono,
+    ) -> Snapshots {
+        let stored = marks.iter().map(|(id, index)| {
+            let data_bytes = groups.get(id).map_or(0, |group| group.machine.bytes());
+            (*id, Stored { index: *index, base: bases.get(id).copied(), full: None, data_bytes })
+        });
+        Snapshots { stored: stored.collect(), reclaimed_at: now, ..Snapshots::default() }
     }
 
     /// Records the data size of a snapshot that a group has just installed.
     pub fn installed(&mut self, group: GroupId, data_bytes: u64) {
-        self.data_bytes.insert(group, data_bytes);
+        if let Some(stored) = self.stored.get_mut(&group) {
+            stored.data_bytes = data_bytes;
+        }
     }
 
     /// Chooses the groups whose next snapshot frees disk space, once in each interval. These are
@@ -96,14 +128,19 @@ impl Snapshots {
         self.reclaimed_at = now;
         let frees_space = |(id, group): &(&GroupId, &Group)| {
             is_log_bloated
-                || self.data_bytes.get(id).is_some_and(|stored| *stored > 2 * group.machine.bytes())
+                || self.stored.get(id).is_some_and(|stored| stored.data_bytes > 2 * group.machine.bytes())
         };
         self.reclaiming = groups.iter().filter(frees_space).map(|(id, _)| *id).collect();
     }
 
     /// The last entry that a group's durable snapshot contains; 0 if it has none.
     pub fn durable(&self, group: GroupId) -> LogIndex {
-        self.durable.get(&group).copied().unwrap_or_default()
+        self.stored.get(&group).map_or(LogIndex(0), |stored| stored.index)
+    }
+
+    /// Whether a group's durable snapshot needs the file with this index.
+    pub fn needs_file(&self, group: GroupId, index: LogIndex) -> bool {
+        self.stored.get(&group).is_some_and(|stored| stored.files().any(|file| file == index))
     }
 
     /// The group whose snapshot is being written.
@@ -119,6 +156,7 @@ impl Snapshots {
         log: &SharedLog,
         min_log_bytes: u64,
         pressing: UrgentSnapshots,
+        allows_deltas: bool,
         occupied: impl Fn(GroupId) -> bool,
     ) -> bool {
         if self.in_progress.is_some() {
@@ -136,7 +174,7 @@ impl Snapshots {
         let urgent = [pressing.outbox, grown, pressing.oldest_segment].into_iter().flatten();
         let due = urgent.chain(std::iter::from_fn(|| self.reclaiming.pop())).find_map(|id| {
             let group = groups.get(&id)?;
-            let durable = self.durable.get(&id).copied().unwrap_or_default();
+            let durable = self.stored.get(&id).map_or(LogIndex(0), |stored| stored.index);
             let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > durable;
             let is_staging = group.machine.as_shard().is_some_and(|shard| shard.is_staging());
             (may && !is_staging).then_some((id, group))
@@ -144,12 +182,17 @@ impl Snapshots {
         let Some((id, group)) = due else { return false };
         let point = group.point();
         let frozen = group.machine.freeze();
-        let writer = SnapshotWriter::new(id, point.clone(), frozen.slots, frozen.tables);
-        let (data_bytes, last) = (group.machine.bytes(), group.machine.last());
+        let base = self.stored.get_mut(&id).and_then(|stored| stored.full.as_mut()).filter(|_| allows_deltas);
+        let (data_bytes, base) =
+            base.and_then(|base| Some((base.admit_delta(&frozen.slots)?, &*base))).unzip();
+        let full = base.is_none().then(|| Base::new(point.index, &frozen.slots));
+        let writer = SnapshotWriter::after(base, id, point.clone(), frozen.slots, frozen.tables);
+        let (data_bytes, last) = (data_bytes.unwrap_or(0).max(group.machine.bytes()), group.machine.last());
         self.in_progress = Some(InProgress {
             group: id,
             point,
             writer,
+            full,
             data_bytes,
             last,
             is_paused: false,
@@ -206,37 +249,52 @@ impl Snapshots {
 
     /// The file is durable. Records the snapshot in the log, and returns its group and index.
     pub fn finished(&mut self, log: &mut SharedLog) -> Option<(GroupId, LogIndex)> {
-        let in_progress = self.in_progress.take()?;
+        let InProgress { group, point: SnapshotPoint { index, term, .. }, full, data_bytes, .. } =
+            self.in_progress.take()?;
         self.rest_ticks = REST_TICKS;
-        let (group, index) = (in_progress.group, in_progress.point.index);
-        match index.cmp(&self.durable(group)) {
-            Ordering::Greater => {}
-            // A received snapshot has the same index, so both have one file name. This file is the
-            // newer one.
-            Ordering::Equal => return None,
-            Ordering::Less => {
-                self.retiring.push((group, index));
-                return None;
-            }
-        }
-        log.push(Record::SnapshotMark { group, index, term: in_progress.point.term, reset: false });
-        self.supersede(group, index);
-        self.data_bytes.insert(group, in_progress.data_bytes);
+        log.push(Record::SnapshotMark { group, index, term, reset: false });
+        let stored = if full.is_some() {
+            Stored { index, base: None, full, data_bytes }
+        } else {
+            reached(Mark::DeltaWritten);
+            let full = self
+                .stored
+                .get_mut(&group)
+                .and_then(|stored| stored.full.take())
+                .expect("a delta has a base");
+            Stored { index, base: Some(full.index()), full: Some(full), data_bytes }
+        };
+        self.replace(group, Some(stored));
         Some((group, index))
     }
 
-    /// A group has a new durable snapshot file, which the current WAL batch records.
+    /// A group has received a snapshot, whose file the current WAL batch records.
     pub fn supersede(&mut self, group: GroupId, index: LogIndex) {
-        if let Some(old) = self.durable.insert(group, index).filter(|old| *old != index) {
-            self.retiring.push((group, old));
-        }
+        self.replace(group, Some(Stored { index, ..Stored::default() }));
     }
 
     /// Retires the snapshot of a replica whose deletion is recorded in the current WAL batch.
     pub fn forget(&mut self, group: GroupId) {
-        self.data_bytes.remove(&group);
-        if let Some(old) = self.durable.remove(&group) {
-            self.retiring.push((group, old));
+        self.replace(group, None);
+    }
+
+    fn replace(&mut self, group: GroupId, stored: Option<Stored>) {
+        assert!(
+            self.group_being_written() != Some(group),
+            "the snapshot of group {group} could lose its base"
+        );
+        let old = match stored {
+            Some(stored) => self.stored.insert(group, stored),
+            None => self.stored.remove(&group),
+        };
+        let Some(old) = old else { return };
+        for index in old.files() {
+            if !self.needs_file(group, index) {
+                self.retiring.push((group, index));
+                if old.base == Some(index) {
+                    reached(Mark::DeltaMerged);
+                }
+            }
         }
     }
 

@@ -6,8 +6,10 @@
 use bytes::Bytes;
 use proto::ids::{GroupId, LogIndex, Slot};
 
-/// The format that this build writes, and the only one that it reads.
-pub(super) const VERSION: u16 = 1;
+/// The format of every file but a delta.
+const VERSION: u16 = 1;
+/// The format of a delta, and the newest that this build reads.
+const DELTA_VERSION: u16 = 2;
 pub(super) const FILE_HEADER_BYTES: usize = 32;
 pub(super) const BLOCK_HEADER_BYTES: usize = 24;
 const BLOCK_MAGIC: [u8; 4] = *b"QSBK";
@@ -16,13 +18,14 @@ const BLOCK_MAGIC: [u8; 4] = *b"QSBK";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FileKind {
     Snapshot,
+    Delta,
     Partial,
 }
 
 impl FileKind {
     fn magic(self) -> [u8; 8] {
         match self {
-            FileKind::Snapshot => *b"QRTSNAPS",
+            FileKind::Snapshot | FileKind::Delta => *b"QRTSNAPS",
             FileKind::Partial => *b"QRTPARTS",
         }
     }
@@ -34,6 +37,8 @@ pub(super) enum BlockKind {
     Slot = 1,
     Tables = 2,
     Footer = 3,
+    /// The index of a delta's base. It is the first block.
+    Base = 4,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +46,7 @@ pub(super) struct BlockHeader {
     pub(super) kind: BlockKind,
     /// Whether this is the last block of its slot, or of the tables.
     pub(super) last: bool,
-    /// 0 for tables and footer.
+    /// 0 for the other kinds.
     pub(super) slot: Slot,
     /// Counted from 0 within the slot, or within the tables.
     pub(super) number: u32,
@@ -64,7 +69,7 @@ impl FileSalt {
 pub(super) fn encode_file_header(kind: FileKind, group: GroupId, index: LogIndex) -> Bytes {
     let mut out = Vec::with_capacity(FILE_HEADER_BYTES);
     out.extend_from_slice(&kind.magic());
-    out.extend_from_slice(&VERSION.to_le_bytes());
+    out.extend_from_slice(&if kind == FileKind::Delta { DELTA_VERSION } else { VERSION }.to_le_bytes());
     out.extend_from_slice(&[0; 6]);
     out.extend_from_slice(&index.0.to_le_bytes());
     out.extend_from_slice(&group.0.to_le_bytes());
@@ -88,7 +93,7 @@ pub(super) fn is_file_header(
         return Ok(false);
     }
     match u16::from_le_bytes(array(bytes, 8)) {
-        VERSION => Ok(bytes[..] == encode_file_header(kind, group, index)[..]),
+        VERSION | DELTA_VERSION => Ok(bytes[..] == encode_file_header(kind, group, index)[..]),
         version => Err(version),
     }
 }
@@ -140,6 +145,7 @@ pub(super) fn decode_block_header(bytes: &[u8], salt: FileSalt, offset: u64) -> 
         1 => BlockKind::Slot,
         2 => BlockKind::Tables,
         3 => BlockKind::Footer,
+        4 => BlockKind::Base,
         _ => return None,
     };
     Some(FoundBlock {

@@ -6,6 +6,7 @@
 //! under a temporary name, fsynced and renamed, so a file with the final name is complete.
 //!
 //! * [`SnapshotWriter`] returns the work as jobs, and the caller sets the pace.
+//! * [`Base`] lets it leave out the slots that have not changed since the last full snapshot.
 //! * [`read`] verifies every byte. [`check_blocks`] verifies the checksums without loading the
 //!   data.
 //! * [`SlotPieces`] and [`SlotAssembler`] split and reassemble single slots.
@@ -15,12 +16,14 @@
 //! Invariant: every slot that this module returns matches its expected digest. The tables are
 //! opaque here; `node` defines them.
 
+mod base;
 mod block;
 mod partial;
 mod pieces;
 mod reader;
 mod writer;
 
+pub use base::Base;
 pub use partial::Partial;
 pub use pieces::{AssembleError, SlotAssembler, SlotPiece, SlotPieces};
 pub use reader::{Snapshot, check_blocks, read};
@@ -28,7 +31,7 @@ pub use writer::SnapshotWriter;
 
 use crate::disk::{Disk, DiskError, DiskOp};
 use proto::ids::{GroupId, LogIndex};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// An error that makes a snapshot unusable.
@@ -99,20 +102,29 @@ fn temporary_name(group: GroupId, index: LogIndex) -> String {
     format!("snapshot-{group}-{index}.tmp")
 }
 
-/// Removes every snapshot file that is not in `keep`, finished or not. The files of [`Partial`]
-/// stay. Blocking; the node calls it when it starts.
+/// Removes every snapshot file, finished or not, except those in `keep` and their bases, which it
+/// returns. The files of [`Partial`] stay. Blocking; the node calls it when it starts.
 ///
 /// # Errors
-/// [`DiskError`].
-pub fn remove_stale(disk: &mut dyn Disk, keep: &BTreeMap<GroupId, LogIndex>) -> Result<(), DiskError> {
-    let kept: Vec<String> = keep.iter().map(|(group, index)| file_name(*group, *index)).collect();
+/// [`SnapshotError`]. If a file in `keep` cannot be opened, nothing is removed.
+pub fn remove_stale(
+    disk: &mut dyn Disk,
+    keep: &BTreeMap<GroupId, LogIndex>,
+) -> Result<BTreeMap<GroupId, LogIndex>, SnapshotError> {
+    let mut bases = BTreeMap::new();
+    for (group, index) in keep {
+        bases.extend(reader::open(disk, *group, *index)?.1.map(|base| (*group, base)));
+    }
+    let kept: BTreeSet<String> =
+        keep.iter().chain(&bases).map(|(group, index)| file_name(*group, *index)).collect();
     for file in disk.list()? {
         let ours = file.starts_with("snapshot-") && (file.ends_with(".qs") || file.ends_with(".tmp"));
         if ours && !kept.contains(&file) {
             disk.remove(&file)?;
         }
     }
-    disk.sync_dir()
+    disk.sync_dir()?;
+    Ok(bases)
 }
 
 /// The operations that remove one snapshot file, once the log has the mark of a newer one.

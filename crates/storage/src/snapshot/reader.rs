@@ -22,25 +22,56 @@ pub struct Snapshot {
     pub tables: Bytes,
 }
 
-/// Reads and checks a whole snapshot. Blocking.
+/// Decoded slots, each with the offset of its first block.
+type Slots = BTreeMap<Slot, (u64, SlotState)>;
+
+/// Reads and checks a whole snapshot, with its base if it is a delta. Blocking.
 ///
 /// # Errors
 /// [`SnapshotError`].
 pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snapshot, SnapshotError> {
-    let file = file_name(group, index);
-    let damage =
-        |offset: u64, why: &str| SnapshotError::Damage { file: file.clone(), offset, why: why.to_owned() };
-    let mut blocks = open(disk, group, index)?;
-    let mut slots: BTreeMap<Slot, (u64, SlotState)> = BTreeMap::new();
+    let (mut blocks, base) = open(disk, group, index)?;
+    let (mut slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new())?;
+    if let Some(base) = base {
+        let mut blocks = open_full(disk, group, base)?;
+        let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots)?;
+        slots.extend(
+            unchanged.into_iter().map(|(slot, (_, state))| (slot, (FILE_HEADER_BYTES as u64, state))),
+        );
+    }
+    let mut found = Vec::with_capacity(footer.slots.len());
+    for (slot, digest) in footer.slots {
+        let (offset, state) = slots.remove(&slot).unwrap_or_default();
+        if state.digest() != digest {
+            return Err(blocks.damage(offset, &format!("slot {slot} does not match its digest")));
+        }
+        found.push((slot, state));
+    }
+    if let Some((slot, (offset, _))) = slots.pop_first() {
+        return Err(blocks.damage(offset, &format!("slot {slot} is not in the footer")));
+    }
+    Ok(Snapshot { point: footer.point, slots: found, tables })
+}
+
+/// The slots, tables and footer of one file. Slots that are `replaced` are not decoded.
+fn read_content(
+    disk: &mut dyn Disk,
+    blocks: &mut Blocks,
+    index: LogIndex,
+    replaced: &Slots,
+) -> Result<(Slots, Bytes, Footer), SnapshotError> {
+    let mut slots = Slots::new();
     let mut builder: Option<(Slot, u64, SlotBuilder)> = None;
     let mut tables = BytesMut::new();
     let mut tables_number = 0;
     let footer: Footer = loop {
         let offset = blocks.offset;
         let Some((header, payload)) = blocks.next(disk)? else {
-            return Err(damage(offset, "a block is truncated or has an invalid checksum"));
+            return Err(blocks.damage(offset, "a block is truncated or has an invalid checksum"));
         };
+        let damage = |why: &str| blocks.damage(offset, why);
         match header.kind {
+            BlockKind::Slot if replaced.contains_key(&header.slot) => {}
             BlockKind::Slot => {
                 let (slot, begun, mut current) =
                     builder.take().unwrap_or_else(|| (header.slot, offset, SlotBuilder::new(header.slot)));
@@ -50,11 +81,11 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
                     None
                 };
                 match taken {
-                    None => return Err(damage(offset, "the pieces of a slot are malformed")),
+                    None => return Err(damage("the pieces of a slot are malformed")),
                     Some(None) => builder = Some((slot, begun, current)),
                     Some(Some(state)) => {
                         if slots.insert(slot, (begun, state)).is_some() {
-                            return Err(damage(offset, "it contains a slot twice"));
+                            return Err(damage("it contains a slot twice"));
                         }
                     }
                 }
@@ -63,41 +94,29 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
                 tables_number += 1;
                 tables.extend_from_slice(&payload);
             }
-            BlockKind::Tables => return Err(damage(offset, "its tables are not in order")),
+            BlockKind::Tables => return Err(damage("its tables are not in order")),
+            BlockKind::Base => return Err(damage("it names a base in the wrong place")),
             BlockKind::Footer => {
-                break postcard::from_bytes(&payload)
-                    .map_err(|_| damage(offset, "its footer is malformed"))?;
+                break postcard::from_bytes(&payload).map_err(|_| damage("its footer is malformed"))?;
             }
         }
     };
-    let end = blocks.offset;
-    if end != blocks.len_bytes {
-        return Err(damage(end, "unexpected data follows its footer"));
+    if blocks.offset != blocks.len_bytes {
+        return Err(blocks.damage(blocks.offset, "unexpected data follows its footer"));
     }
     if builder.is_some() || footer.point.index != index || footer.tables_bytes != tables.len() as u64 {
-        return Err(damage(end, "its footer does not match its content"));
+        return Err(blocks.damage(blocks.offset, "its footer does not match its content"));
     }
-    let mut found = Vec::with_capacity(footer.slots.len());
-    for (slot, digest) in footer.slots {
-        let (offset, state) = slots.remove(&slot).unwrap_or_default();
-        if state.digest() != digest {
-            return Err(damage(offset, &format!("slot {slot} does not match its digest")));
-        }
-        found.push((slot, state));
-    }
-    if let Some((slot, (offset, _))) = slots.pop_first() {
-        return Err(damage(offset, &format!("slot {slot} is not in the footer")));
-    }
-    Ok(Snapshot { point: footer.point, slots: found, tables: tables.freeze() })
+    Ok((slots, tables.freeze(), footer))
 }
 
-/// Checks that a file is the complete snapshot of this group and index, and that every block has
+/// Checks that a file is the full snapshot of this group and index, and that every block has
 /// a valid checksum. Holds one block in memory at a time. Blocking.
 ///
 /// # Errors
 /// [`SnapshotError`].
 pub fn check_blocks(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<(), SnapshotError> {
-    let mut blocks = open(disk, group, index)?;
+    let mut blocks = open_full(disk, group, index)?;
     let why = loop {
         match blocks.next(disk)? {
             None => break "a block is truncated or has an invalid checksum",
@@ -106,23 +125,39 @@ pub fn check_blocks(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Res
             Some(_) => break "unexpected data follows its footer",
         }
     };
-    Err(SnapshotError::Damage { file: blocks.file, offset: blocks.offset, why: why.to_owned() })
+    Err(blocks.damage(blocks.offset, why))
 }
 
-/// Checks the file's header, and returns the blocks after it.
-fn open(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Blocks, SnapshotError> {
+/// Checks the file's header. Returns the blocks of its content, and its base if it is a delta.
+pub(super) fn open(
+    disk: &mut dyn Disk,
+    group: GroupId,
+    index: LogIndex,
+) -> Result<(Blocks, Option<LogIndex>), SnapshotError> {
     let file = file_name(group, index);
     let Some(len_bytes) = disk.len_bytes(&file)? else { return Err(SnapshotError::Missing { file }) };
     let header = disk.read(&file, 0, FILE_HEADER_BYTES as u64)?;
-    match block::is_file_header(&header, FileKind::Snapshot, group, index) {
-        Ok(true) => {
-            Ok(Blocks { file, salt: FileSalt::new(group, index), offset: header.len() as u64, len_bytes })
+    let is_kind = |kind| block::is_file_header(&header, kind, group, index);
+    let offset = header.len() as u64;
+    let mut blocks = Blocks { file, salt: FileSalt::new(group, index), offset, len_bytes };
+    match is_kind(FileKind::Snapshot) {
+        Ok(true) => Ok((blocks, None)),
+        Ok(false) if is_kind(FileKind::Delta) == Ok(true) => {
+            let first = blocks.next(disk)?.filter(|(header, _)| header.kind == BlockKind::Base);
+            match first.and_then(|(_, payload)| payload[..].try_into().ok()) {
+                Some(base) => Ok((blocks, Some(LogIndex(u64::from_le_bytes(base))))),
+                None => Err(blocks.damage(offset, "the block that names its base is invalid")),
+            }
         }
-        Ok(false) => {
-            let why = "its header is invalid or belongs to another snapshot".to_owned();
-            Err(SnapshotError::Damage { file, offset: 0, why })
-        }
-        Err(version) => Err(SnapshotError::TooNew { file, version }),
+        Ok(false) => Err(blocks.damage(0, "its header is invalid or belongs to another snapshot")),
+        Err(version) => Err(SnapshotError::TooNew { file: blocks.file, version }),
+    }
+}
+
+fn open_full(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Blocks, SnapshotError> {
+    match open(disk, group, index)? {
+        (blocks, None) => Ok(blocks),
+        (blocks, Some(_)) => Err(blocks.damage(0, "it is a delta, but a full snapshot is needed")),
     }
 }
 
@@ -136,6 +171,10 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
+    fn damage(&self, offset: u64, why: &str) -> SnapshotError {
+        SnapshotError::Damage { file: self.file.clone(), offset, why: why.to_owned() }
+    }
+
     /// The next block; `None` if there is no valid one.
     pub(super) fn next(&mut self, disk: &mut dyn Disk) -> Result<Option<(BlockHeader, Bytes)>, DiskError> {
         let header_bytes = disk.read(&self.file, self.offset, BLOCK_HEADER_BYTES as u64)?;

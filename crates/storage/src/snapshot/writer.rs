@@ -6,12 +6,12 @@
 
 use super::block::{self, BlockHeader, BlockKind, FileKind, FileSalt};
 use super::pieces::SlotPieces;
-use super::{file_name, temporary_name};
+use super::{Base, file_name, temporary_name};
 use crate::disk::DiskOp;
 use crate::state::{LazyFree, SlotState};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Slot};
+use proto::ids::{GroupId, LogIndex, Slot};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,7 @@ const SYNC_EVERY_BYTES: usize = 1024 * 1024;
 pub(super) struct Footer {
     pub(super) point: SnapshotPoint,
     /// Every slot with the digest of its content. A slot that never held anything has no block.
+    /// In a delta, a slot without a block is in the base instead.
     pub(super) slots: Vec<(Slot, u128)>,
     pub(super) tables_bytes: u64,
 }
@@ -40,6 +41,9 @@ pub struct SnapshotWriter {
     group: GroupId,
     salt: FileSalt,
     footer: Footer,
+    /// The base of a delta, until its block is written.
+    base: Option<LogIndex>,
+    /// The remaining slots that get blocks.
     slots: vec::IntoIter<(Slot, Arc<SlotState>)>,
     /// The slot that is being written.
     current: Option<(Slot, SlotPieces)>,
@@ -63,10 +67,26 @@ impl SnapshotWriter {
         slots: Vec<(Slot, Arc<SlotState>)>,
         tables: Bytes,
     ) -> Self {
+        SnapshotWriter::after(None, group, point, slots, tables)
+    }
+
+    /// Like `new`, but writes a delta if there is a base. That must have the same slots.
+    pub fn after(
+        base: Option<&Base>,
+        group: GroupId,
+        point: SnapshotPoint,
+        slots: Vec<(Slot, Arc<SlotState>)>,
+        tables: Bytes,
+    ) -> Self {
         assert!(slots.is_sorted_by(|a, b| a.0 < b.0), "the slots of group {group} are not in order");
         let digests = slots.iter().map(|(slot, state)| (*slot, state.digest())).collect();
+        let written = slots.into_iter().enumerate().filter(|(position, (_, state))| {
+            !base.map_or_else(|| is_blank(state), |base| base.has(*position, state))
+        });
+        let slots: Vec<_> = written.map(|(_, slot)| slot).collect();
         SnapshotWriter {
             group,
+            base: base.map(Base::index),
             salt: FileSalt::new(group, point.index),
             footer: Footer { point, slots: digests, tables_bytes: tables.len() as u64 },
             slots: slots.into_iter(),
@@ -96,7 +116,8 @@ impl SnapshotWriter {
         let mut ops = Vec::new();
         let file = temporary_name(self.group, self.footer.point.index);
         if self.offset == 0 {
-            let data = block::encode_file_header(FileKind::Snapshot, self.group, self.footer.point.index);
+            let kind = if self.base.is_some() { FileKind::Delta } else { FileKind::Snapshot };
+            let data = block::encode_file_header(kind, self.group, self.footer.point.index);
             ops.push(DiskOp::Create { file: file.clone() });
             self.offset = data.len() as u64;
             ops.push(DiskOp::Write { file: file.clone(), offset: 0, data });
@@ -144,6 +165,10 @@ impl SnapshotWriter {
     }
 
     fn next_block(&mut self) -> (BlockHeader, Bytes) {
+        if let Some(base) = self.base.take() {
+            let header = BlockHeader { kind: BlockKind::Base, last: true, slot: Slot(0), number: 0 };
+            return (header, Bytes::copy_from_slice(&base.0.to_le_bytes()));
+        }
         loop {
             if let Some((slot, pieces)) = &mut self.current
                 && let Some(piece) = pieces.next()
@@ -159,7 +184,7 @@ impl SnapshotWriter {
             if let Some((_, pieces)) = self.current.take() {
                 self.lazy_free.take_slot(pieces.into_slot());
             }
-            let Some((slot, state)) = self.slots.find(|(_, state)| !is_blank(state)) else { break };
+            let Some((slot, state)) = self.slots.next() else { break };
             self.current = Some((slot, SlotPieces::new(state)));
         }
         let (kind, number, data) = if self.tables.is_empty() {

@@ -7,6 +7,7 @@
 use crate::faulty_disk::FaultyDisk;
 use crate::identity::sample;
 use crate::log_crashes::{append, entries, owner};
+use crate::snapshot_deltas::{assert_reads_as, with_key, writer};
 use crate::snapshots::{point, slots, write_all};
 use bytes::Bytes;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
@@ -14,7 +15,7 @@ use std::fmt::Write as _;
 use storage::disk::{self, Disk};
 use storage::identity::{self, IDENTITY_FILE};
 use storage::log::{HardState, Log, Record, RecoveredGroup, SegmentSizes};
-use storage::snapshot::{Partial, SlotPieces, SnapshotWriter, read};
+use storage::snapshot::{Base, Partial, SlotPieces, SnapshotWriter, read};
 
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 16 << 10, largest_bytes: 16 << 10 };
 const ROW_BYTES: usize = 32;
@@ -88,6 +89,8 @@ const LOG_2: Fixtures<'_> = fixtures!(
 );
 const SNAPSHOT_1: Fixtures<'_> =
     fixtures!("snapshot-1" / "incoming-5.part", "snapshot-1" / "snapshot-5-44.qs");
+const SNAPSHOT_2: Fixtures<'_> =
+    fixtures!("snapshot-1" / "snapshot-5-44.qs", "snapshot-2" / "snapshot-5-50.qs");
 const IDENTITY_1: Fixtures<'_> = fixtures!("identity-1" / "identity");
 
 const GROUP: GroupId = GroupId(1);
@@ -166,6 +169,14 @@ fn snapshot_version_1_matches_its_fixture() {
     assert_eq!(found.slots.len(), slots.len());
     let (_, kept) = Partial::recover(&mut disk, GroupId(5)).expect("read").expect("a file");
     assert_eq!(kept.len(), 3);
+}
+
+#[test]
+fn snapshot_version_2_matches_its_fixture() {
+    let (mut disk, old) = (recorded(&SNAPSHOT_2[..1]), slots(6, 40, 3));
+    let new = with_key(&old, "{1}a");
+    write_all(&mut disk, writer(Some(&Base::new(LogIndex(44), &old)), 50, &new), 1);
+    assert_reads_as(&mut compared(&mut disk, SNAPSHOT_2), 50, &new);
 }
 
 #[test]

@@ -11,4 +11,5 @@ mod log_crashes;
 mod log_damage;
 mod log_deferred;
 mod rng;
+mod snapshot_deltas;
 mod snapshots;

@@ -18,7 +18,7 @@ use storage::state::{Item, SlotState};
 
 pub(crate) type Slots = Vec<(Slot, Arc<SlotState>)>;
 
-const GROUP: GroupId = GroupId(5);
+pub(crate) const GROUP: GroupId = GroupId(5);
 
 pub(crate) fn point(index: u64) -> SnapshotPoint {
     let configuration =
@@ -52,7 +52,7 @@ pub(crate) fn write_all(disk: &mut FaultyDisk, mut writer: SnapshotWriter, max_b
     jobs
 }
 
-fn digests(slots: &[(Slot, Arc<SlotState>)]) -> Vec<(Slot, u128, usize)> {
+pub(crate) fn digests(slots: &[(Slot, Arc<SlotState>)]) -> Vec<(Slot, u128, usize)> {
     slots.iter().map(|(slot, state)| (*slot, state.digest(), state.len())).collect()
 }
 
@@ -144,17 +144,11 @@ fn file_exists(disk: &mut FaultyDisk) -> bool {
 #[test]
 fn only_stale_files_are_removed() {
     let mut disk = FaultyDisk::default();
-    let files = [
-        "snapshot-5-44.qs",
-        "snapshot-5-45.qs",
-        "snapshot-5-46.tmp",
-        "snapshot-6-44.qs",
-        "incoming-5.part",
-        "identity",
-    ];
+    let files = ["snapshot-5-44.qs", "snapshot-5-46.tmp", "snapshot-6-44.qs", "incoming-5.part", "identity"];
     for file in files {
         disk.create(file, 1).expect("create");
     }
+    write_all(&mut disk, SnapshotWriter::new(GROUP, point(45), Vec::new(), Bytes::new()), 1);
     remove_stale(&mut disk, &BTreeMap::from([(GROUP, LogIndex(45))])).expect("removed");
     assert_eq!(disk.list().expect("list"), ["identity", "incoming-5.part", "snapshot-5-45.qs"]);
     let mut writer = SnapshotWriter::new(GROUP, point(50), slots(3, 10, 1), Bytes::new());

@@ -85,6 +85,8 @@ struct RecoveredCore {
     metadata: (LogIndex, MetadataState),
     /// For each group, the index of the snapshot recorded in the WAL.
     marks: BTreeMap<GroupId, LogIndex>,
+    /// The bases of those that are deltas.
+    bases: BTreeMap<GroupId, LogIndex>,
     replicas: Replicas,
     tentative: Tentative,
     /// The cut from which the node last served causal requests.
@@ -124,7 +126,8 @@ impl Core {
     }
 
     fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
-        let RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, cut, clock } = found;
+        let RecoveredCore { data_dir, layout, log, metadata, marks, bases, replicas, tentative, cut, clock } =
+            found;
         let Replicas { mut groups, rebuilding, force_recovered, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
@@ -135,7 +138,7 @@ impl Core {
         coordinator.planted = config.planted;
         coordinator.fast_paths = config.fast_paths;
         coordinator.shards = layout.shards;
-        let snapshots = Snapshots::new(marks.into_iter().collect(), &groups, now.mono);
+        let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
         let worker = (layout, tentative.own().origin);
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
         let mut core = Core {
@@ -255,7 +258,8 @@ impl RecoveredCore {
         let journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));
         let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
-        snapshot::remove_stale(disk, &marks)?;
+        let bases = snapshot::remove_stale(disk, &marks)?;
+        bases.values().for_each(|_| reached(Mark::DeltaReadAtStart));
         let layout =
             Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.bootstrap_set.shards };
         let mut cores: Vec<Replicas> = (0..config.cores).map(|_| Replicas::default()).collect();
@@ -347,8 +351,20 @@ impl RecoveredCore {
         let metadata = copy.unwrap_or((LogIndex(0), genesis));
         let found =
             logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
-                let (metadata, marks, cut) = (metadata.clone(), marks.clone(), cut.clone());
-                RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, cut, clock }
+                let (metadata, marks, bases, cut) =
+                    (metadata.clone(), marks.clone(), bases.clone(), cut.clone());
+                RecoveredCore {
+                    data_dir,
+                    layout,
+                    log,
+                    metadata,
+                    marks,
+                    bases,
+                    replicas,
+                    tentative,
+                    cut,
+                    clock,
+                }
             });
         Ok((found.collect(), pending))
     }

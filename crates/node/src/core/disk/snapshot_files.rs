@@ -10,7 +10,7 @@
 use crate::core::disk::recovery::empty_machine;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
-use crate::group::snapshot_pace::{LogPressure, is_bloated};
+use crate::group::snapshot_pace::{LogPressure, is_bloated, spare_bytes};
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
 use crate::group::snapshots::UrgentSnapshots;
 use crate::marks::{Mark, reached};
@@ -20,6 +20,7 @@ use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
+use proto::versions::Versions;
 use std::collections::BTreeMap;
 use storage::disk::Lane;
 
@@ -56,9 +57,16 @@ impl Core {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
             oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
         };
-        if self.snapshots.begin_if_due(&self.groups, &self.log, min_log_bytes, for_others, |group| {
-            transfers.writes(group) || !has_room(&group)
-        }) {
+        let allows_deltas = self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
+            && disk_health.has_room_for(spare_bytes(data_bytes), &self.config);
+        if self.snapshots.begin_if_due(
+            &self.groups,
+            &self.log,
+            min_log_bytes,
+            for_others,
+            allows_deltas,
+            |group| transfers.writes(group) || !has_room(&group),
+        ) {
             self.own_snapshot_piece();
         }
     }
@@ -226,7 +234,7 @@ impl Core {
                 let (transfer, installed) = (unused.transfer, committed >= unused.point.index);
                 let step = SnapshotStep::Finished { transfer, installed };
                 self.outbox.send(unused.from, Message::Snapshot { group: id, step });
-                if self.snapshots.durable(id) != unused.point.index {
+                if !self.snapshots.needs_file(id, unused.point.index) {
                     let ops = storage::snapshot::remove_ops(id, unused.point.index);
                     self.job(Lane::Bulk, ops, Purpose::Housekeeping);
                 }
