@@ -19,14 +19,17 @@ use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::access_table::AccessTable;
+use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::eviction::{EvictionSettings, Victims};
+use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::MAX_VICTIMS;
 use proto::peer::Message;
 use proto::time::{Mono, Now};
 use sampling::Sampler;
 use std::time::Duration;
+use storage::state::prefetch;
 
 /// After this long, victims no longer hold back those of other shards.
 const VICTIM_TIMEOUT: Duration = Duration::from_millis(100);
@@ -53,7 +56,7 @@ struct Chosen {
     bytes: u64,
     since: Mono,
     resend: ResendTimer,
-    /// The entry as of which the replica has them all.
+    /// The entry as of which the replica has the first of them.
     checked_at: LogIndex,
 }
 
@@ -137,7 +140,7 @@ impl Eviction {
             self.rest(ctx);
             return false;
         }
-        self.forget_removed(ctx.groups);
+        self.forget_removed(ctx.groups, now);
         let is_stalled = now - *self.stalled_since.get_or_insert(now) >= STALL_TIMEOUT;
         let younger_than =
             |age: Duration| self.chosen.values().filter(move |chosen| now - chosen.since < age);
@@ -165,15 +168,18 @@ impl Eviction {
         ctx.memory.set_evicts(self.is_on());
     }
 
-    fn forget_removed(&mut self, groups: &GroupMap<Group>) {
-        self.chosen.retain(|id, Chosen { victims, checked_at, .. }| {
+    /// One entry removes all victims of a shard, so the first stands for the others until a resend.
+    fn forget_removed(&mut self, groups: &GroupMap<Group>, now: Mono) {
+        self.chosen.retain(|id, Chosen { victims, checked_at, resend, .. }| {
             let Some(group) = groups.get(id) else { return false };
             let Some(shard) = group.machine.as_shard() else { return false };
-            if std::mem::replace(checked_at, group.applied()) != group.applied() {
+            let is_present = |(key, version): &(Bytes, Timestamp)| {
+                shard.state.get(key).is_some_and(|item| item.version == *version)
+            };
+            let has_applied = std::mem::replace(checked_at, group.applied()) != group.applied();
+            if resend.is_due(now) || has_applied && !victims.keys.first().is_some_and(is_present) {
                 let before = victims.keys.len();
-                victims.keys.retain(|(key, version)| {
-                    shard.state.get(key).is_some_and(|item| item.version == *version)
-                });
+                victims.keys.retain(is_present);
                 if victims.keys.len() < before {
                     (self.stalled_since, self.next_sample) = (None, None);
                     self.sampler.restart();
@@ -199,6 +205,7 @@ impl Eviction {
     pub(crate) fn propose(&self, group: &mut Group, mut victims: Victims) {
         let Some(shard) = group.machine.as_shard().filter(|_| group.view().serves) else { return };
         victims.keys.truncate(MAX_VICTIMS);
+        prefetch(victims.keys.iter().map(|(key, _)| (&shard.state, &key[..])));
         victims.keys.retain(|(key, version)| {
             let item = shard.state.get(key).filter(|item| item.version == *version);
             item.is_some_and(|item| self.settings.allows(key, item.expires_at_ms().is_some()))

@@ -1,7 +1,7 @@
 //! Chooses victims: the least valuable keys of a sample that is spread evenly over a worker's keys.
 //!
-//! A sample takes every nth key, and the next sample takes their successors. So a search for rare
-//! evictable keys ends after n samples, each of bounded size.
+//! A sample takes every nth run of keys, and the next sample takes their successors. So a search
+//! for rare evictable keys ends after n samples, each of bounded size.
 
 use super::{Chosen, EvictionContext};
 use crate::small_map::SmallMap;

@@ -7,21 +7,22 @@ use crate::marks::{Mark, reached};
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
-use storage::state::Expired;
+use storage::state::{Expired, Item, prefetch};
 
 impl ShardMachine {
     /// Removes the victims that are neither changed nor locked.
     pub(super) fn evict(&mut self, at: Timestamp, victims: &Victims) {
-        let mut evicted = Vec::new();
+        let mut evicted = Vec::with_capacity(victims.keys.len());
+        prefetch(victims.keys.iter().map(|(key, _)| (&self.state, &key[..])));
         for (key, version) in &victims.keys {
             let is_locked = self.two_phase.prepared().is_some()
                 || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));
-            if is_locked || self.state.get(key).is_none_or(|item| item.version != *version) {
+            let removed = if is_locked { None } else { self.state.remove_version(key, *version, at) };
+            let Some(Item { past, .. }) = removed else {
                 reached(Mark::VictimSpared);
                 continue;
-            }
+            };
             reached(Mark::KeyEvicted);
-            let past = self.state.remove(key, at).map(|item| item.past).unwrap_or_default();
             self.record_removal(key, "evicted");
             self.notify(KeyEvents::EVICTED, "evicted", key);
             if let Some(touched) = &mut self.touched {

@@ -504,6 +504,12 @@ impl ShardState {
         self.take_out(key, at)
     }
 
+    /// Like `remove`, if the item has this version.
+    pub fn remove_version(&mut self, key: &[u8], version: Timestamp, at: Timestamp) -> Option<Item> {
+        self.get(key).filter(|item| item.version == version)?;
+        self.take_out(key, at)
+    }
+
     /// Like `remove`, but also removes an overdue item.
     fn take_out(&mut self, key: &[u8], at: Timestamp) -> Option<Item> {
         let slot = slot_of(key);
