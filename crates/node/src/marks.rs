@@ -186,6 +186,8 @@ marks! {
     TransferSilent: "a sender gave a transfer up after silence",
     ReceivedNotNeeded: "a received snapshot was not needed any more",
     SnapshotReadAtStart: "a start read a snapshot",
+    AppendRestored: "a follower put its own values back into an append",
+    AppendNotRestored: "a follower no longer had a value that an append left out",
     DeltaWritten: "a snapshot left out the slots of its base",
     DeltaMerged: "a full snapshot replaced a delta and its base",
     DeltaReadAtStart: "a start read a delta and its base",

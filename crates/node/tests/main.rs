@@ -2,6 +2,7 @@
 
 mod cluster;
 
+mod abridged_appends;
 mod arbitration;
 mod batches;
 mod blocking;

@@ -119,14 +119,23 @@ pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
 /// The keys of the strong writes, found without decoding them. Nearly all writes begin with their
 /// key; for the others these are any bytes, so they serve only as a hint.
 pub fn likely_keys(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let action = |part| <[u8]>::strip_prefix(part, &[NEXT_WRITE]).or_else(|| wire::skip_write_header(part));
-    parts(data).filter_map(action).filter_map(wire::likely_key)
+    parts(data).filter_map(action_of).filter_map(wire::likely_key)
+}
+
+/// Whether an encoded entry is a strong SET, without decoding it.
+pub(crate) fn is_plain_set(part: &[u8]) -> bool {
+    action_of(part).is_some_and(wire::is_set)
+}
+
+#[inline]
+fn action_of(part: &[u8]) -> Option<&[u8]> {
+    part.strip_prefix(&[NEXT_WRITE]).or_else(|| wire::skip_write_header(part))
 }
 
 /// The encoded entries in the data of a Raft entry: those of a run, or else the data itself. There
 /// is at least one. The rest of a malformed run counts as one empty entry.
 #[inline]
-fn parts(data: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn parts(data: &[u8]) -> impl Iterator<Item = &[u8]> {
     let (is_run, mut rest) = match data {
         [TAG, _, rest @ ..] => (true, Some(rest)),
         _ => (false, Some(data)),

@@ -5,6 +5,7 @@
 //!
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 
+pub mod abridged;
 pub mod acl;
 pub mod admin;
 pub mod batch;

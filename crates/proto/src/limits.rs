@@ -280,6 +280,8 @@ pub const MAX_UNCOMMITTED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
 pub const MAX_RUN_ENTRIES: usize = 1_024;
 /// Their size, unless there is only one.
 pub const MAX_RUN_BYTES: usize = 256 * 1024;
+/// A leader does not send a value of this size back to the follower that has forwarded it.
+pub const MIN_OMITTED_VALUE_BYTES: usize = 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 

@@ -89,6 +89,7 @@ use crate::resources::outbox::Outbox;
 use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
 use metadata::routing::Routing;
+use proto::abridged::Omission;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
@@ -262,6 +263,12 @@ impl Coordinator {
                 .values()
                 .map(|connection| connection.waiting.len() + connection.held().count())
                 .sum::<usize>()
+    }
+
+    /// The pending write whose value a group's leader has left out of an append.
+    pub(crate) fn omitted_write(&self, group: GroupId, omission: &Omission) -> Option<&EntryAction> {
+        let is_own = (omission.coordinator, omission.incarnation) == (self.me, self.incarnation);
+        self.channels.get(&group).filter(|_| is_own)?.action(omission.number)
     }
 
     /// Whether no request is in flight. Queued requests wait behind another request of their

@@ -492,9 +492,14 @@ impl WriteChannel {
         unsent.filter_map(|pending| Some((pending.number, pending.waiter?)))
     }
 
+    /// The action of a pending number.
+    pub(crate) fn action(&self, number: u64) -> Option<&EntryAction> {
+        Some(&self.pending[self.at(number)?].action)
+    }
+
     /// Whether this number is a pending read.
     pub fn is_read(&self, number: u64) -> bool {
-        self.at(number).is_some_and(|at| matches!(self.pending[at].action, EntryAction::Read(_)))
+        matches!(self.action(number), Some(EntryAction::Read(_)))
     }
 
     /// Whether this number is a write that no node has.

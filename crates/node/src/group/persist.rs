@@ -10,9 +10,11 @@ use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::group::{Group, GroupContext, Logged};
 use crate::planted::Planted;
 use crate::shared_log::SharedLog;
+use proto::abridged::{abridge, may_abridge};
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
+use proto::versions::Versions;
 use storage::log::{HardState, Record};
 
 /// Work of the library that is not yet durable.
@@ -35,7 +37,21 @@ impl Group {
         };
         for append in &work.appends {
             let entries = self.replica.0.entries(append.entries.clone());
-            ctx.outbox.send_consensus(self.id, (self.replica.0.id(), append.to), &append.message(), entries);
+            // A follower that needs entries again may have dropped their values.
+            let is_new = work.entries.contains(&append.entries.start);
+            if is_new && entries.clone().any(may_abridge) && ctx.protocol >= Versions::ABRIDGED_APPENDS {
+                let mut message =
+                    ConsensusMessage { entries: entries.cloned().collect(), ..append.message() };
+                abridge(&mut message, ctx.outbox.worker_at(append.to.node(), self.id));
+                self.send_all(std::iter::once((append.to, message)), ctx);
+            } else {
+                ctx.outbox.send_consensus(
+                    self.id,
+                    (self.replica.0.id(), append.to),
+                    &append.message(),
+                    entries,
+                );
+            }
         }
         if !work.entries.is_empty() {
             ctx.log.push_entries(self.id, self.replica.0.entries(work.entries.clone()));

@@ -76,3 +76,8 @@ pub(crate) fn likely_key(action: &[u8]) -> Option<&[u8]> {
     let [APPLY, _family, _kind, fields @ ..] = action else { return None };
     Reader::copying(fields).slice()
 }
+
+/// Whether an encoded action is a SET.
+pub(crate) fn is_set(action: &[u8]) -> bool {
+    matches!(action, [APPLY, write @ ..] if write.starts_with(&super::values::SET))
+}

@@ -133,12 +133,15 @@ fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
         _ => return input.derived(),
     };
     let (term, log_term, index, commit) = (ahead.take()?, ahead.take()?, ahead.take()?, ahead.take()?);
-    if !ahead.skip(UNUSED_FIELDS) {
-        return input.derived();
-    }
     *input = ahead;
     let mut message = ConsensusMessage::new(kind, term, index, commit);
     message.log_term = log_term;
+    if !input.skip(UNUSED_FIELDS) {
+        let ConsensusMessage {
+            commit_term, reject, reject_hint, request_snapshot, priority, context, ..
+        } = &mut message;
+        (*commit_term, *reject, *reject_hint, *request_snapshot, *priority, *context) = input.derived()?;
+    }
     if !input.skip([0]) {
         message.entries = input.take()?;
     }

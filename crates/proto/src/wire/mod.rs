@@ -14,7 +14,7 @@ mod values;
 pub use entries::put_tentative;
 pub use shared_operation::SharedOperation;
 
-pub(crate) use entries::{likely_key, put_write_header, skip_write_header};
+pub(crate) use entries::{is_set, likely_key, put_write_header, skip_write_header};
 pub(crate) use message_runs::MessageRuns;
 pub(crate) use messages::put_consensus;
 

@@ -13,7 +13,7 @@ use crate::tentative::{Dot, Dots, Origin};
 use bytes::Bytes;
 
 /// The variant numbers of `Write::String(StringWrite::Set)` and `Read::String(StringRead::Get)`.
-const SET: [u8; 2] = [0, 0];
+pub(super) const SET: [u8; 2] = [0, 0];
 const GET: [u8; 2] = [0, 0];
 /// The fields of a SET without options, after its value.
 const NO_OPTIONS: [u8; 4] = [0; 4];

@@ -22,6 +22,7 @@ use crate::state_machine::rebuilds::Rebuild;
 use crate::tentative::WeakAction;
 use crate::tentative::{Weak, WeakRequest, WriteBatch};
 use bytes::Bytes;
+use proto::abridged;
 use proto::blocking::WaitingStep;
 use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
@@ -357,6 +358,12 @@ impl Core {
         }
         if replica.node() != from || !is_here {
             return self.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
+        }
+        if message.kind == ConsensusKind::Append && !message.context.is_empty() {
+            match abridged::restore(message, |omission| self.coordinator.omitted_write(id, omission)) {
+                Some(()) => reached(Mark::AppendRestored),
+                None => return reached(Mark::AppendNotRestored),
+            }
         }
         let is_response = message.kind == ConsensusKind::AppendResponse;
         let stepped = self.with_group(id, |group, ctx| {

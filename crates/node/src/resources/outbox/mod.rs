@@ -245,11 +245,20 @@ impl Outbox {
         message: &ConsensusMessage,
         entries: impl ExactSizeIterator<Item = &'a ConsensusEntry> + Clone,
     ) {
-        let last = self.routes.last_cores.get(&to.node());
-        let core = last.map(|last| Layout { last: *last, ..self.layout }.core_of(group));
-        self.encode((to.node(), core.unwrap_or_default()), |frame| {
+        self.encode((to.node(), self.worker_at(to.node(), group).core()), |frame| {
             frame.push_consensus(group, (from, to), message, entries.clone())
         });
+    }
+
+    /// The worker of a peer that has its replica of a group.
+    #[inline]
+    pub(crate) fn worker_at(&self, node: NodeId, group: GroupId) -> CoordinatorId {
+        let core = self
+            .routes
+            .last_cores
+            .get(&node)
+            .map(|last| Layout { last: *last, ..self.layout }.core_of(group));
+        CoordinatorId::of(node, core.unwrap_or_default())
     }
 
     /// Queues a reply.
