@@ -5,6 +5,7 @@
 
 use proto::ids::GroupId;
 use proto::limits::MAX_SHARDS;
+use proto::peer::GroupBits;
 use std::ops::Index;
 
 /// All shards and the metadata group.
@@ -14,21 +15,24 @@ const _: () = assert!(WORDS <= 64);
 
 /// A map from group ID to a value.
 #[derive(Debug)]
-pub struct GroupMap<T>(Vec<Option<Box<(GroupId, T)>>>);
+pub struct GroupMap<T> {
+    values: Vec<Option<Box<(GroupId, T)>>>,
+    ids: GroupSet,
+}
 
 impl<T> Default for GroupMap<T> {
     fn default() -> Self {
-        GroupMap(Vec::new())
+        GroupMap { values: Vec::new(), ids: GroupSet::default() }
     }
 }
 
 impl<T> GroupMap<T> {
     pub(crate) fn get(&self, id: &GroupId) -> Option<&T> {
-        self.0.get(id.0 as usize)?.as_deref().map(|(_, value)| value)
+        self.values.get(id.0 as usize)?.as_deref().map(|(_, value)| value)
     }
 
     pub(crate) fn get_mut(&mut self, id: &GroupId) -> Option<&mut T> {
-        self.0.get_mut(id.0 as usize)?.as_deref_mut().map(|(_, value)| value)
+        self.values.get_mut(id.0 as usize)?.as_deref_mut().map(|(_, value)| value)
     }
 
     pub(crate) fn contains_key(&self, id: &GroupId) -> bool {
@@ -39,11 +43,15 @@ impl<T> GroupMap<T> {
     /// If the ID is out of range for any cluster.
     pub(crate) fn get_or_insert_with(&mut self, id: GroupId, new: impl FnOnce() -> T) -> &mut T {
         let at = id.0 as usize;
-        if self.0.len() <= at {
+        if self.values.len() <= at {
             assert!(at < GROUPS, "group ID {id} is out of range");
-            self.0.resize_with(at + 1, || None);
+            self.values.resize_with(at + 1, || None);
         }
-        &mut self.0[at].get_or_insert_with(|| Box::new((id, new()))).1
+        let pair = self.values[at].get_or_insert_with(|| {
+            self.ids.insert(id);
+            Box::new((id, new()))
+        });
+        &mut pair.1
     }
 
     pub(crate) fn insert(&mut self, id: GroupId, value: T) {
@@ -52,15 +60,21 @@ impl<T> GroupMap<T> {
     }
 
     pub(crate) fn remove(&mut self, id: &GroupId) -> Option<T> {
-        self.0.get_mut(id.0 as usize)?.take().map(|pair| pair.1)
+        self.ids.remove(id);
+        self.values.get_mut(id.0 as usize)?.take().map(|pair| pair.1)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&GroupId, &T)> + Clone {
-        self.0.iter().flatten().map(|pair| (&pair.0, &pair.1))
+        self.values.iter().flatten().map(|pair| (&pair.0, &pair.1))
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&GroupId, &mut T)> {
-        self.0.iter_mut().flatten().map(|pair| (&pair.0, &mut pair.1))
+        self.values.iter_mut().flatten().map(|pair| (&pair.0, &mut pair.1))
+    }
+
+    /// The keys, without a visit to the values.
+    pub(crate) fn ids(&self) -> &GroupSet {
+        &self.ids
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &GroupId> {
@@ -110,6 +124,30 @@ impl GroupSet {
 
     pub(crate) fn extend(&mut self, ids: impl IntoIterator<Item = GroupId>) {
         ids.into_iter().for_each(|id| self.insert(id));
+    }
+
+    #[inline]
+    pub(crate) fn contains(&self, id: GroupId) -> bool {
+        self.words.get(id.0 as usize / 64).is_some_and(|word| word >> (id.0 % 64) & 1 == 1)
+    }
+
+    /// The groups that are not in `other`.
+    pub(crate) fn without(&self, other: &GroupSet) -> GroupSet {
+        GroupSet::of_words(|at| self.words[at] & !other.words[at])
+    }
+
+    /// Converts a peer's set, without the IDs that are out of range.
+    pub(crate) fn from_bits(bits: &GroupBits) -> GroupSet {
+        GroupSet::of_words(|at| bits.word(at))
+    }
+
+    pub(crate) fn to_bits(&self) -> GroupBits {
+        GroupBits::from_words(&self.words)
+    }
+
+    fn of_words(word: impl Fn(usize) -> u64) -> GroupSet {
+        let words: [u64; WORDS] = std::array::from_fn(word);
+        GroupSet { used: words.iter().rev().fold(0, |used, word| used << 1 | u64::from(*word != 0)), words }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -39,6 +39,8 @@ pub struct Config {
     pub tick: Duration,
     /// Election and heartbeat timeouts, in ticks.
     pub pace: RaftTimeouts,
+    /// For how many ticks a group must have been idle before it sleeps.
+    pub idle_ticks: u64,
     /// The time between two announcements to each peer.
     pub announce_interval: Duration,
     /// A peer from which nothing arrives for this long counts as silent.
@@ -123,6 +125,7 @@ impl Config {
             stall: Duration::from_secs(1),
             tick: Duration::from_millis(25),
             pace: RaftTimeouts { election_timeout_ticks: 12, heartbeat_ticks: 2 },
+            idle_ticks: 80,
             announce_interval: Duration::from_millis(100),
             silence: Duration::from_millis(1_000),
             settle: Duration::from_secs(3),

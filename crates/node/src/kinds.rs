@@ -154,5 +154,6 @@ kinds! {
         SlowPeers "slow-peers" = Message::SlowPeers { .. },
         ShardWeights "shard-weights" = Message::ShardWeights { .. },
         Region "region" = Message::Region(_),
+        Idle "idle" = Message::Idle { .. },
     }
 }

@@ -34,6 +34,7 @@ mod scope_map;
 pub(crate) mod sequencer;
 pub mod shared_log;
 pub mod siblings;
+mod sleep;
 mod slowness;
 pub mod small_map;
 pub mod stable;

@@ -188,6 +188,8 @@ marks! {
     SnapshotReadAtStart: "a start read a snapshot",
     AppendRestored: "a follower put its own values back into an append",
     AppendNotRestored: "a follower no longer had a value that an append left out",
+    GroupFellAsleep: "an idle replica fell asleep",
+    SleeperAbandoned: "a follower woke because its leader's offers had stopped",
     DeltaWritten: "a snapshot left out the slots of its base",
     DeltaMerged: "a full snapshot replaced a delta and its base",
     DeltaReadAtStart: "a start read a delta and its base",

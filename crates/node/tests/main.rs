@@ -47,6 +47,7 @@ mod revocations;
 mod rules;
 mod scans;
 mod script_rights;
+mod sleep;
 mod state_machine;
 mod statistics;
 mod stored_tables;

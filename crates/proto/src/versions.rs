@@ -54,6 +54,8 @@ impl Versions {
     pub const SHARD_WEIGHTS: u8 = 14;
     /// Nodes have regions, and a shard may have more replicas than `MAX_REPLICAS`, with learners.
     pub const REGIONS: u8 = 14;
+    /// Idle groups share their heartbeats.
+    pub const SLEEP: u8 = 14;
     /// Appends may leave out values (`abridged`).
     pub const ABRIDGED_APPENDS: u8 = 14;
     /// A snapshot file may be a delta. Before, a node can return to a release that cannot read one.

@@ -195,6 +195,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::SlowPeers
             | MessageKind::ShardWeights
             | MessageKind::Region
+            | MessageKind::Idle
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

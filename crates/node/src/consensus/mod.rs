@@ -18,6 +18,7 @@ mod compaction;
 mod differential;
 mod election;
 mod forced_recovery;
+mod idle;
 mod replication;
 mod startup;
 mod tail;

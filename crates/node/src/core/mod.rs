@@ -44,6 +44,7 @@ mod network;
 mod partitions;
 mod prefetch;
 mod sibling_reads;
+mod sleeping;
 mod subscribers;
 mod timers;
 
@@ -89,6 +90,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
+use crate::sleep::Sleep;
 use crate::slowness::{Detector, Tally};
 use crate::stable::StableReads;
 use crate::state_machine::StateMachine;
@@ -100,6 +102,7 @@ use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::command::Request;
 use proto::conflict_record::ConflictRecord;
+use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoreId, GroupId, LogIndex, NodeId, RequestId};
 use proto::key_events::KeyEvents;
 use proto::peer::Message;
@@ -188,6 +191,11 @@ pub struct Core {
     watch_sources: Sources,
     mesh: Mesh,
     peers: Peers,
+    sleep: Sleep,
+    /// The newest time and metadata as of the last tick.
+    news_at_tick: (Timestamp, LogIndex),
+    /// When an announcement must visit the groups although the worker rests.
+    next_review: Mono,
     slow_peers: Detector,
     slow_nodes: Tally,
     leadership: Leadership,
@@ -385,6 +393,7 @@ impl Core {
                 moved |= self.with_sequencer(Sequencer::advance);
             }
             self.prefetch_committed();
+            self.sleep.stir(&self.dirty);
             for id in std::mem::take(&mut self.dirty) {
                 moved = true;
                 self.pump(id);

@@ -6,6 +6,7 @@ use crate::eviction::Eviction;
 use crate::group::Group;
 use crate::io::Output;
 use crate::quotas::{QuotaContext, budget_bytes};
+use crate::sleep::SWEEP_TICKS;
 use proto::ids::GroupId;
 use proto::sequencer::HOME;
 use std::time::Duration;
@@ -34,9 +35,13 @@ impl Core {
         }
         if now >= self.next_announce || self.announce_soon {
             self.next_announce = now + self.config.announce_interval;
-            self.announce_soon = false;
-            self.announce();
-            self.resize_histories();
+            let visits_groups =
+                std::mem::take(&mut self.announce_soon) || !self.sleep.rests() || now >= self.next_review;
+            self.announce(visits_groups);
+            if visits_groups {
+                self.next_review = now + SWEEP_TICKS as u32 * self.config.tick;
+                self.resize_histories();
+            }
         }
     }
 
@@ -52,23 +57,42 @@ impl Core {
         self.coordinator.follow_sequencer(self.outbox.is_available(HOME, &self.routing), now);
         self.expire_broadcasts();
         self.poll_changes();
-        self.limit_backlogs();
         self.watch_sources.retain(|id| self.groups.contains_key(id));
         self.coordinator.timers(now, &self.routing);
         for (group, to) in self.transfers.tick(now) {
             self.report_transfer(group, to, false);
         }
-        for (id, group) in self.groups.iter_mut() {
-            group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
+        for id in self.awake_groups() {
+            let group = self.groups.get_mut(&id).expect("only local groups are awake");
+            group.replica().set_preferred(self.leadership.preferred(id) == Some(self.me));
             group.tick(now, &self.config, self.lease, &self.outbox);
             group.safe_reads.drop_overdue(now);
             // Sessions never read the cluster metadata.
-            if group.view().serves && *id != GroupId::METADATA {
+            if group.view().serves && id != GroupId::METADATA {
                 let newest = self.clock.newest_seen();
                 group.leader_state.keep_up(group.machine.last(), newest, now, self.config.safe_time_interval);
             }
-            self.dirty.insert(*id);
+            self.dirty.insert(id);
         }
+        let visits_groups = !self.sleep.rests() || self.sleep.is_every(SWEEP_TICKS);
+        if visits_groups {
+            self.tick_shards();
+        }
+        self.check_disk();
+        if visits_groups {
+            self.tick_replicas();
+        }
+        self.advance_point_in_time();
+        self.stop_if_done();
+        if self.layout.is_first() {
+            self.broadcast_view();
+        }
+    }
+
+    /// The timers of transactions, and the counts of memory.
+    fn tick_shards(&mut self) {
+        let now = self.now.mono;
+        self.limit_backlogs();
         let has_some = |group: &Group| {
             group.machine.as_shard().is_some_and(|shard| !shard.two_phase.is_empty()) && group.view().serves
         };
@@ -89,18 +113,16 @@ impl Core {
         let budget_bytes = budget_bytes(&self.config, self.memory.limit_bytes());
         let (groups, routing, outbox) = (&self.groups, &self.routing, &mut self.outbox);
         self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
-        self.check_disk();
+    }
+
+    /// The timers that keep replicas equal, and their files short.
+    fn tick_replicas(&mut self) {
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.quarantine_diverged();
         self.with_digests(|digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
         self.broadcast_commit();
         self.drive_snapshots();
-        self.advance_point_in_time();
-        self.stop_if_done();
-        if self.layout.is_first() {
-            self.broadcast_view();
-        }
     }
 
     /// A stopping node is done when it leads no group, has replied to its clients and has no WAL

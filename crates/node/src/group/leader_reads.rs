@@ -173,9 +173,11 @@ impl Reads {
 
     /// Asks for a round if the shard was read recently and none has begun for an `interval`.
     pub(super) fn keep_lease(&mut self, now: Mono, interval: Duration) {
-        let is_in_use =
-            self.lease.is_some() && self.last_read.get().is_some_and(|at| now - at < RENEWAL_PERIOD);
-        self.must_renew = is_in_use && now - self.last_round >= interval;
+        self.must_renew = self.is_lease_in_use(now) && now - self.last_round >= interval;
+    }
+
+    pub(super) fn is_lease_in_use(&self, now: Mono) -> bool {
+        self.lease.is_some() && self.last_read.get().is_some_and(|at| now - at < RENEWAL_PERIOD)
     }
 
     /// Queues a read.

@@ -33,6 +33,7 @@ pub mod waiting_pops;
 
 mod admission;
 mod apply;
+mod idle;
 mod notify;
 mod persist;
 mod propose;

@@ -73,7 +73,7 @@ impl Layout {
     }
 
     /// The worker that handles a message. `None` for a reply, which goes to the worker that sent
-    /// the request, and for a ping, which any worker handles.
+    /// the request, and for the messages that any worker handles.
     pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
         match message {
             Message::WriteReply { .. }
@@ -84,6 +84,7 @@ impl Layout {
             | Message::TentativeReply { .. }
             | Message::Resolved { .. }
             | Message::Pulled { .. }
+            | Message::Idle { .. }
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }

@@ -11,13 +11,15 @@
 mod announce;
 mod consensus;
 mod forward;
+mod group_bits;
 mod region;
 mod snapshot;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
-pub use region::{GroupBits, NodeReport, RegionMessage};
+pub use group_bits::GroupBits;
+pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
 use crate::admin::AdminMessage;
@@ -561,4 +563,11 @@ pub enum Message {
     },
     /// Between the nodes of a region that share a cut (`Versions::REGIONS`).
     Region(Box<RegionMessage>),
+    /// Stands for the heartbeats of the idle groups that two workers share (`Versions::SLEEP`).
+    Idle {
+        /// Those that the sender leads.
+        leads: GroupBits,
+        /// Those in which it follows the recipient.
+        follows: GroupBits,
+    },
 }

@@ -1,36 +1,11 @@
 //! What the nodes of a region exchange to maintain a common cut (`docs/internals/protocol.md`,
 //! *The cut of a region*).
 
+use super::GroupBits;
 use crate::hlc::Timestamp;
-use crate::ids::GroupId;
 use crate::session::Session;
 use crate::tentative::Dots;
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-/// A set of groups that is cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct GroupBits(Bytes);
-
-impl GroupBits {
-    /// Whether it has this group.
-    pub fn contains(&self, group: GroupId) -> bool {
-        self.0.get(group.0 as usize / 8).is_some_and(|byte| byte >> (group.0 % 8) & 1 == 1)
-    }
-}
-
-impl FromIterator<GroupId> for GroupBits {
-    fn from_iter<I: IntoIterator<Item = GroupId>>(groups: I) -> GroupBits {
-        let mut bytes = Vec::new();
-        for group in groups {
-            let at = group.0 as usize / 8;
-            bytes.resize(bytes.len().max(at + 1), 0);
-            bytes[at] |= 1 << (group.0 % 8);
-        }
-        GroupBits(bytes.into())
-    }
-}
 
 /// How far the shards of one node are. All of it is durable there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +43,9 @@ impl RegionMessage {
     pub fn weight_bytes(&self) -> usize {
         match self {
             RegionMessage::Report(None) => 0,
-            RegionMessage::Report(Some(it)) => it.shards.0.len() + 32 * (it.covered.len() + it.stable.len()),
+            RegionMessage::Report(Some(it)) => {
+                it.shards.len_bytes() + 32 * (it.covered.len() + it.stable.len())
+            }
             RegionMessage::CutWanted { target, .. } => 32 * target.dots.len(),
         }
     }

@@ -124,6 +124,7 @@ fn message(message: &Message) -> String {
         | Message::SlowPeers { .. }
         | Message::ShardWeights { .. }
         | Message::Region(_)
+        | Message::Idle { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

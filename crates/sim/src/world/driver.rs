@@ -84,6 +84,10 @@ impl World {
         if !self.params.network.is_wide() {
             config.read_round_timeout = 3 * config.tick;
         }
+        // Clients seldom pause for long, so in some worlds groups sleep after every entry.
+        if self.params.seed % 5 == 3 {
+            config.idle_ticks = 0;
+        }
         config.moves_replicas = self.params.moves.is_on;
         config.reports_usage = false;
         config.region = self.params.network.regions.map(|layout| layout.region_of(node).to_owned());

@@ -48,6 +48,7 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
+use crate::sleep::Sleep;
 use crate::slowness::{Detector, Tally};
 use crate::small_map::SmallMap;
 use crate::stable::{Cut, StableReads};
@@ -185,6 +186,9 @@ impl Core {
             changed: ChangedKeys::default(),
             mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),
             peers: Peers::default(),
+            sleep: Sleep::new(config.idle_ticks, config.pace.election_timeout_ticks as u64 / 2),
+            news_at_tick: Default::default(),
+            next_review: now.mono,
             slow_peers: Detector::default(),
             slow_nodes: Tally::default(),
             leadership: Leadership::default(),

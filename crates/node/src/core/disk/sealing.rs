@@ -115,6 +115,7 @@ impl Core {
     }
 
     fn close_part(&mut self) -> Completion {
+        self.sleep.rouse();
         let newest = |id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
         Completion {
             works: std::mem::take(&mut self.unsealed).filter_map(newest).collect(),

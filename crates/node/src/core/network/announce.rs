@@ -20,8 +20,8 @@ use proto::versions::Versions;
 
 impl Core {
     /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
-    /// the others report to that worker.
-    pub(in crate::core) fn announce(&mut self) {
+    /// the others report to that worker. Without `visits_groups`, their last reports stand.
+    pub(in crate::core) fn announce(&mut self, visits_groups: bool) {
         let now = self.now.mono;
         if self.layout.is_first() {
             let geography = self.routing.geography();
@@ -57,6 +57,26 @@ impl Core {
             &self.metadata.metadata_replicas(),
             now,
         );
+        if visits_groups {
+            self.review_groups();
+        }
+        if !self.layout.is_first() {
+            return;
+        }
+        self.register();
+        self.register_region();
+        if visits_groups {
+            self.reconcile_cluster();
+        }
+        self.send_announcement();
+        if visits_groups {
+            self.report_usage();
+        }
+    }
+
+    /// Moves this worker's leaderships and replicas, and reports on them.
+    fn review_groups(&mut self) {
+        let now = self.now.mono;
         let (outbox, busy) = (&self.outbox, &self.busy);
         let begun = self.leadership.hand_over(
             self.me,
@@ -92,11 +112,6 @@ impl Core {
             return self.outbox.post(CoreId::FIRST, WorkerMessage::Report(report));
         }
         self.cores[0].report = report;
-        self.register();
-        self.register_region();
-        self.reconcile_cluster();
-        self.send_announcement();
-        self.report_usage();
     }
 
     /// The report of each worker, or `None` for one that has not acted on the newest metadata.
@@ -146,7 +161,7 @@ impl Core {
     }
 
     /// Whether this node should lead: its disk is healthy and its wall clock is correct.
-    fn may_lead(&self) -> bool {
+    pub(in crate::core) fn may_lead(&self) -> bool {
         self.disk_health.may_lead() && !self.time.is_own_wrong()
     }
 

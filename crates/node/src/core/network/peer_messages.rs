@@ -5,6 +5,7 @@
 //! messages, the order of the write channel protects forwarded writes, and digests protect
 //! snapshots.
 
+use crate::by_group::GroupSet;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::write_channel::Rejection;
 use crate::core::Core;
@@ -18,6 +19,7 @@ use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::siblings::messages::WorkerMessage;
+use crate::sleep::Offers;
 use crate::state_machine::rebuilds::Rebuild;
 use crate::tentative::WeakAction;
 use crate::tentative::{Weak, WeakRequest, WriteBatch};
@@ -125,6 +127,10 @@ impl Core {
             Message::Announce(announce) => self.announced(from, announce),
             Message::Ping { sent_ns } => self.outbox.answer(sender, Message::Pong { sent_ns }),
             Message::Pong { sent_ns } => self.outbox.ponged(from, Mono(sent_ns), now),
+            Message::Idle { leads, follows } => {
+                let (leads, follows) = (GroupSet::from_bits(&leads), GroupSet::from_bits(&follows));
+                self.offers_received(sender, Offers { leads, follows });
+            }
             Message::Usage(usage) => self.usage_reported(from, usage),
             Message::ShardWeights { weights } => self.weights_reported(weights),
             Message::SlowPeers { nodes } => self.slow_nodes.record(from, nodes, now),
@@ -365,6 +371,7 @@ impl Core {
                 None => return reached(Mark::AppendNotRestored),
             }
         }
+        self.sleep.stepped(id);
         let is_response = message.kind == ConsensusKind::AppendResponse;
         let stepped = self.with_group(id, |group, ctx| {
             let before = group.view();

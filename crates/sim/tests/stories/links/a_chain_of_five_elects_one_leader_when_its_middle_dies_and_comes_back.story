@@ -27,7 +27,7 @@ leaders
 1: SET k x
 5: GET k
 ---
-1 leads in term 2
-1 leads in term 2
+2 leads in term 2
+2 leads in term 2
 1: SET k x → OK
 5: GET k → "x"
