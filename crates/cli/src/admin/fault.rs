@@ -36,6 +36,7 @@ struct NodeReport {
 }
 
 pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {
+    arguments.check().map_err(Failure::bad_input)?;
     let words = words(arguments);
     let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
     let reply = connect::send(&arguments.access, &words, Retry::Never)?;

@@ -99,6 +99,18 @@ pub(crate) struct Fault {
     pub(crate) access: Access,
 }
 
+impl Fault {
+    /// Rejects a word in place of a number. Only `isolate` takes one.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        match self.targets.iter().find(|target| target.parse::<u64>().is_err()) {
+            Some(word) if self.action != Some(FaultAction::Isolate) => {
+                Err(format!("{word:?} is not a number; only `isolate` takes a region"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Trace {
     /// Duration of the trace, such as 500ms or 5s; at most 9 minutes

@@ -277,7 +277,9 @@ mod tests {
             (Some(FaultAction::Pause), &["2".to_owned()][..], Some("5s"))
         );
         assert!(Arguments::try_parse_from(["quartet", "fault", "sever", "1", "2"]).is_err());
-        assert!(Arguments::try_parse_from(["quartet", "fault", "cut", "1", "two"]).is_err());
+        let arguments = Arguments::try_parse_from(["quartet", "fault", "cut", "1", "two"]);
+        let Command::Fault(fault) = arguments.unwrap().command else { panic!("another command") };
+        assert!(fault.check().unwrap_err().contains("two"));
     }
 
     #[test]
