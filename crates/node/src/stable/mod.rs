@@ -238,7 +238,7 @@ impl StableReads {
 
     /// Whether the cut is about to start again, because a mate has left.
     pub(crate) fn has_former_mate(&self) -> bool {
-        self.site.has_former_mate(&self.state.announced, self.own.node)
+        self.site.has_former_mate(&self.state.announced.dots)
     }
 
     /// The other nodes that share the cut.

@@ -135,8 +135,7 @@ impl Publisher {
         }
         // An isolated region keeps its cut, so that a mate can restart and serve from it again.
         let are_prepared = self.mates.are_prepared(&self.site, state.keeps_images(), now);
-        let has_mates =
-            are_prepared && !self.site.has_former_mate(&state.announced, ctx.outbox.me()) || is_isolated;
+        let has_mates = are_prepared && !self.site.has_former_mate(&state.announced.dots) || is_isolated;
         match objection.or((!has_mates).then_some(StableStatus::LacksShards)) {
             None if !state.keeps_images() => {
                 *state = Publication {

@@ -6,11 +6,11 @@
 //! Invariant: a cut advances only by reports that together cover every shard. Otherwise its dots
 //! could lack a write that its time stands for, and a lens would hide that write's successors.
 
-use super::cut::Cut;
 use crate::small_map::SmallMap;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{GroupBits, NodeReport};
+use proto::tentative::Dots;
 use proto::time::Mono;
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub(super) struct Site {
     /// Whether this node has a shard, and it and its mates have all.
     pub(super) is_complete: bool,
     groups: Vec<GroupId>,
+    me: NodeId,
 }
 
 impl Site {
@@ -40,6 +41,7 @@ impl Site {
         let is_divided = hosts.iter().any(|node| count(*node) < all.len());
         let own = all.iter().filter(|shard| shard.replicas.contains(&me));
         Site {
+            me,
             shards: own.map(|placement| placement.shard.group()).collect(),
             is_complete: hosts.contains(&me) && all.iter().all(|shard| shard.replicas.iter().any(is_near)),
             mates: hosts.into_iter().filter(|node| is_divided && *node != me).collect(),
@@ -47,11 +49,11 @@ impl Site {
         }
     }
 
-    /// Whether a cut still shows all writes of a node that is no longer a mate. Those may now be
+    /// Whether stable dots still have all writes of a node that is no longer a mate. Those may now be
     /// out of reach, and a cut never shrinks, so it must start again.
-    pub(super) fn has_former_mate(&self, cut: &Cut, me: NodeId) -> bool {
-        let is_near = |node| node == me || self.mates.contains(&node);
-        cut.dots.iter().any(|dot| dot.number == u64::MAX && !is_near(dot.origin.node))
+    pub(super) fn has_former_mate(&self, stable: &Dots) -> bool {
+        let is_near = |node| node == self.me || self.mates.contains(&node);
+        stable.iter().any(|dot| dot.number == u64::MAX && !is_near(dot.origin.node))
     }
 }
 
@@ -84,9 +86,11 @@ impl MateReports {
         are_all
     }
 
-    /// The reports of all mates, if they and this node's `shards` cover every shard.
+    /// The reports of all mates, if they and this node's `shards` cover every shard. One from
+    /// before a mate left would bring its writes back into a new cut.
     pub(super) fn all(&self, site: &Site, shards: &GroupBits) -> Option<Vec<&NodeReport>> {
-        let report_of = |mate: &NodeId| self.0.get(mate)?.report.as_ref();
+        let report_of =
+            |mate: &NodeId| self.0.get(mate)?.report.as_ref().filter(|it| !site.has_former_mate(&it.stable));
         let reports: Vec<&NodeReport> = site.mates.iter().map(report_of).collect::<Option<_>>()?;
         let is_covered =
             |id: &GroupId| shards.contains(*id) || reports.iter().any(|it| it.shards.contains(*id));

@@ -651,6 +651,25 @@ fn the_nodes_of_a_region_share_a_cut_also_across_a_restart() {
 }
 
 #[test]
+fn a_cut_starts_again_only_once_when_a_mate_leaves() {
+    let (mut cluster, site) = divided_site("shop");
+    let node = (1..)
+        .map(proto::ids::NodeId)
+        .find(|node| !site.contains(&(node.0 as usize - 1)))
+        .expect("a third node");
+    for region in ["shop", "other"] {
+        cluster
+            .inputs
+            .push_back((0, Input::Change { change: Change::Region { node, region: region.to_owned() } }));
+        cluster.pass(3_000);
+    }
+    for _ in 0..500 {
+        cluster.round();
+        assert_eq!(site.map(|node| status_of(&cluster, node)), [StableStatus::On; 2]);
+    }
+}
+
+#[test]
 fn a_connected_region_has_no_cut_while_one_of_its_nodes_is_down() {
     let (mut cluster, [first, second]) = divided_site("shop");
     assert_eq!(status_of(&cluster, first), StableStatus::On);
