@@ -42,6 +42,8 @@ pub(super) struct Contention {
     /// The clients stop when this many batches are committed.
     last_batch: u64,
     round_ns: u64,
+    /// What the four round trips of such an MGET add if its client is in another region.
+    distance_ns: u64,
 }
 
 fn draw_request(draw: &mut Draw<'_>, has_long_scripts: bool) -> Vec<Checked> {
@@ -89,7 +91,7 @@ impl Contention {
         let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
         let is_overtaken = pending.sent >= leaders_known_at
             && passed > MAX_BATCHES_WAITED
-            && waited_ns > TRAVEL_ROUNDS * self.round_ns;
+            && waited_ns > TRAVEL_ROUNDS * self.round_ns + self.distance_ns;
         if is_overtaken || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
             let explanation = format!(
                 "{request} has waited for {passed} batches and {} ms, and a round takes {} µs",
@@ -134,7 +136,10 @@ impl World {
         let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
             return false;
         };
-        all.contention = Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns });
+        let network = self.params.network;
+        let distance_ns = network.regions.map_or(0, |_| 4 * network.wide_round_trip_ns());
+        all.contention =
+            Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns, distance_ns });
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
         // A write that overtakes its predecessor would wait for a resend. TCP does not reorder.
         self.network.is_steady = true;
