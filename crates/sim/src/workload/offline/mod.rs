@@ -25,7 +25,7 @@ use bytes::Bytes;
 use commands::{Commands, ValueType};
 use elements::{Element, KEY_PREFIX, elements_in};
 use node::io::Input;
-use proto::command::{Command, Request};
+use proto::command::{Command, InSession, Request};
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::{Ladder, Level};
@@ -120,6 +120,8 @@ struct Pending {
 struct Client {
     /// The index of its present private key.
     private_key: Option<usize>,
+    /// The session of its causal requests for that key. A cut may hide their writes from others.
+    token: Option<Bytes>,
     owed: Vec<OwedExpiry>,
     /// This origin's renewals that its replica has not resolved.
     renewals: Vec<(GroupId, Renewal)>,
@@ -251,6 +253,9 @@ impl OfflineClients {
                 if certificate.served_by == id_of(node) && self.clients[node].private_key == Some(index) =>
             {
                 let latest_ms = self.latest_ms.max(certificate.as_of.wall_ms());
+                if let Some(token) = answer.and_then(|answer| answer.achieved.token.clone()) {
+                    self.clients[node].token = Some(token.into());
+                }
                 let exchange = Exchange { command, reply: reply.clone(), dot, earliest_ms, latest_ms };
                 if !self.private_keys[index].record(exchange) {
                     self.clients[node].private_key = None;
@@ -375,12 +380,17 @@ impl World {
                 (0..8).map(|nth| Bytes::from(format!("{KEY_PREFIX}private-{}-{nth}}}", all.count)));
             let key = names.find(|key| core.replica_key(key).is_some())?;
             all.clients[node].private_key = Some(all.private_keys.len());
+            all.clients[node].token = None;
             all.private_keys.push(PrivateKey::new(key));
         }
         let index = all.clients[node].private_key?;
         let key = String::from_utf8_lossy(all.private_keys[index].key()).into_owned();
         let lines = all.commands(&key, Some(self.machines[node].clocks.now(self.now()).wall_ms)).any();
-        let body = request_of(&lines, all.weak_level());
+        let mut body = request_of(&lines, all.weak_level());
+        if body.ladder.has(Level::Causal) {
+            body.session = all.clients[node].token.clone().map_or(InSession::Connection, InSession::Token);
+            body.wants_token = true;
+        }
         let purpose = Purpose::Private(index, body.command.clone());
         Some((body, purpose))
     }
