@@ -58,7 +58,8 @@ impl Versions {
     pub const SLEEP: u8 = 14;
     /// Appends may leave out values (`abridged`).
     pub const ABRIDGED_APPENDS: u8 = 14;
-    /// A snapshot file may be a delta. Before, a node can return to a release that cannot read one.
+    /// A data directory may have deltas and reserved WAL segments. Before, a node can return to a
+    /// release that knows neither.
     pub const SNAPSHOT_DELTAS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were

@@ -10,12 +10,10 @@
 pub(super) const PIECES_PER_TICK: u64 = 4;
 /// The WAL may always grow to this size.
 const MIN_LOG_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
-/// Truncating the WAL can require rewriting all data. So the limit grows with the data, and the cost
-/// per write stays constant. Startup replays the whole WAL, so the limit is only a fraction of the
+/// Truncating the WAL requires rewriting all data. So the limit grows with the data, and the cost
+/// per write stays constant. Startup reads the whole WAL, so the limit is only a fraction of the
 /// data.
 const DATA_PER_LOG: u64 = 4;
-/// The same on a disk with room for that much more.
-const DATA_PER_LONG_LOG: u64 = 2;
 /// The WAL releases whole segments and keeps spares, so it normally exceeds its limit by up to this
 /// much.
 const SLACK_BYTES: u64 = 384 * 1024 * 1024;
@@ -27,9 +25,19 @@ pub(crate) fn is_bloated(log_bytes: u64, data_bytes: u64) -> bool {
     log_bytes > MIN_LOG_LIMIT_BYTES && log_bytes / BLOATED_LOG_PER_DATA > data_bytes
 }
 
-/// The free space above which a node spends some of it to write less: on a long WAL, and on deltas.
+/// The free space above which a node spends some of it to write less: on deltas, and on released
+/// segments of the WAL.
 pub(crate) fn spare_bytes(data_bytes: u64) -> u64 {
-    data_bytes / DATA_PER_LONG_LOG + SLACK_BYTES
+    data_bytes / 2 + SLACK_BYTES
+}
+
+/// The size up to which the WAL keeps released segments, because it will grow that far again.
+pub(crate) fn reused_log_bytes(data_bytes: u64) -> u64 {
+    (log_limit_bytes(data_bytes) + SLACK_BYTES).min(data_bytes.saturating_mul(BLOATED_LOG_PER_DATA))
+}
+
+fn log_limit_bytes(data_bytes: u64) -> u64 {
+    MIN_LOG_LIMIT_BYTES.max(data_bytes / DATA_PER_LOG)
 }
 
 /// How urgently the log needs snapshots.
@@ -48,8 +56,7 @@ impl LogPressure {
     /// The pressure for these WAL and data sizes. `has_room` returns whether the disk has space for
     /// that many more bytes.
     pub(crate) fn of(log_bytes: u64, data_bytes: u64, has_room: impl Fn(u64) -> bool) -> LogPressure {
-        let divisor = if has_room(spare_bytes(data_bytes)) { DATA_PER_LONG_LOG } else { DATA_PER_LOG };
-        let limit_bytes = MIN_LOG_LIMIT_BYTES.max(data_bytes / divisor);
+        let limit_bytes = log_limit_bytes(data_bytes);
         let is_short = log_bytes > MIN_LOG_LIMIT_BYTES && !has_room(limit_bytes + SLACK_BYTES);
         if is_short || log_bytes > limit_bytes + SLACK_BYTES {
             LogPressure::High
@@ -73,11 +80,9 @@ mod tests {
             (128, 0, 0, LogPressure::None),
             (129, 0, 9_000, LogPressure::Some),
             (513, 0, 9_000, LogPressure::High),
-            (2_000, 4_000, 9_000, LogPressure::None),
-            (2_001, 4_000, 9_000, LogPressure::Some),
-            (2_385, 4_000, 9_000, LogPressure::High),
-            (2_000, 8_000, 4_000, LogPressure::None),
-            (2_001, 8_000, 4_000, LogPressure::Some),
+            (2_000, 8_000, 9_000, LogPressure::None),
+            (2_001, 8_000, 9_000, LogPressure::Some),
+            (2_385, 8_000, 9_000, LogPressure::High),
             (129, 8_000, 2_000, LogPressure::High),
         ] {
             let found = LogPressure::of(log_mib * MIB, data_mib * MIB, |bytes| bytes <= room_mib * MIB);

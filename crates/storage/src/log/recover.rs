@@ -139,6 +139,8 @@ fn create(
 /// Cleans up after interrupted maintenance. Only the length of a spare matters, not its content.
 fn keep_spare(disk: &mut dyn Disk, owner: &LogOwner) -> Result<Option<u64>, LogError> {
     disk.remove(&segments::preparing_name(owner.core))?;
+    let reserved = segments::reserved_prefix(owner.core);
+    disk.list()?.iter().filter(|file| file.starts_with(&reserved)).try_for_each(|file| disk.remove(file))?;
     Ok(disk.len_bytes(&segments::spare_name(owner.core))?)
 }
 

@@ -14,6 +14,15 @@ pub(super) fn preparing_name(core: u16) -> String {
     format!("log-{core}-spare.tmp")
 }
 
+/// How the names of the released segments begin that are reserved as later spares.
+pub(super) fn reserved_prefix(core: u16) -> String {
+    format!("log-{core}-reserved-")
+}
+
+pub(super) fn reserved_name(core: u16, position: u64) -> String {
+    format!("{}{position}.tmp", reserved_prefix(core))
+}
+
 pub(super) fn segment_name(core: u16, number: u64) -> String {
     format!("log-{core}-{number:020}.seg")
 }

@@ -50,6 +50,10 @@ pub struct Log {
     is_capped: bool,
     /// Whether the disk has space for another zero-filled file.
     may_prepare: bool,
+    /// How many released segments of the largest size are reserved as later spares. Reusing one
+    /// saves writing its zeros.
+    reserved: u64,
+    reuse_limit_bytes: u64,
     maintenance: Option<Maintenance>,
     statistics: LogStatistics,
 }
@@ -83,7 +87,9 @@ struct InFlightBatch {
 enum Maintenance {
     Prepare { len_bytes: u64 },
     Recycle(SegmentState),
+    Reserve(SegmentState),
     Remove(SegmentState),
+    RemoveReserved,
 }
 
 impl Log {
@@ -149,6 +155,8 @@ impl Log {
             spare_bytes: opened.spare_bytes,
             is_capped: false,
             may_prepare: true,
+            reserved: 0,
+            reuse_limit_bytes: 0,
             maintenance: None,
             statistics: LogStatistics::default(),
         };
@@ -401,11 +409,28 @@ impl Log {
             let (maintenance, ops) = if lacks_spare && oldest.recyclable && oldest.len_bytes == next_bytes {
                 let ops = vec![DiskOp::Rename { from: file, to: segments::spare_name(core) }];
                 (Maintenance::Recycle(oldest), ops)
+            } else if oldest.recyclable
+                && oldest.len_bytes == self.sizes.largest_bytes
+                && self.may_reserve(self.reserved + 1)
+            {
+                let ops =
+                    vec![DiskOp::Rename { from: file, to: segments::reserved_name(core, self.reserved) }];
+                (Maintenance::Reserve(oldest), ops)
             } else {
                 (Maintenance::Remove(oldest), vec![DiskOp::Remove { file }, DiskOp::SyncDir])
             };
             self.maintenance = Some(maintenance);
             return Some(ops);
+        }
+        if self.reserved > 0 && (lacks_spare || !self.may_reserve(self.reserved)) {
+            self.reserved -= 1;
+            let file = segments::reserved_name(core, self.reserved);
+            if !lacks_spare {
+                self.maintenance = Some(Maintenance::RemoveReserved);
+                return Some(vec![DiskOp::Remove { file }]);
+            }
+            self.maintenance = Some(Maintenance::Prepare { len_bytes: self.sizes.largest_bytes });
+            return Some(vec![DiskOp::Rename { from: file, to: segments::spare_name(core) }]);
         }
         if lacks_spare && self.may_prepare && self.tail.offset >= self.tail.len_bytes / 2 {
             let file = segments::preparing_name(core);
@@ -420,6 +445,15 @@ impl Log {
         None
     }
 
+    fn may_reserve(&self, segments: u64) -> bool {
+        self.disk_bytes() + segments * self.sizes.largest_bytes <= self.reuse_limit_bytes
+    }
+
+    /// Lets released segments wait for reuse, while they and the log stay within this size.
+    pub fn set_reuse_limit(&mut self, bytes: u64) {
+        self.reuse_limit_bytes = bytes;
+    }
+
     /// Reports the end of the maintenance job. A failure due to a full disk is harmless: the next
     /// call to [`Log::maintenance`] retries. The caller must handle a failed fsync.
     ///
@@ -429,8 +463,14 @@ impl Log {
         match (self.maintenance.take().expect("maintenance in progress"), succeeded) {
             (Maintenance::Prepare { len_bytes }, true) => self.spare_bytes = Some(len_bytes),
             (Maintenance::Recycle(segment), true) => self.spare_bytes = Some(segment.len_bytes),
-            (Maintenance::Prepare { .. }, false) | (Maintenance::Remove(_), true) => {}
-            (Maintenance::Recycle(segment) | Maintenance::Remove(segment), false) => {
+            (Maintenance::Reserve(_), true) => self.reserved += 1,
+            (Maintenance::Prepare { .. }, false)
+            | (Maintenance::Remove(_), true)
+            | (Maintenance::RemoveReserved, _) => {}
+            (
+                Maintenance::Recycle(segment) | Maintenance::Reserve(segment) | Maintenance::Remove(segment),
+                false,
+            ) => {
                 self.ledger.segments.push_front(SegmentState { recyclable: false, ..segment });
             }
         }
@@ -478,13 +518,13 @@ impl Log {
         self.ledger.oldest_is_pinned_by(|group| self.mark(group))
     }
 
-    /// Bytes of the log on disk.
+    /// Bytes of the log on disk, without the reserved segments.
     pub fn disk_bytes(&self) -> u64 {
         let begun = self.flight.as_ref().and_then(|flight| flight.begins.as_ref());
         let leaving = match &self.maintenance {
             Some(Maintenance::Recycle(segment) | Maintenance::Remove(segment)) => segment.len_bytes,
             Some(Maintenance::Prepare { len_bytes }) => *len_bytes,
-            None => 0,
+            Some(Maintenance::Reserve(_) | Maintenance::RemoveReserved) | None => 0,
         };
         let alive: u64 = self.ledger.segments.iter().chain(begun).map(|segment| segment.len_bytes).sum();
         alive + self.spare_bytes.unwrap_or(0) + leaving

@@ -210,6 +210,7 @@ impl World {
 
     fn run_bulk_op(&mut self, coverage: &mut Coverage) {
         if !self.bulk_runs {
+            self.log.set_reuse_limit(self.incarnation % 2 * (1 << 20));
             let Some(ops) = self.log.maintenance() else { return };
             coverage.recycled += u64::from(matches!(ops[0], DiskOp::Rename { .. }));
             coverage.removed += u64::from(matches!(ops[0], DiskOp::Remove { .. }));

@@ -10,7 +10,7 @@
 use crate::core::disk::recovery::empty_machine;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
-use crate::group::snapshot_pace::{LogPressure, is_bloated, spare_bytes};
+use crate::group::snapshot_pace::{LogPressure, is_bloated, reused_log_bytes, spare_bytes};
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
 use crate::group::snapshots::UrgentSnapshots;
 use crate::marks::{Mark, reached};
@@ -57,14 +57,21 @@ impl Core {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
             oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
         };
-        let allows_deltas = self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
+        let may_spend_space = self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
             && disk_health.has_room_for(spare_bytes(data_bytes), &self.config);
+        if self.layout.is_first() {
+            self.log.owned_mut().set_reuse_limit(if may_spend_space {
+                reused_log_bytes(data_bytes)
+            } else {
+                0
+            });
+        }
         if self.snapshots.begin_if_due(
             &self.groups,
             &self.log,
             min_log_bytes,
             for_others,
-            allows_deltas,
+            may_spend_space,
             |group| transfers.writes(group) || !has_room(&group),
         ) {
             self.own_snapshot_piece();
