@@ -24,6 +24,7 @@ from bigset import bigset
 from cache import cache
 from costs import background, idle, size
 from cpu import cpu
+from disk import disk
 from encryption import encryption
 from failover import failover
 from levels import levels
@@ -116,14 +117,14 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, memory, cpu, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` and `regions` (need root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `cpu`, `failover` and `profile`; may be repeated")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed`, `encryption`, `cache` and `cores` counts")

@@ -13,13 +13,13 @@ KEY_AND_VALUE_BYTES = 116
 
 
 def idle(options):
-    span_s, connections, shards = pick(options, (4, 10_000, 1024), (0.2, 30, 64))
+    span_s, connections, shards = pick(options, (8, 10_000, 1024), (0.2, 30, 64))
 
     def sent_bytes():
         return int(Path("/sys/class/net/lo/statistics/tx_bytes").read_text())
 
     def row(name, store):
-        time.sleep(span_s / 2)
+        time.sleep(2 * span_s)
         used_s, before = store.cpu_s(), sent_bytes()
         time.sleep(span_s)
         return [name, 100 * (store.cpu_s() - used_s) / span_s / 3, (sent_bytes() - before) / span_s / 3 / 1000]
@@ -31,8 +31,9 @@ def idle(options):
         for client in clients:
             client.socket.sendall(applications.encoded("BLPOP", "queue", 0))
         rows.append(row("that all wait in `BLPOP`", store))
-    with stores.quartet(options.quartet, shards=shards) as store:
-        rows.append(row(f"{shards:,} shards", store))
+    for who, binary in {"Quartet": options.quartet, **options.before}.items():
+        with stores.quartet(binary, shards=shards) as store:
+            rows.append(row(f"{shards:,} shards, {who}", store))
     table(["each of three idle nodes", "% of a CPU", "kB/s sent"], rows)
 
 

@@ -26,7 +26,7 @@ fn lints() -> Vec<Step> {
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py benches/compare/memory.py benches/compare/cpu.py benches/compare/limit.py benches/compare/pipelines.py benches/compare/shapes.py",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py benches/compare/memory.py benches/compare/cpu.py benches/compare/disk.py benches/compare/limit.py benches/compare/pipelines.py benches/compare/shapes.py",
                 "env MYPYPATH=tests/endurance:tests/differential:tests/monitoring python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/regions.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
