@@ -33,6 +33,8 @@ NAMES = ("us", "eu", "ap")
 VALUE = "v" * 100
 QUORUM_MS = round_trip_ms(0, 1)
 WRITES_PER_S = 1000
+# This rate keeps the heartbeats and the safe times of all shards going.
+FEW_WRITES_PER_S = 10
 
 # Measures the request with this number at a node, in milliseconds.
 Sample = Callable[[Node, Connection, int], float]
@@ -59,7 +61,7 @@ class Regions:
         self.tags = self.entries[0].tags()
 
     def voters_in(self, *names: str) -> None:
-        self.cluster.configure("VOTER-REGIONS", ",".join(names), "STABLE-READS", "on", "UNSAFE")
+        self.cluster.configure("--voter-regions", ",".join(names), "--stable-reads=on", "--allow-unsafe")
 
         def is_placed() -> bool:
             status = self.entries[0].status()
@@ -139,24 +141,27 @@ class Regions:
             columns = list(pool.map(partial(self.samples, sample=sample, count=500), self.entries))
         return [f"`GET` and `INCR` at `{level}`: median / p99", "0", *(f"{median(ms):.0f} / {ms[len(ms) * 99 // 100]:.0f}" for ms in columns)]
 
-    def far_bytes_per_s(self, command: str | None) -> float:
+    def far_bytes_per_s(self, command: str, writes_per_s: int) -> float:
         """The traffic between regions while 20 clients in eu write, and until it has settled."""
         network, seconds = self.cluster.network, pick(self.options, 6, 1)
         with ExitStack() as stack:
             clients = [stack.enter_context(closing(self.entries[1].connect())) for _ in range(20)]
-            turns = list(itertools.islice(itertools.cycle(clients), seconds * WRITES_PER_S if command else 0))
+            turns = list(itertools.islice(itertools.cycle(clients), seconds * writes_per_s))
             before, began = network.far_bytes(), time.monotonic()
             for number, client in enumerate(turns):
-                time.sleep(max(0, began + number / WRITES_PER_S - time.monotonic()))
-                client.send([words(command or "", f"{command}:{number}", VALUE)])
+                time.sleep(max(0, began + number / writes_per_s - time.monotonic()))
+                client.send([words(command, f"{command}:{number}", VALUE)])
             require_success([client.read() for client in turns])
             time.sleep(max(1, began + seconds + 2 - time.monotonic()))
             return float((network.far_bytes() - before) / (seconds + 2))
 
     def traffic(self) -> None:
-        idle, seconds = self.far_bytes_per_s(None), pick(self.options, 6, 1)
-        strong, weak = ((self.far_bytes_per_s(it) - idle) * (seconds + 2) / seconds / WRITES_PER_S for it in ("SET", "SET@eventual"))
-        print(f"Between regions: {idle / 1000:,.0f} kB/s when idle, {strong:,.0f} bytes for each `SET` of 100 bytes, and {weak:,.0f} at `eventual` ({weak / strong:.2f} ×).\n")
+        seconds = pick(self.options, 6, 1)
+        light = self.far_bytes_per_s("SET", FEW_WRITES_PER_S)
+        added = (self.far_bytes_per_s(command, WRITES_PER_S) - light for command in ("SET", "SET@eventual"))
+        strong, weak = (rate * (seconds + 2) / seconds / (WRITES_PER_S - FEW_WRITES_PER_S) for rate in added)
+        print(f"Between regions: {light / 1000:,.0f} kB/s with {FEW_WRITES_PER_S} writes a second.", end=" ")
+        print(f"Each further `SET` of 100 bytes adds {strong:,.0f} bytes, or {weak:,.0f} at `eventual` ({weak / strong:.2f} ×).\n")
 
     def failover(self) -> None:
         """Cuts us off while a client there writes."""

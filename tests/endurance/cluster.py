@@ -90,6 +90,7 @@ class Cluster:
     """`stack` kills the nodes and removes their network."""
 
     def __init__(self, stack: ExitStack, binary: Path, directory: Path, case: Case) -> None:
+        self.binary = binary
         self.network = Network(stack, case.nodes, case.is_far, case.regions)
         initial = self.network.hosts[: case.nodes - case.joiners]
         options = {
@@ -110,14 +111,11 @@ class Cluster:
             self.nodes.append(Node(host, command + flags, directory))
             stack.callback(self.nodes[-1].kill)
 
-    def configure(self, *settings: str) -> None:
-        """Changes cluster settings, as soon as the first node accepts them."""
-
-        def is_accepted() -> bool:
-            with closing(self.nodes[0].connect()) as connection:
-                return not connection.call("QUARTET", "SETTINGS", *settings).is_error
-
-        wait_until(f"the settings {settings}", is_accepted)
+    def configure(self, *flags: str) -> None:
+        """Runs `quartet settings` at the first node until it succeeds."""
+        host = self.nodes[0].host
+        command = [str(self.binary), "settings", *flags, f"--at={host.address}:{RESP_PORT}"]
+        wait_until(f"the settings {flags}", lambda: host.inside(lambda: subprocess.run(command, capture_output=True, check=False)).returncode == 0)
 
     def sequencer(self) -> Node:
         """The leader of shard 0."""

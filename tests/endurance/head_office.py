@@ -55,7 +55,7 @@ class HeadOffice:
         self.office, self.shops = cluster.nodes[: -case.joiners], cluster.nodes[-case.joiners :]
         wait_until_stable(cluster)
         # Silent shops must keep their replicas beyond this time.
-        cluster.configure("STABLE-READS", "on", "REPLACE-AFTER", "5s")
+        cluster.configure("--stable-reads=on", "--replace-after=5s")
         wait_until("stable reads", lambda: all(node.status()["stable_reads"]["status"] == "on" for node in cluster.nodes))
         settings = [Setting(case, outage_s, deadline_ms, self.office, shop, self.journal) for shop in self.shops]
         self.sales = [Sales(settings[0], Side.MAJORITY, level) for level in LEVELS]
