@@ -123,6 +123,22 @@ impl MetadataState {
         self.settings.get(VOTER_REGIONS).into_iter().flat_map(|list| list.split(','))
     }
 
+    /// Checks whether a node can move to a region without defeating the setting `voter-regions`.
+    ///
+    /// # Errors
+    /// Why it cannot, and the remedy.
+    pub fn check_region(&self, node: NodeId, region: &str) -> Result<(), String> {
+        let Some(list) = self.settings.get(VOTER_REGIONS) else { return Ok(()) };
+        let (old, mut after) = (self.regions.of(node), self.clone());
+        after.set_region(node, region);
+        if self.check_voter_regions(list).is_ok() && after.check_voter_regions(list).is_err() {
+            return Err(format!(
+                "node {node} cannot leave region {old}, because the voter regions {list} need it; start it with `--region {old}`, and first add a node there or change `voter-regions`"
+            ));
+        }
+        Ok(())
+    }
+
     /// Checks whether this list can be the setting `voter-regions`.
     ///
     /// # Errors

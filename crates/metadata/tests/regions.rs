@@ -203,3 +203,16 @@ fn a_setting_that_reduces_fault_tolerance_says_so() {
     assert_eq!(warnings("eu,us"), warnings("us"));
     assert_eq!(warnings("eu,us,ap"), [""; 0]);
 }
+
+#[test]
+fn a_node_cannot_leave_a_voter_region_that_needs_it() {
+    let mut state = settled("us eu ap", "us shop");
+    assert_eq!(state.check_region(NodeId(3), "asia"), Ok(()));
+    apply(&mut state, &listing("us,eu,ap"));
+    for region in ["asia", "us", ""] {
+        assert!(state.check_region(NodeId(3), region).unwrap_err().contains("`--region ap`"));
+    }
+    for (node, region) in [(3, "ap"), (4, "eu"), (5, "outlet")] {
+        assert_eq!(state.check_region(NodeId(node), region), Ok(()));
+    }
+}

@@ -30,6 +30,9 @@ function linkState(status, a, b) {
   return isSlow ? 'delayed' : 'up';
 }
 
+/** A name that fits into a node's circle. @param {string} name */
+const shortened = (name) => (name.length > 6 ? `${name.slice(0, 3)}…${name.slice(-2)}` : name);
+
 /** The attributes that make a shape a button. @param {string} label @param {() => void} press */
 const pressable = (label, press) => ({
   role: 'button',
@@ -91,7 +94,8 @@ export function diagram(status, controls) {
       h(`g.node.${isolated || node.state !== 'up' ? 'bad' : 'info'}`,
         controls ? pressable(action, () => controls.node(node.id, isolated)) : {},
         h('circle', { r: radius }),
-        h('text', { 'font-size': Math.max(7, radius * 0.72) }, node.id)),
+        h('text', { 'font-size': Math.max(7, radius * 0.72), y: node.region ? -radius / 4 : 0 }, node.id),
+        node.region && h('text', { 'font-size': radius * 0.42, y: radius * 0.42 }, shortened(node.region))),
       caption && h(`text.caption.${caption.tone}`, offset, caption.label));
   });
 

@@ -807,3 +807,20 @@ fn a_value_that_the_log_restored_after_the_cut_is_shown_whole() {
     assert_eq!(cluster.call(A, "LRANGE {a}cart 0 -1"), whole);
     assert_eq!(client.ask(cluster, "LRANGE@causal {a}cart 0 -1"), Some(whole));
 }
+
+#[test]
+fn only_a_site_without_votes_names_a_sentinel_master_while_it_is_cut_off() {
+    for (voter_regions, is_named) in [("office", true), ("office,shop", false)] {
+        let mut cluster = Cluster::new(3, 1).upgraded();
+        let regions = (1..).map(proto::ids::NodeId).zip(["office", "office", "shop"]);
+        let mut changes = vec![metadata::moves::pause(true)];
+        changes.extend(regions.map(|(node, region)| Change::Region { node, region: region.to_owned() }));
+        changes.extend(metadata::settings::change("voter-regions", voter_regions));
+        cluster.inputs.extend(changes.into_iter().map(|change| (0, Input::Change { change })));
+        cluster.pass(1_000);
+        cluster.part(&[2]);
+        cluster.pass(3_000);
+        let shop = cluster.cores[2].as_ref().expect("it runs");
+        assert_eq!(shop.sentinel_master(), is_named.then(|| shop.node()));
+    }
+}

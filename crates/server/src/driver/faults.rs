@@ -22,7 +22,12 @@ impl Driver {
         let links = &mut self.runtime.links;
         for (client, command) in asked {
             let has_cut = self.worker.core.stable_reads().status == StableStatus::On;
-            self.held_faults.push(client, command, has_cut, now);
+            self.held_faults.push(
+                client,
+                command,
+                has_cut.then(|| self.worker.core.longest_round_trip()),
+                now,
+            );
         }
         while let Some((client, command)) = self.held_faults.pop(now) {
             let members = self.worker.core.metadata().members.keys().copied().collect();

@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 const CUT_LAG: Duration = Duration::from_millis(300);
+/// Between distant nodes it lags by up to this many round trips more.
+const CUT_LAG_ROUND_TRIPS: u32 = 5;
 
 /// The commands that have not begun, each with its client.
 #[derive(Debug)]
@@ -23,8 +25,8 @@ impl<C> HeldFaults<C> {
         HeldFaults(VecDeque::new())
     }
 
-    /// Adds a command. `has_cut` says whether stable reads are on.
-    pub(crate) fn push(&mut self, client: C, command: FaultCommand, has_cut: bool, now: Mono) {
+    /// Adds a command. `round_trip` is that to the farthest node, if stable reads are on.
+    pub(crate) fn push(&mut self, client: C, command: FaultCommand, round_trip: Option<Duration>, now: Mono) {
         let cuts = matches!(
             command,
             FaultCommand::Cut(..)
@@ -32,7 +34,8 @@ impl<C> HeldFaults<C> {
                 | FaultCommand::Isolate(_)
                 | FaultCommand::IsolateRegion(_)
         );
-        self.0.push_back((if cuts && has_cut { now + CUT_LAG } else { now }, client, command));
+        let lag = round_trip.filter(|_| cuts).map(|round_trip| CUT_LAG + CUT_LAG_ROUND_TRIPS * round_trip);
+        self.0.push_back((now + lag.unwrap_or_default(), client, command));
     }
 
     /// The next command that may begin. If very many wait, none is delayed.
@@ -54,11 +57,14 @@ mod tests {
     #[test]
     fn a_partition_waits_for_the_cut_and_is_not_overtaken() {
         let (mut held, isolate) = (HeldFaults::new(), FaultCommand::Isolate(NodeId(3)));
-        held.push(1, isolate.clone(), false, Mono(0));
-        held.push(2, isolate, true, Mono(0));
-        held.push(3, FaultCommand::Heal, true, Mono(0));
+        held.push(1, isolate.clone(), None, Mono(0));
+        held.push(2, isolate, Some(Duration::from_millis(100)), Mono(0));
+        held.push(3, FaultCommand::Heal, Some(Duration::ZERO), Mono(0));
         let mut begun =
             |now| std::iter::from_fn(|| held.pop(now)).map(|(client, _)| client).collect::<Vec<_>>();
-        assert_eq!([begun(Mono(0)), begun(Mono(0) + CUT_LAG)], [vec![1], vec![2, 3]]);
+        assert_eq!(
+            [begun(Mono(0)), begun(Mono(799_000_000)), begun(Mono(800_000_000))],
+            [vec![1], vec![], vec![2, 3]]
+        );
     }
 }

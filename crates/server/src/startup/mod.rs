@@ -238,7 +238,12 @@ fn start_cores(
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
-    Core::start_all(&settings, disk, runtime.clock.now()).map_err(|error| ServerError::new(error.to_string()))
+    let cores = Core::start_all(&settings, disk, runtime.clock.now())
+        .map_err(|error| ServerError::new(error.to_string()))?;
+    if let Some(region) = &config.region {
+        cores[0].metadata().check_region(cores[0].node(), region).map_err(ServerError::new)?;
+    }
+    Ok(cores)
 }
 
 /// Gives each core its Redis frontend and script interpreter. The first frontend owns the ports.

@@ -202,6 +202,11 @@ impl Core {
         own.map(|placement| placement.shard.group()).filter(|id| self.layout.has(*id)).all(is_ready)
     }
 
+    /// The round trip to the farthest peer.
+    pub fn longest_round_trip(&self) -> std::time::Duration {
+        self.outbox.round_trips().farthest()
+    }
+
     /// Whether this node sends requests to another.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
         self.outbox.may_hand_to(node)
@@ -427,14 +432,17 @@ impl Core {
     }
 
     /// The node that Sentinel names: that leader, unless it is in another region. Then it is the
-    /// first reachable node of this one, on which the region's nodes agree.
+    /// first reachable node of this one, on which the region's nodes agree. A site without votes
+    /// has one even while it is offline, because its clients have no other.
     pub fn sentinel_master(&self) -> Option<NodeId> {
-        let (leader, geography) = (self.metadata_leader()?, self.routing.geography());
+        let (leader, geography) = (self.metadata_leader(), self.routing.geography());
         let is_near = |node: &NodeId| geography.share_region(self.me, *node);
         let is_usable =
             |node: &NodeId| self.answers(*node) && !self.metadata.membership.removed.contains(node);
-        let first = || self.metadata.members.keys().copied().filter(is_near).find(is_usable);
-        Some(leader).filter(is_near).or_else(first)
+        let near = || self.metadata.members.keys().copied().filter(is_near);
+        let is_site =
+            || !geography.may_vote(self.me) && 2 * near().filter(is_usable).count() >= near().count();
+        leader.filter(is_near).or_else(|| near().find(is_usable).filter(|_| leader.is_some() || is_site()))
     }
 
     /// The round trip to a peer, with this worker's send window.

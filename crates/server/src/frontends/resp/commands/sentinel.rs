@@ -7,7 +7,8 @@
 //! In a cluster with regions, each region has a master of its own, and a sentinel lists only the
 //! nodes of its region. So a client stays in the region of the sentinels that it was given.
 //!
-//! A node that knows no leader names no master, so that clients ask the next sentinel.
+//! A node in a voter region that knows no leader names no master, so that clients ask the next
+//! sentinel.
 
 use crate::config::Config;
 use crate::security::locked;
