@@ -49,8 +49,8 @@ impl Site {
         }
     }
 
-    /// Whether stable dots still have all writes of a node that is no longer a mate. Those may now be
-    /// out of reach, and a cut never shrinks, so it must start again.
+    /// Whether stable dots still have all writes of a node that is no longer a mate. Those may now
+    /// be out of reach, and a cut never shrinks, so it must start again.
     pub(super) fn has_former_mate(&self, stable: &Dots) -> bool {
         let is_near = |node| node == self.me || self.mates.contains(&node);
         stable.iter().any(|dot| dot.number == u64::MAX && !is_near(dot.origin.node))
