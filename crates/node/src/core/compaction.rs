@@ -6,19 +6,20 @@
 use super::Core;
 use crate::state_machine::StateMachine;
 use proto::ids::GroupId;
-use storage::state::Place;
+use storage::state::{Place, Targets};
 
 /// Where a pass continues. The default is its start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct CompactionCursor {
     group: Option<GroupId>,
     place: Place,
+    targets: Targets,
 }
 
 impl Core {
     /// Moves about `bytes` of data to new allocations. Returns where the pass continues, or `None`
     /// at its end.
-    pub fn compact_memory(&mut self, cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
+    pub fn compact_memory(&mut self, mut cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
         let mut shards = self.groups.iter_mut().filter_map(|(id, group)| match &mut group.machine {
             StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
             _ => None,
@@ -29,11 +30,13 @@ impl Core {
             return Some(cursor);
         }
         let place = if cursor.group == Some(id) { cursor.place } else { Place::default() };
-        match shard.state.compact(place, bytes) {
-            Some(place) => Some(CompactionCursor { group: Some(id), place }),
-            None => {
-                shards.next().map(|(id, _)| CompactionCursor { group: Some(id), place: Place::default() })
-            }
+        match shard.state.compact(place, bytes, &mut cursor.targets) {
+            Some(place) => Some(CompactionCursor { group: Some(id), place, ..cursor }),
+            None => shards.next().map(|(id, _)| CompactionCursor {
+                group: Some(id),
+                place: Place::default(),
+                ..cursor
+            }),
         }
     }
 }

@@ -98,7 +98,7 @@ impl Compactor {
     #[inline]
     pub(super) fn poll(&mut self, core: &mut Core, now: Mono) {
         if now >= self.next_turn {
-            self.pass = match self.pass {
+            self.pass = match self.pass.take() {
                 Some(cursor) => self.step(core, cursor, now),
                 None => self.check(core, now).then(CompactionCursor::default),
             };

@@ -51,9 +51,8 @@ impl Blob {
     pub(super) fn relocate(&mut self, effort: &mut Effort) {
         if let Form::Shared { bytes, .. } = &mut self.0
             && Arc::strong_count(bytes) == 1
-            && effort.moves(bytes.len())
         {
-            *bytes = Arc::from(&bytes[..]);
+            effort.relocate(bytes, |bytes| &**bytes, |bytes| *bytes = Arc::from(&bytes[..]));
         }
     }
 

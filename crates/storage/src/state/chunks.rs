@@ -169,9 +169,10 @@ impl Chunks {
     pub(super) fn relocate(&mut self, mut at: usize, effort: &mut Effort) -> Option<usize> {
         while at < self.stored.len() {
             if let Some(chunk) = self.stored.get_unshared(at).filter(|chunk| chunk.content.is_unique()) {
-                chunk.content = Arc::new(Content::clone(&chunk.content));
+                let copy = |content: &mut Arc<Content>| *content = Arc::new(Content::clone(content));
+                effort.relocate(&mut chunk.content, |content| &*content.bytes, copy);
             }
-            effort.spend(CHUNK_BYTES);
+            effort.spend_on_record();
             at += 1;
             if !effort.remains() {
                 return Some(at);

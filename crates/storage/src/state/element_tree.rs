@@ -84,11 +84,11 @@ pub(super) fn relocate<O: Order<Held = Long>>(
 ) -> Option<usize> {
     loop {
         effort.spend_on_record();
-        if let Some(long) = tree.relocate(index, true)
+        if let Some(long) = tree.relocate(index, true, effort)
             && let Some(blobs) = Arc::get_mut(long)
         {
             blobs.iter_mut().for_each(|blob| blob.relocate(effort));
-            *long = Arc::new(blobs.clone());
+            effort.relocate(long, |long| &**long, |long| *long = Arc::new((**long).clone()));
         }
         index = tree.next_to_relocate(index)?;
         if !effort.remains() {

@@ -80,7 +80,7 @@ impl ExpiryPages {
     pub(super) fn relocate(&mut self, mut index: usize, effort: &mut Effort) -> Option<usize> {
         while effort.remains() {
             effort.spend_on_record();
-            self.0.relocate(index, true);
+            self.0.relocate(index, true, effort);
             index = self.0.next_to_relocate(index)?;
         }
         Some(index)

@@ -321,7 +321,7 @@ impl ItemPages {
     pub(super) fn relocate(&mut self, mut place: Place, effort: &mut Effort) -> Option<Place> {
         while effort.remains() {
             effort.spend_on_record();
-            let held = self.tree.relocate(place.item, place.element == 0);
+            let held = self.tree.relocate(place.item, place.element == 0, effort);
             place = match held.and_then(|held| held.value_mut().relocate(place.element, effort)) {
                 Some(element) => Place { element, ..place },
                 None => Place { item: self.tree.next_to_relocate(place.item)?, element: 0, ..place },

@@ -6,7 +6,7 @@
 use super::allocation::block_bytes;
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
-use super::compaction::{Effort, relocate_vec};
+use super::compaction::Effort;
 use super::either::Either;
 use super::fingerprint::{Fingerprint, Run};
 use super::piece::Piece;
@@ -169,10 +169,7 @@ impl Leaf for ListLeaf {
 
     fn relocate(&mut self, effort: &mut Effort) {
         match &mut self.content {
-            Content::Packed(bytes) => {
-                effort.spend(bytes.len());
-                relocate_vec(bytes);
-            }
+            Content::Packed(bytes) => effort.relocate_vec(bytes),
             Content::Long(blob) => blob.relocate(effort),
         }
     }

@@ -91,7 +91,7 @@ mod weight;
 
 pub use blob::Blob;
 pub use chunks::CHUNK_BYTES;
-pub use compaction::Place;
+pub use compaction::{Place, Targets};
 pub use cursor::Cursor;
 pub use elements::Pair;
 pub use hash::Hash;

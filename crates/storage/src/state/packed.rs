@@ -228,10 +228,10 @@ impl<E: Element> Packed<E> {
 
     /// Moves the byte string to a new allocation, unless it is shared (`compaction`).
     pub(super) fn relocate(&mut self, effort: &mut Effort) {
-        if let Some(string) = self.string.as_ref().filter(|string| ThinArc::strong_count(string) == 1)
-            && effort.moves(string.slice.len())
-        {
-            *self = Self::from_bytes(&string.slice, self.shared_names().cloned(), self.is_ordered);
+        if self.string.as_ref().is_some_and(|string| ThinArc::strong_count(string) == 1) {
+            effort.relocate(self, Self::bytes, |packed| {
+                *packed = Self::from_bytes(packed.bytes(), packed.shared_names().cloned(), packed.is_ordered);
+            });
         }
     }
 

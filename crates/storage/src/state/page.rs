@@ -12,7 +12,7 @@
 //!
 //! Invariant: `held` has one element for each marked record, in the order of the records.
 
-use super::compaction::relocate_vec;
+use super::compaction::Effort;
 use std::iter::repeat_n;
 use std::ops::Range;
 use triomphe::{Arc, HeaderSlice};
@@ -244,9 +244,9 @@ impl<H: Clone> Page<H> {
     }
 
     /// Moves the page and its list of held things to new allocations (`compaction`).
-    pub(super) fn relocate(&mut self) {
-        self.reallocate(self.room());
-        relocate_vec(&mut self.parts_mut().0.held);
+    pub(super) fn relocate(&mut self, effort: &mut Effort) {
+        effort.relocate(self, |page| &*page.0, |page| page.reallocate(page.room()));
+        effort.relocate_vec(&mut self.parts_mut().0.held);
     }
 
     /// Overwrites a record by one with the same tag. Returns the new one instead if the page has no

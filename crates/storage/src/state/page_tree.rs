@@ -7,6 +7,7 @@
 //! A clone shares every node, and a change copies only the nodes on its path. The shape of the tree
 //! (`page_nodes`) depends on its history, but no result depends on the shape.
 
+use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use super::page::{NewRecord, PAGE_BYTES, Page, Record};
 use super::page_nodes::{Child, Children, FAN, Node, Order, Spot, insert, merge_pages, remove};
@@ -269,9 +270,19 @@ impl<O: Order> PageTree<O> {
     /// Moves the page of the record with this index to a new allocation (`compaction`), if the
     /// record is its first and `moves_page` is set. Returns what the record holds. A shared page is
     /// left alone.
-    pub(super) fn relocate(&mut self, index: usize, moves_page: bool) -> Option<&mut O::Held> {
+    pub(super) fn relocate(
+        &mut self,
+        index: usize,
+        moves_page: bool,
+        effort: &mut Effort,
+    ) -> Option<&mut O::Held> {
         let (mut spot, mut children) = (self.locate(index)?.0, &mut self.root);
         let page = loop {
+            if moves_page && spot.path == 0 && spot.index == 0 && children.spilled() {
+                effort.relocate(children, SmallVec::as_slice, |all| {
+                    *all = all.drain(..).collect::<Vec<_>>().into()
+                });
+            }
             let at;
             (at, spot) = spot.step();
             match &mut children[at].node {
@@ -281,7 +292,7 @@ impl<O: Order> PageTree<O> {
             }
         };
         if spot.index == 0 && moves_page {
-            page.relocate();
+            page.relocate(effort);
         }
         page.held_mut(spot.index)
     }

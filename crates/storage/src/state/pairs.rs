@@ -5,7 +5,7 @@
 
 use super::allocation;
 use super::cell::Cell;
-use super::compaction::{Effort, relocated};
+use super::compaction::Effort;
 use super::either::Either;
 use super::element_tree::ElementTree;
 use super::elements::{Element, Pair, scan_step};
@@ -248,7 +248,7 @@ impl<E: Element> Pairs<E> {
     pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
         match self {
             Pairs::Packed(packed) => packed.relocate(effort),
-            Pairs::Tree(tree) => return relocated(tree, from)?.relocate(from, effort),
+            Pairs::Tree(tree) => return effort.relocated(tree, from)?.relocate(from, effort),
         }
         None
     }

@@ -11,7 +11,7 @@
 //! on the shape.
 
 use super::allocation::{self, block_bytes};
-use super::compaction::{Effort, relocate_vec, relocated};
+use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use std::fmt::Debug;
 use std::ops::Range;
@@ -226,10 +226,10 @@ impl<L: Leaf> Node<L> {
             Node::Inner(_, branches) => branches,
         };
         if index == 0 {
-            relocate_vec(branches);
+            effort.relocate_vec(branches);
         }
         let (at, index) = place(branches, index);
-        if let Some(node) = relocated(&mut branches[at].node, index) {
+        if let Some(node) = effort.relocated(&mut branches[at].node, index) {
             node.relocate(index, effort);
         }
     }

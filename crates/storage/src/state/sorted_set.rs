@@ -8,7 +8,7 @@
 
 use super::allocation;
 use super::cell::Cell;
-use super::compaction::{Effort, relocated};
+use super::compaction::Effort;
 use super::either::Either;
 use super::elements::{Scored, scan_step};
 use super::lazy_free::IncrementalFree;
@@ -318,7 +318,7 @@ impl SortedSet {
     pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
         match &mut self.0 {
             Form::Packed(packed) => packed.relocate(effort),
-            Form::Tree(tree) => return relocated(tree, from)?.relocate(from, effort),
+            Form::Tree(tree) => return effort.relocated(tree, from)?.relocate(from, effort),
         }
         None
     }

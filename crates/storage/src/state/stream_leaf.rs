@@ -13,7 +13,7 @@
 
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
-use super::compaction::{Effort, relocate_vec};
+use super::compaction::Effort;
 use super::either::Either;
 use super::rope::{Digest, LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::stream_entry::{Entry, EntryView};
@@ -290,10 +290,7 @@ impl Leaf for StreamLeaf {
 
     fn relocate(&mut self, effort: &mut Effort) {
         match &mut self.content {
-            Content::Packed(bytes) => {
-                effort.spend(bytes.len());
-                relocate_vec(bytes);
-            }
+            Content::Packed(bytes) => effort.relocate_vec(bytes),
             Content::Whole(entry) => entry.content.relocate(effort),
         }
     }

@@ -172,8 +172,15 @@ impl Text {
     pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
         match &mut self.0 {
             Form::Plain(blob) => blob.relocate(effort),
-            Form::Flat(flat) if flat.is_unique() && effort.moves(flat.bytes.len()) => {
-                *self = Text::flat(flat.bytes.clone(), flat.stored as usize, u128::from_le_bytes(flat.sum));
+            Form::Flat(flat) if flat.is_unique() => {
+                effort.relocate(
+                    flat,
+                    |flat| &*flat.bytes,
+                    |flat| {
+                        *flat =
+                            Arc::new(Flat { bytes: flat.bytes.clone(), memo: flat.memo.clone(), ..**flat });
+                    },
+                );
             }
             Form::Flat(_) => {}
             Form::Chunked { chunks, .. } => return Arc::get_mut(chunks)?.relocate(from, effort),

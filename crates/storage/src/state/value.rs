@@ -7,7 +7,7 @@
 
 use super::allocation;
 use super::blob::Blob;
-use super::compaction::{Effort, relocated};
+use super::compaction::Effort;
 use super::hash::Hash;
 use super::lazy_free::IncrementalFree;
 use super::list::List;
@@ -160,8 +160,8 @@ impl Value {
             Value::Set(set) => set.0.relocate(from, effort),
             Value::Hash(hash) => hash.relocate(from, effort),
             Value::SortedSet(sorted) => sorted.relocate(from, effort),
-            Value::List(list) => relocated(list, from)?.relocate(from, effort),
-            Value::Stream(stream) => relocated(stream, from)?.relocate(from, effort),
+            Value::List(list) => effort.relocated(list, from)?.relocate(from, effort),
+            Value::Stream(stream) => effort.relocated(stream, from)?.relocate(from, effort),
         }
     }
 
