@@ -17,6 +17,8 @@ use proto::time::{Mono, Now};
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// A new connection has this long to name a level.
+const FIRST_REQUEST: Duration = Duration::from_millis(500);
 /// A connection that was opened in the partition may be used for this long.
 const FIRST_COMMANDS: Duration = Duration::from_secs(4);
 /// Other sentinels may name this node for this long after it has ceased to be the master.
@@ -84,7 +86,7 @@ impl Failover {
         let is_weaker = steps.into_iter().any(|step| step.level < Level::Linearizable);
         let is_old = self.isolated_since.is_some_and(|since| connection.opened < since);
         let is_due = match connection.usage {
-            Usage::Unused => is_old,
+            Usage::Unused => is_old && now - connection.opened >= FIRST_REQUEST,
             Usage::Plain(since) => is_old || now - since >= FIRST_COMMANDS,
             Usage::Named => false,
         };
