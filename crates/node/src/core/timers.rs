@@ -77,6 +77,8 @@ impl Core {
         let visits_groups = !self.sleep.rests() || self.sleep.is_every(SWEEP_TICKS);
         if visits_groups {
             self.tick_shards();
+        } else if self.eviction.is_on() {
+            self.with_eviction(Eviction::report_accesses);
         }
         self.check_disk();
         if visits_groups {

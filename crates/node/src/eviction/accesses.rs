@@ -30,7 +30,7 @@ impl Eviction {
         });
     }
 
-    pub(super) fn report_accesses(&mut self, ctx: &mut EvictionContext<'_>) {
+    pub(crate) fn report_accesses(&mut self, ctx: &mut EvictionContext<'_>) {
         self.accessed.sort_by_key(|(group, _)| *group);
         for of_group in self.accessed.chunk_by(|a, b| a.0 == b.0) {
             let group = of_group[0].0;

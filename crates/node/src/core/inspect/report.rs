@@ -203,7 +203,7 @@ impl Core {
     }
 
     /// The round trip to the farthest peer.
-    pub fn longest_round_trip(&self) -> std::time::Duration {
+    pub fn longest_round_trip(&self) -> Duration {
         self.outbox.round_trips().farthest()
     }
 
