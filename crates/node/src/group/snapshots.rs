@@ -107,6 +107,8 @@ impl Snapshots {
     ) -> Snapshots {
         let stored = marks.iter().map(|(id, index)| {
             let data_bytes = groups.get(id).map_or(0, |group| group.machine.bytes());
+            // Up to half of a base may be outdated.
+            let data_bytes = if bases.contains_key(id) { 2 * data_bytes } else { data_bytes };
             (*id, Stored { index: *index, base: bases.get(id).copied(), full: None, data_bytes })
         });
         Snapshots { stored: stored.collect(), reclaimed_at: now, ..Snapshots::default() }

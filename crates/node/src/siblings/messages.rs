@@ -183,6 +183,8 @@ pub(crate) struct Report {
     pub(crate) is_ready: bool,
     /// Whether it has neither a replica nor a tentative write.
     pub(crate) is_empty: bool,
+    /// The weight of all its replicas.
+    pub(crate) data_bytes: u64,
     /// The final watermarks of earlier data directories, for its shards.
     pub(crate) closed: Vec<Watermark>,
 }

@@ -486,9 +486,12 @@ impl Log {
         self.spare_bytes.is_none() && self.tail.offset >= self.tail.len_bytes / 2
     }
 
-    /// The operations that remove an unfinished spare, for which there was no space.
+    /// The operations that remove what was to become the spare, when there was no space.
     pub fn remove_unprepared(&self) -> Vec<DiskOp> {
-        vec![DiskOp::Remove { file: segments::preparing_name(self.owner.core) }]
+        let core = self.owner.core;
+        [segments::preparing_name(core), segments::reserved_name(core, self.reserved)]
+            .map(|file| DiskOp::Remove { file })
+            .into()
     }
 
     /// Bytes of the group's entries above its newest mark, to within 64 KiB. A snapshot is due once

@@ -30,6 +30,11 @@ const TURN_S: u64 = 2;
 impl Core {
     /// Continues the snapshot in progress, or starts one that is due. Called once per tick.
     pub(in crate::core) fn drive_snapshots(&mut self) {
+        let may_spend_space = self.may_spend_space();
+        if self.layout.is_first() {
+            let limit_bytes = if may_spend_space { reused_log_bytes(self.node_data_bytes()) } else { 0 };
+            self.log.owned_mut().set_reuse_limit(limit_bytes);
+        }
         if self.snapshots.resume() {
             return self.own_snapshot_piece();
         }
@@ -57,15 +62,6 @@ impl Core {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
             oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
         };
-        let may_spend_space = self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
-            && disk_health.has_room_for(spare_bytes(data_bytes), &self.config);
-        if self.layout.is_first() {
-            self.log.owned_mut().set_reuse_limit(if may_spend_space {
-                reused_log_bytes(data_bytes)
-            } else {
-                0
-            });
-        }
         if self.snapshots.begin_if_due(
             &self.groups,
             &self.log,
@@ -78,9 +74,23 @@ impl Core {
         }
     }
 
-    /// An estimate: the workers of a node have about as much data each.
+    /// Whether deltas and reserved WAL segments would leave room for any full snapshot.
+    fn may_spend_space(&self) -> bool {
+        let largest_bytes = self.groups.values().map(|group| group.machine.bytes()).max().unwrap_or(0);
+        self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
+            && self
+                .disk_health
+                .has_room_for(spare_bytes(self.node_data_bytes()) + largest_bytes, &self.config)
+    }
+
+    /// The first worker has its siblings' reports. Those assume that all have about as much data.
     fn node_data_bytes(&self) -> u64 {
-        self.data_bytes() * self.layout.serving().len() as u64
+        match self.layout.is_first() {
+            true => {
+                self.data_bytes() + self.cores[1..].iter().map(|core| core.report.data_bytes).sum::<u64>()
+            }
+            false => self.data_bytes() * self.layout.serving().len() as u64,
+        }
     }
 
     fn log_pressure(&self) -> LogPressure {
