@@ -2,11 +2,15 @@
 
 The office must serve every level without an error. Each shop must sell throughout, except while its
 own nodes restart. Afterwards every node must have the right totals.
+
+A strong session that reads the shops' sales depends on them. It waits until the office notices an
+outage, and until a backlog is resolved, so only such sessions get a longer deadline.
 """
 
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 
 from cases import Case
 from checks import Finding
@@ -17,29 +21,30 @@ from scenario import CALM_FRACTION, wait_until_stable
 from waiting import LIMIT_S, wait_until
 from workload import Counters, Defect, Running, Setting, Side, Workload
 
-LEVELS = ("linearizable", "sequential", "causal", "eventual")
+STRONG_LEVELS, WEAK_LEVELS = ("linearizable", "sequential"), ("causal", "eventual")
 PRODUCTS = 40
 TOTAL = "sold"
+DEPENDENT_DEADLINE_MS = 15_000
 
 
 class Sales(Workload):
-    """Counts each sale for its till and product, and in a total that all tills share."""
+    """Counts each sale for its till and product, and in a total that tills share."""
 
     name = "sales"
     interval_s = 0.1
 
-    def __init__(self, setting: Setting, side: Side, level: str) -> None:
-        self.sides, self.level = (side,), level
+    def __init__(self, setting: Setting, side: Side, level: str, total: str = TOTAL) -> None:
+        self.sides, self.level, self.total = (side,), level, total
         super().__init__(setting)
         self.counters, self.totals = Counters(), Counters()
         self.misread: list[Defect] = []
 
     def step(self, client: Client, number: int) -> None:
-        key = f"sold:{client.node.name}:{self.level}:{number % PRODUCTS}"
+        key = f"{self.total}:{client.node.name}:{self.level}:{number % PRODUCTS}"
         self.counters.record(client, key, None, client.call("INCR", key))
-        self.totals.record(client, TOTAL, None, client.call("INCR", TOTAL))
+        self.totals.record(client, self.total, None, client.call("INCR", self.total))
         client.call("GET", f"price:{number % PRODUCTS}")
-        if self.level == "linearizable":
+        if self.level == "linearizable" and self.total != TOTAL:
             client.pipeline([words("MULTI"), *(words("SET", f"price:{(number + step) % PRODUCTS}", number) for step in (0, 1)), words("EXEC")])
         seen, sold = client.call("GET", key), self.counters.acknowledged[client, key, None]
         if seen and int(seen.data or 0) < sold and self.level != "eventual":
@@ -58,10 +63,14 @@ class HeadOffice:
         cluster.configure("--stable-reads=on", "--replace-after=5s")
         wait_until("stable reads", lambda: all(node.status()["stable_reads"]["status"] == "on" for node in cluster.nodes))
         settings = [Setting(case, outage_s, deadline_ms, self.office, shop, self.journal) for shop in self.shops]
-        self.sales = [Sales(settings[0], Side.MAJORITY, level) for level in LEVELS]
+        self.sales = [Sales(settings[0], Side.MAJORITY, level) for level in WEAK_LEVELS]
+        self.sales += [Sales(settings[0], Side.MAJORITY, level, "ordered") for level in STRONG_LEVELS]
+        dependent = replace(settings[0], deadline_ms=max(deadline_ms, DEPENDENT_DEADLINE_MS), majority=self.office[:1])
+        self.sales += [Sales(dependent, Side.MAJORITY, level) for level in STRONG_LEVELS]
         self.sales += [Sales(setting, Side.VICTIM, "causal") for setting in settings]
         # For each shop's region, when its requests may fail.
         self.restarts: dict[int, tuple[float, float]] = {}
+        self.returned = 0.0
 
     def placement(self) -> list[object]:
         return [(it["replicas"], it["followers"]) for it in self.office[0].status()["shards"]]
@@ -99,6 +108,7 @@ class HeadOffice:
                 yield Finding("replicas have moved", f"from {placement} to {self.placement()}")
         finally:
             print("  the shops return")
+            self.returned = time.monotonic()
             self.cluster.network.isolate_regions()
 
     def errors(self) -> Iterator[Finding]:
@@ -106,11 +116,11 @@ class HeadOffice:
             began, ended = self.restarts.get(error.client.node.host.region, (0, 0))
             if error.received < began or error.sent > ended:
                 place = "the office" if error.client.node in self.office else "a shop"
-                yield Finding(f"{error.client.level} at {place}: {error.code}", f"{error.client.node.name}: {error.text}")
+                yield Finding(f"{error.client.level} at {place}: {error.code}", f"{error.client.node.name}, {error.sent - self.returned:+.1f} s from the return: {error.text}")
 
     def totals(self) -> Iterator[Finding]:
-        least = sum(it.totals.acknowledged.total() for it in self.sales)
-        most = sum(it.totals.sent.total() for it in self.sales)
+        least = sum(it.totals.acknowledged.total() for it in self.sales if it.total == TOTAL)
+        most = sum(it.totals.sent.total() for it in self.sales if it.total == TOTAL)
         print(f"  {least} sales were acknowledged, and {most - least} failed")
         for node in self.cluster.nodes:
             with closing(node.connect()) as reader:
