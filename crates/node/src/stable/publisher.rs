@@ -23,6 +23,7 @@ use proto::peer::{GroupBits, Message, NodeReport, RegionMessage};
 use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use proto::versions::Versions;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The shortest time between two cuts, unless a request waits.
@@ -31,6 +32,8 @@ const CUT_INTERVAL: Duration = Duration::from_millis(20);
 const USE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often it repeats its report to its mates.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// How often it tells the leaders of a commit that its cut has not reached.
+const REMINDER_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
@@ -52,6 +55,7 @@ pub(super) struct Publisher {
     announced_report: Option<NodeReport>,
     report: Option<NodeReport>,
     next_report: Mono,
+    next_reminder: Mono,
 }
 
 impl Publisher {
@@ -144,7 +148,7 @@ impl Publisher {
                     ..Publication::default()
                 }
             }
-            None => {}
+            None => self.remind_leaders(ctx, state.announced.time),
             Some(status) => {
                 if state.keeps_images() && matches!(status, StableStatus::TooLarge | StableStatus::Stalled) {
                     reached(Mark::StableReadsPaused);
@@ -155,6 +159,25 @@ impl Publisher {
                 if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
                     ctx.tentative.record_cut(ctx.log, None);
                 }
+            }
+        }
+    }
+
+    /// A node learns of commits only from its own shards, so a leader elsewhere could hold the cut
+    /// back for as long as its shards are idle. An entry in one of them makes the others follow.
+    fn remind_leaders(&mut self, ctx: &mut StableContext<'_>, cut: Timestamp) {
+        let at = self.newest();
+        if !self.site.has_partial_hosts || at <= cut || ctx.now.mono < self.next_reminder {
+            return;
+        }
+        self.next_reminder = ctx.now.mono + REMINDER_INTERVAL;
+        let mut informed = BTreeSet::from([ctx.outbox.me()]);
+        for group in ctx.routing.map().shards.iter().map(|placement| placement.shard.group()) {
+            if let Some((_, leader)) = ctx.routing.group_leader(group)
+                && ctx.outbox.reaches(leader)
+                && informed.insert(leader)
+            {
+                ctx.outbox.send(leader, Message::TimeWanted { group, at });
             }
         }
     }

@@ -26,6 +26,8 @@ pub(super) struct Site {
     pub(super) mates: Vec<NodeId>,
     /// Whether this node has a shard, and it and its mates have all.
     pub(super) is_complete: bool,
+    /// Whether some node of the cluster has shards, but not all.
+    pub(super) has_partial_hosts: bool,
     groups: Vec<GroupId>,
     me: NodeId,
 }
@@ -45,6 +47,7 @@ impl Site {
             shards: own.map(|placement| placement.shard.group()).collect(),
             is_complete: hosts.contains(&me) && all.iter().all(|shard| shard.replicas.iter().any(is_near)),
             mates: hosts.into_iter().filter(|node| is_divided && *node != me).collect(),
+            has_partial_hosts: metadata.members.keys().any(|node| (1..all.len()).contains(&count(*node))),
             groups: all.iter().map(|placement| placement.shard.group()).collect(),
         }
     }

@@ -651,6 +651,18 @@ fn the_nodes_of_a_region_share_a_cut_also_across_a_restart() {
 }
 
 #[test]
+fn a_cut_follows_a_write_of_which_the_other_leaders_have_no_replica() {
+    for is_reminded in [true, false] {
+        let (mut cluster, [_, second]) = divided_site("shop");
+        cluster.lost = Some(Box::new(move |it| !is_reminded && matches!(it, Message::TimeWanted { .. })));
+        cluster.call(second, "SET a 2");
+        cluster.pass(1_000);
+        let report = cluster.cores[second].as_ref().expect("it runs").stable_reads();
+        assert_eq!((report.status, report.lag_ms == 0), (StableStatus::On, is_reminded));
+    }
+}
+
+#[test]
 fn a_cut_starts_again_only_once_when_a_mate_leaves() {
     let (mut cluster, site) = divided_site("shop");
     let node = (1..)
