@@ -1,9 +1,9 @@
 //! Compaction: moves a shard's data to new allocations, so that the allocator can return memory.
 //!
 //! After many deletions, the remaining values are spread thinly over the allocator's pages, and
-//! each keeps its page resident. The allocator fills one page before it uses the next. A pass copies
-//! every value, except those in pages that have received a copy ([`Targets`]). So it leaves these
-//! pages full and the others empty.
+//! each keeps its page resident. The allocator fills one page before it uses the next. A pass
+//! copies every value, except those in pages that have received a copy ([`Targets`]). So it leaves
+//! these pages full and the others empty.
 //!
 //! A pass runs in short steps, and changes no content, digest or version. It skips what a snapshot
 //! or a reply shares, because a copy would free nothing. Writes between two steps may make it miss
@@ -75,8 +75,8 @@ impl Effort {
         }
     }
 
-    /// The content of an `Arc` that is not shared. It is first relocated if the pass is at its first
-    /// part.
+    /// The content of an `Arc` that is not shared. It is first relocated if the pass is at its
+    /// first part.
     pub(super) fn relocated<'a, T: Default>(
         &mut self,
         shared: &'a mut Arc<T>,
