@@ -72,7 +72,7 @@ const FIXED: &str = "
 
 /// Filling in order leaves pages full. The first insertion makes room for many later ones, so it is
 /// not the one that is measured.
-const FIRST_INSERTIONS: &str = "EXPIRE @key1 9; LINSERT @list AFTER m1 first";
+const FIRST_INSERTIONS: &str = "EXPIRE @key1 9; LINSERT @list AFTER m1 first; ZADD @zset 1 first # middle";
 
 /// The hash tag of all keys. Its slot is that of database 1.
 const TAG: &str = "{agaf}";
@@ -136,7 +136,8 @@ fn filled(size: usize) -> ShardState {
         "SET @text {text}; SETRANGE @bits 0 {text}; SADD @few m1 m2 other; PFCOUNT @sketch; XGROUP CREATE @stream g 0
         XGROUP CREATE @stream fresh 0; XREADGROUP GROUP g c STREAMS @stream >"
     );
-    lines(&rest).chain(lines(FIRST_INSERTIONS)).for_each(|line| run(&mut state, line));
+    let first = FIRST_INSERTIONS.replace('#', &(size / 2).to_string());
+    lines(&rest).chain(lines(&first)).for_each(|line| run(&mut state, line));
     state
 }
 
