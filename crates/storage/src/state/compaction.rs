@@ -30,7 +30,27 @@ pub struct Place {
 /// The allocator pages that a pass has filled: at most one entry for each 64 KiB of the heap.
 /// Moving their older values out would open as many gaps as the pass closes.
 #[derive(Debug, Default)]
-pub struct Targets(BTreeSet<(usize, usize)>);
+pub struct Targets {
+    pages: BTreeSet<(usize, usize)>,
+    #[cfg(test)]
+    is_ignored: bool,
+}
+
+impl Targets {
+    /// Lets every value move, for tests whose allocator has other pages.
+    #[cfg(test)]
+    pub(super) fn ignored() -> Targets {
+        Targets { is_ignored: true, ..Targets::default() }
+    }
+
+    fn add(&mut self, page: (usize, usize)) {
+        #[cfg(test)]
+        if self.is_ignored {
+            return;
+        }
+        self.pages.insert(page);
+    }
+}
 
 /// The size and the number of the allocator page that has this content. As in mimalloc, larger
 /// blocks have larger pages. Only small pages are aligned, so the others are approximated.
@@ -68,9 +88,9 @@ impl Effort {
         copy: impl FnOnce(&mut T),
     ) {
         let bytes = size_of_val(content(owner));
-        if (1..=MAX_MOVED_BYTES).contains(&bytes) && !self.targets.0.contains(&page_of(content(owner))) {
+        if (1..=MAX_MOVED_BYTES).contains(&bytes) && !self.targets.pages.contains(&page_of(content(owner))) {
             copy(owner);
-            self.targets.0.insert(page_of(content(owner)));
+            self.targets.add(page_of(content(owner)));
             self.bytes = self.bytes.saturating_sub(bytes);
         }
     }

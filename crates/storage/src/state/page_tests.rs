@@ -199,17 +199,16 @@ fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
         (items.collect::<Vec<_>>(), state.slot_digests(), state.allocated_bytes())
     };
     let pass = |state: &mut ShardState| {
-        // The allocator of tests has other pages, so each step forgets its targets.
-        let step = |place: &Place| state.compact(*place, 8_192, &mut super::Targets::default());
+        let step = |place: &Place| state.compact(*place, 8_192, &mut super::Targets::ignored());
         std::iter::successors(Some(Place::default()), step).count()
     };
     let (before, old, snapshot) = (content(&state), addresses(&state), state.freeze());
     pass(&mut state);
     assert_eq!(addresses(&state), old, "a snapshot shares everything");
     drop(snapshot);
-    assert!(pass(&mut state) > 5, "the pass has short steps");
+    assert!(pass(&mut state) > 30, "the pass has short steps");
     let stayed = addresses(&state).iter().zip(&old).filter(|(new, old)| new == old).count();
-    assert!(stayed < old.len(), "nothing has moved");
+    assert!(stayed < old.len() / 20, "{stayed} of {} have stayed", old.len());
     assert!(content(&state) == before);
     #[cfg(debug_assertions)]
     state.check_invariants();
