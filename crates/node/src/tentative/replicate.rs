@@ -10,6 +10,7 @@
 
 use super::streams::StreamId;
 use super::{Pending, PendingReply, Tentative, TentativeContext, Unresolved, hints};
+use crate::by_group::GroupSet;
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -47,19 +48,20 @@ impl Tentative {
     /// Runs the effects that waited for the journal to be durable up to `index`.
     pub(crate) fn journal_durable(&mut self, ctx: &mut TentativeContext<'_>, index: LogIndex) {
         self.journal.completed(index);
-        let mut touched = BTreeSet::new();
-        let mut heard: BTreeSet<(GroupId, Origin)> = BTreeSet::new();
+        let mut own = GroupSet::default();
+        let mut heard: Vec<(GroupId, Origin)> = Vec::new();
         let mut hinted: BTreeSet<GroupId> = BTreeSet::new();
         while self.pending.front().is_some_and(|(at, _)| *at <= index) {
             let (_, pending) = self.pending.pop_front().expect("the queue is not empty");
             match pending {
                 Pending::Operation(group, dot) => {
-                    touched.insert((group, dot.origin));
+                    ctx.dirty.insert(group);
                     if dot.origin == self.origin {
                         self.durable = self.durable.max(dot.number);
                         self.own.durable(group, dot.number);
+                        own.insert(group);
                     } else {
-                        heard.insert((group, dot.origin));
+                        heard.push((group, dot.origin));
                     }
                     if let Some(shard) = self.shards.get_mut(&group) {
                         shard.holdings.durable(dot);
@@ -69,7 +71,7 @@ impl Tentative {
                     }
                 }
                 Pending::Covered(group, dot) => {
-                    heard.insert((group, dot.origin));
+                    heard.push((group, dot.origin));
                     ctx.dirty.insert(group);
                     if let Some(shard) = self.shards.get_mut(&group) {
                         shard.holdings.cover(dot.origin, dot.number);
@@ -85,22 +87,20 @@ impl Tentative {
         for group in hinted {
             self.send_hints(ctx, group);
         }
+        heard.sort_unstable();
+        heard.dedup();
         for (group, origin) in heard {
             let Some(shard) = self.shards.get(&group) else { continue };
             let number = shard.holdings.covered(origin);
             ctx.outbox.send(origin.node, Message::TentativeStored { group, origin, number });
         }
 
-        for (group, origin) in &touched {
-            ctx.dirty.insert(*group);
-            if *origin == self.origin {
-                self.wake_streams(ctx, *group);
-            }
+        for group in own.clone() {
+            self.wake_streams(ctx, group);
         }
         self.send_streams(ctx);
-        let own = self.origin;
-        for (group, _) in touched.iter().filter(|(_, origin)| *origin == own) {
-            self.propose_held(ctx, *group);
+        for group in own {
+            self.propose_held(ctx, group);
         }
 
         self.send_ready_replies(ctx);

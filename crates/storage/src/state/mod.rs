@@ -398,26 +398,31 @@ impl ShardState {
 
     /// Like [`ShardState::put`] of a string, without an allocation for a short one.
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp, expires_at_ms: Option<u64>) {
-        self.store_string(key, value, at, expires_at_ms, Kept::Nothing);
+        self.store_string(key, value, (at, self.birth(at)), expires_at_ms, Kept::Nothing);
+    }
+
+    /// Like `put_string`, for a permanent value that was born at another time.
+    pub fn put_string_with_past(&mut self, key: &[u8], value: &[u8], at: Timestamp, past: Past) {
+        self.store_string(key, value, (at, past), None, Kept::Nothing);
     }
 
     /// Like [`ShardState::put_changed`] of a string, which also keeps the key's expiry.
     pub fn replace_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
-        self.store_string(key, value, at, None, Kept::BirthAndExpiry);
+        self.store_string(key, value, (at, self.birth(at)), None, Kept::BirthAndExpiry);
     }
 
     fn store_string(
         &mut self,
         key: &[u8],
         value: &[u8],
-        at: Timestamp,
+        (at, past): (Timestamp, Past),
         expires_at_ms: Option<u64>,
         kept: Kept,
     ) {
         let is_long = self.uses_later_kinds && value.len() > CHUNK_BYTES;
         let long = is_long.then(|| Value::String(Text::long(value)));
         let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
-        self.store(key, ItemRef::new(value, at, expires_at_ms, self.birth(at)), kept);
+        self.store(key, ItemRef::new(value, at, expires_at_ms, past), kept);
     }
 
     fn store(&mut self, key: &[u8], mut item: ItemRef<'_>, kept: Kept) {

@@ -23,7 +23,7 @@ use proto::ops::{WeakSemantics, Write, single_key};
 use proto::reply::Reply;
 use proto::tentative::{Dots, Operation, SupersedeReason};
 use std::collections::BTreeSet;
-use storage::state::ShardState;
+use storage::state::{Past, ShardState};
 
 /// Where a tentative write is resolved.
 #[derive(Clone, Copy, Debug)]
@@ -110,9 +110,20 @@ pub(super) fn rule(
         Some(details) => details.removes,
         None => !operation.write.is_effect(),
     };
-    let mut resolver =
-        Resolver { state, arbitration, filters, place, operation, key, known, removes, report };
+    let mut resolver = Resolver {
+        state,
+        arbitration,
+        filters,
+        place,
+        operation,
+        key,
+        known,
+        removes,
+        is_stored: false,
+        report,
+    };
     match lifetime {
+        Some(lifetime) if let Some(value) = resolver.plain_value(lifetime) => resolver.assign_string(value),
         Some(lifetime) => resolver.resolve_with(lifetime, copy),
         None => resolver.resolve_part(&operation.write),
     }
@@ -129,10 +140,12 @@ pub(super) struct Resolver<'a> {
     pub(super) known: Known,
     /// Whether the write removes or replaces something, so that a copy without it is outdated.
     pub(super) removes: bool,
+    /// Whether the key is known to be present.
+    is_stored: bool,
     pub(super) report: &'a mut Report,
 }
 
-impl Resolver<'_> {
+impl<'a> Resolver<'a> {
     pub(super) fn contest(&self) -> Contest<'_> {
         let Resolver { filters, place, operation, key, known, .. } = *self;
         Contest { state: self.state, arbitration: self.arbitration, filters, place, operation, key, known }
@@ -171,6 +184,7 @@ impl Resolver<'_> {
         let strong = strong.max(deleted.min(self.arbitration.gc_floor));
         let is_modified = self.report.has_changes()
             || !(matches!(self.place, Context::Log(_)) && self.state.records_births())
+            || self.is_stored
             || self.state.get(self.key).is_some();
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
         self.arbitration.keys.update(self.key, new, |history| {
@@ -233,6 +247,38 @@ impl Resolver<'_> {
             resolution.version = self.state.version_of(self.key);
         }
         resolution.replaces = !keeps_value;
+        self.note_assignment(keeps_value);
+        resolution
+    }
+
+    /// The value of a SET that has no options, no observer and no relation to an earlier value.
+    fn plain_value(&self, lifetime: Lifetime) -> Option<&'a Bytes> {
+        let is_plain = lifetime == Lifetime::default()
+            && self.operation.found().is_none()
+            && self.operation.writes().nth(1).is_none()
+            && !self.report.lists_events();
+        self.operation.write.as_plain_set().filter(|_| is_plain).map(|(_, value)| value)
+    }
+
+    /// Does what `resolve_with` does for such a SET, with one access to the key.
+    fn assign_string(&mut self, value: &[u8]) -> Resolution {
+        if let Some(why) = self.contest().key_loses() {
+            return Resolution::superseded([&self.operation.write], why);
+        }
+        let version = self.place.at();
+        self.state.advance(version);
+        self.state.put_string_with_past(
+            self.key,
+            value,
+            version,
+            Past::born_at(self.operation.time.wall_ms()),
+        );
+        self.is_stored = true;
+        self.note_assignment(false);
+        Resolution { reply: Reply::OK, version, replaces: true, ..Resolution::nothing() }
+    }
+
+    fn note_assignment(&mut self, keeps_value: bool) {
         let stamp = self.operation.stamp();
         let forgets_strong = self.arbitration.planted.is(Planted::StrongTimeForgotten);
         self.note(|history, at| {
@@ -245,7 +291,6 @@ impl Resolver<'_> {
             }
             history.whole_winner = Some(Winner::of(stamp, at));
         });
-        resolution
     }
 
     fn add(&mut self, write: &Write) -> Resolution {
