@@ -9,7 +9,7 @@
 use crate::report::Report;
 use crate::writer::Writer;
 use proto::hlc::Timestamp;
-use proto::ops::{KeyWrite, Write, single_key};
+use proto::ops::{KeyWrite, StringWrite, Write, single_key};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -35,6 +35,13 @@ pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, rep
     if let Some((key, value)) = write.as_plain_set().filter(|_| !report.lists_events()) {
         state.put_string(key, value, ts, None);
         return Applied { reply: Reply::OK, version: ts };
+    }
+    if let Write::String(StringWrite::MSet { pairs }) = write
+        && pairs.len() > 1
+        && !report.lists_events()
+    {
+        pairs.iter().for_each(|(key, value)| state.put_string(key, value, state.last(), None));
+        return Applied { reply: Reply::OK, version: Timestamp::ZERO };
     }
     apply_by_type(&mut Writer::new(state, report), write)
 }

@@ -12,11 +12,14 @@ pub enum FastPath {
     ShortPath,
     /// Reads that need not wait bypass the coordinator and the queues (`core::direct_reads`).
     DirectReads,
+    /// SETs on the short path share a log entry (`coordinator::write_channel`).
+    MergedSets,
 }
 
 impl FastPath {
     /// All of them.
-    pub const ALL: [FastPath; 3] = [FastPath::SteadyReplication, FastPath::ShortPath, FastPath::DirectReads];
+    pub const ALL: [FastPath; 4] =
+        [FastPath::SteadyReplication, FastPath::ShortPath, FastPath::DirectReads, FastPath::MergedSets];
 }
 
 /// The fast paths that a core may take. The default is all of them.

@@ -48,6 +48,7 @@ marks! {
     ElectionBegun: "an election timeout expired",
     WritesShareEntry: "several writes were applied from one log entry",
     RequestCompletesOnShortPath: "a request completed on the coordinator's short path",
+    SetsMerged: "a coordinator sent several SETs as one write",
     RequestLeavesShortPath: "a request for one key left the coordinator's short path",
     WorkSentBack: "a deposed leader returned queued writes",
     DecisionToldByItself: "the commit index was sent in a message of its own",

@@ -309,7 +309,7 @@ impl Run {
 
 #[test]
 fn the_short_path_changes_no_reply_token_or_state() {
-    let all = FastPaths::default();
+    let all = FastPaths::default().without(FastPath::MergedSets);
     for seed in 0..SEEDS {
         let [(short, short_state, taken), (general, general_state, not_taken)] =
             [all, all.without(FastPath::ShortPath)].map(|fast_paths| {

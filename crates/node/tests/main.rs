@@ -32,6 +32,7 @@ mod listed_origins;
 mod long_logs;
 mod lost_shards;
 mod memory;
+mod merged_sets;
 mod model;
 mod own_replicas;
 mod pipelines;

@@ -450,3 +450,16 @@ fn the_history_follows_the_memory_limit_without_a_watcher() {
     let start = fill(&mut cluster);
     assert_eq!(entries(call(&mut cluster, 1, &format!("XRANGE __changes__:k ({start} +"))).0.len(), 20);
 }
+
+#[test]
+fn merged_sets_are_reported_in_the_order_of_their_pipeline() {
+    let mut cluster = cluster();
+    let start = present(&mut cluster, "{t}");
+    let sent = ["SET {t}c 1", "SET {t}a 2", "SET {t}b 3"].map(|line| cluster.send(0, line));
+    sent.into_iter().for_each(|request| assert_eq!(cluster.reply_to(0, request), Reply::OK));
+    cluster.pass(300);
+    let (ids, changes) = entries(read(&mut cluster, 0, "{t}", &start));
+    assert!(ids.is_sorted_by(|earlier, later| earlier < later));
+    let last_characters: String = changes.iter().filter_map(|change| change.chars().last()).collect();
+    assert_eq!(last_characters, "123", "{changes:?}");
+}

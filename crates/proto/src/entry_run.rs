@@ -97,7 +97,7 @@ impl RunBuilder {
 
 /// Decodes the entries in the data of a Raft entry, of which there is at least one. Bytes that are
 /// no entry, such as the Raft library's own empty entries, yield `None`. The arguments of a plain
-/// SET share the memory of `data`.
+/// SET or MSET share the memory of `data`.
 #[inline]
 pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
     let mut next_write = None;
@@ -119,7 +119,7 @@ pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
 /// The keys of the strong writes, found without decoding them. Nearly all writes begin with their
 /// key; for the others these are any bytes, so they serve only as a hint.
 pub fn likely_keys(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    parts(data).filter_map(action_of).filter_map(wire::likely_key)
+    parts(data).filter_map(action_of).flat_map(wire::likely_keys)
 }
 
 /// Whether an encoded entry is a strong SET, without decoding it.

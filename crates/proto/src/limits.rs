@@ -244,6 +244,10 @@ pub const MAX_UNANSWERED_PINGS: usize = 1_024;
 pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;
 /// Bytes of these writes.
 pub const MAX_WRITE_CHANNEL_BYTES: usize = 128 * 1024 * 1024;
+/// SETs that a write channel sends as one write. Further ones begin another.
+pub const MAX_MERGED_SETS: usize = 32;
+/// The key and value of such a SET. A larger one is sent by itself.
+pub const MAX_MERGED_SET_BYTES: usize = 512;
 /// Sequential reads that wait at one replica of a shard. The replica rejects further reads, and
 /// their coordinator retries there or at another replica.
 pub const MAX_WAITING_READS: usize = 16_384;

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The overlapping requests of one connection in one write channel. After one is returned, all
-/// later ones are too, so that they keep their order.
+/// later ones are too, so that they keep their order. Connections whose SETs are merged share one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Series(pub u32);
 

@@ -34,6 +34,7 @@ fn writes() -> Vec<Write> {
         "SET k v PX 9",
         "SET k v GET",
         "SETNX k v",
+        "MSET {k}a v {k}b w",
         "INCR k",
         "HSET k f v",
     ];

@@ -17,6 +17,10 @@ struct Span {
 }
 
 impl OpenReturns {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0[0].is_none()
+    }
+
     /// Records a return that has arrived while the channel's numbers reach up to `last_number`.
     pub(super) fn add(&mut self, number: u64, last_number: u64) {
         let span = &mut self.0[usize::from(self.0[0].is_some())];

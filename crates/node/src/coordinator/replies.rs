@@ -33,6 +33,7 @@ use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
 use proto::peer::{RejectReason, RejectedRequest};
 use proto::reply::Reply;
+use proto::returned::ReturnReason;
 use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
@@ -47,12 +48,35 @@ impl Coordinator {
         incarnation: Incarnation,
         number: u64,
         mut outcome: Outcome,
+        observed: (&Dots, Lookups),
+        now: Mono,
+    ) {
+        let Some(channel) = self.channels.get(&group).filter(|_| incarnation == self.incarnation) else {
+            return;
+        };
+        let merged = channel.merged_into(number);
+        if !merged.is_empty() {
+            match &mut outcome {
+                Outcome::Done { certificate, .. } => certificate.version = certificate.as_of,
+                // The cause concerns only some of the keys, so each write tries by itself at once.
+                Outcome::Failed(Failure { kind: ErrorKind::Returned(record), .. }) => {
+                    record.reason = ReturnReason::Follows;
+                }
+                Outcome::Failed(_) => {}
+            }
+            merged.for_each(|earlier| self.write_replied(group, earlier, outcome.clone(), observed, now));
+        }
+        self.write_replied(group, number, outcome, observed, now);
+    }
+
+    fn write_replied(
+        &mut self,
+        group: GroupId,
+        number: u64,
+        mut outcome: Outcome,
         (dots, lookups): (&Dots, Lookups),
         now: Mono,
     ) {
-        if incarnation != self.incarnation {
-            return;
-        }
         if let Outcome::Failed(failure) = &outcome
             && self.handle_return(group, number, failure.kind, now)
         {

@@ -15,6 +15,7 @@ use crate::coordinator::reads::ReadReply;
 use crate::coordinator::tentative::WeakWrite;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::coordinator::{ClientReply, Coordinator, busy};
+use crate::fast_paths::FastPath;
 use crate::marks::{Mark, reached};
 use crate::tentative::WeakAction;
 use metadata::routing::Routing;
@@ -90,7 +91,7 @@ impl Coordinator {
         let (group, deadline) = (routing.shard_of(slot).group(), now + Duration::from_millis(deadline_ms));
         let started = match &body.command {
             Command::Write { write, .. } if !level.is_weak() => {
-                self.send_write(connection, group, write, body.orders_writes, deadline)
+                self.send_write(connection, (group, slot), write, body.orders_writes, deadline)
             }
             Command::Write { write, .. }
                 if level == Level::Eventual
@@ -130,7 +131,7 @@ impl Coordinator {
     fn send_write(
         &mut self,
         id: ConnectionId,
-        group: GroupId,
+        (group, slot): (GroupId, Slot),
         write: &Write,
         orders_writes: bool,
         deadline: Mono,
@@ -151,7 +152,10 @@ impl Coordinator {
         let number = channel.add(waiter, action, None, session, deadline).ok()?;
         self.unsent.insert(group);
         let series = connection.begin_write(group, number, !is_announcement);
-        if self.has_returns {
+        // Client-side caching recognizes a connection's own writes by their commit times.
+        if self.has_returns && !self.reports_commits && self.fast_paths.has(FastPath::MergedSets) {
+            channel.merge_newest(slot, series);
+        } else if self.has_returns {
             channel.join_series(series);
         }
         Some((ShortOperation::Write { number, returns_old_value: write.returns_old_value() }, session))

@@ -6,12 +6,12 @@
 use super::arbitration::Arbitration;
 use super::batch::{Batches, PreparedPart};
 use super::two_phase::TwoPhase;
-use super::{StateMachine, arbitration, query};
+use super::{StateMachine, query};
 use bytes::Bytes;
 use proto::batch::BatchPart;
 use proto::eviction::Victims;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write};
+use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write, WriteScope};
 use proto::slots::slot_of;
 
 impl StateMachine {
@@ -31,9 +31,10 @@ impl StateMachine {
     }
 
     pub(crate) fn owns_write(&self, write: &Write) -> bool {
-        match write.as_plain_set() {
-            Some((key, _)) => self.owns_key(key),
-            None => self.owns_all(&arbitration::keys_of(write)),
+        match write.scope() {
+            WriteScope::Key(key) => self.owns_key(key),
+            WriteScope::Pairs(pairs) => pairs.iter().all(|(key, _)| self.owns_key(key)),
+            scope => self.owns_all(&scope.keys()),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The hand-written encodings of the log entries of writes.
 
-use super::values::APPLY;
+use super::values::{APPLY, MSET};
 use super::{Reader, Wire, put_derived};
 use crate::hlc::Timestamp;
 use crate::log_entry::{ChannelPosition, ClientRequestId, LogEntry};
@@ -71,10 +71,15 @@ pub(crate) fn skip_write_header(entry: &[u8]) -> Option<&[u8]> {
     Some(input.rest)
 }
 
-/// The first argument of the write in an encoded action.
-pub(crate) fn likely_key(action: &[u8]) -> Option<&[u8]> {
-    let [APPLY, _family, _kind, fields @ ..] = action else { return None };
-    Reader::copying(fields).slice()
+/// The first argument of the write in an encoded action, or the keys of a short MSET.
+pub(crate) fn likely_keys(action: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let (count, fields) = match action {
+        [APPLY, family, kind, count, pairs @ ..] if [*family, *kind] == MSET => (*count, pairs),
+        [APPLY, _family, _kind, fields @ ..] => (1, fields),
+        _ => (0, action),
+    };
+    let mut input = Reader::copying(fields);
+    std::iter::from_fn(move || input.slice()).step_by(2).take(count.into())
 }
 
 /// Whether an encoded action is a SET.

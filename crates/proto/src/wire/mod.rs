@@ -14,7 +14,7 @@ mod values;
 pub use entries::put_tentative;
 pub use shared_operation::SharedOperation;
 
-pub(crate) use entries::{is_set, likely_key, put_write_header, skip_write_header};
+pub(crate) use entries::{is_set, likely_keys, put_write_header, skip_write_header};
 pub(crate) use message_runs::MessageRuns;
 pub(crate) use messages::put_consensus;
 
@@ -45,8 +45,8 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes, source: None }
     }
 
-    /// Reads `part` of a buffer. Log entries and the arguments of a plain SET are slices of the
-    /// buffer, so code that keeps them for long must copy them.
+    /// Reads `part` of a buffer. Log entries and the arguments of a plain SET or MSET are slices
+    /// of the buffer, so code that keeps them for long must copy them.
     pub fn sharing(source: &'a Bytes, part: &'a [u8]) -> Reader<'a> {
         Reader { rest: part, source: Some(source) }
     }

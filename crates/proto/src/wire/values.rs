@@ -15,6 +15,8 @@ use bytes::Bytes;
 /// The variant numbers of `Write::String(StringWrite::Set)` and `Read::String(StringRead::Get)`.
 pub(super) const SET: [u8; 2] = [0, 0];
 const GET: [u8; 2] = [0, 0];
+/// Those of `Write::String(StringWrite::MSet)`.
+pub(super) const MSET: [u8; 2] = [0, 8];
 /// The fields of a SET without options, after its value.
 const NO_OPTIONS: [u8; 4] = [0; 4];
 /// The variant number of `EntryAction::Apply`.
@@ -211,12 +213,31 @@ impl Wire for EntryAction {
     fn put(&self, out: &mut Vec<u8>) {
         let EntryAction::Apply(write) = self else { return put_derived(self, out) };
         out.push(APPLY);
-        write.put(out);
+        let Write::String(StringWrite::MSet { pairs }) = write else { return write.put(out) };
+        out.extend_from_slice(&MSET);
+        (pairs.len() as u64).put(out);
+        for (key, value) in pairs {
+            key.put(out);
+            value.put(out);
+        }
     }
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<EntryAction> {
-        if input.skip([APPLY]) { input.take().map(EntryAction::Apply) } else { input.derived() }
+        if !input.skip([APPLY]) {
+            return input.derived();
+        }
+        if !input.skip(MSET) {
+            return input.take().map(EntryAction::Apply);
+        }
+        let count = input.take::<u64>()?;
+        // The count is only announced.
+        let mut pairs = Vec::with_capacity(count.min(16) as usize);
+        for _ in 0..count {
+            let (key, value) = (input.slice()?, input.slice()?);
+            pairs.push((input.share(key), input.share(value)));
+        }
+        Some(EntryAction::Apply(Write::String(StringWrite::MSet { pairs })))
     }
 }
 

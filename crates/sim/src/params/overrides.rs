@@ -62,7 +62,7 @@ pub enum Without {
 
 impl Without {
     /// All of them.
-    pub const ALL: [Without; 21] = [
+    pub const ALL: [Without; 22] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -84,6 +84,7 @@ impl Without {
         Without::FastPath(FastPath::SteadyReplication),
         Without::FastPath(FastPath::ShortPath),
         Without::FastPath(FastPath::DirectReads),
+        Without::FastPath(FastPath::MergedSets),
     ];
 
     pub(super) fn word(self) -> &'static str {
@@ -109,6 +110,7 @@ impl Without {
             Without::FastPath(FastPath::SteadyReplication) => "steady-replication",
             Without::FastPath(FastPath::ShortPath) => "short-path",
             Without::FastPath(FastPath::DirectReads) => "direct-reads",
+            Without::FastPath(FastPath::MergedSets) => "merged-sets",
         }
     }
 

@@ -73,6 +73,14 @@ pub(crate) fn apply(
         arbitration.keys.take(key);
         return (datatypes::apply_reporting(state, at, write, report), Dots::NONE);
     }
+    if let Write::String(StringWrite::MSet { pairs }) = write
+        && at >= state.last()
+    {
+        if !arbitration.keys.is_empty() {
+            pairs.iter().for_each(|(key, _)| drop(arbitration.keys.take(key)));
+        }
+        return (datatypes::apply_reporting(state, at, write, report), Dots::NONE);
+    }
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
     let result = match write {

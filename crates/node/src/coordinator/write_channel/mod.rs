@@ -21,10 +21,13 @@
 //! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
 //! until it and all earlier entries have a reply.
 
+mod merging;
+
 use crate::coordinator::open_returns::OpenReturns;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use merging::OpenMerge;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
@@ -79,6 +82,8 @@ struct Pending {
     session: Timestamp,
     deadline: Mono,
     series: Series,
+    /// Whether its write is sent with that of the next entry, and its number is skipped.
+    is_merged_into_next: bool,
     /// The nodes to which it was sent. Only a rejection by the local node removes one.
     sent_to: SmallVec<[NodeId; 2]>,
 }
@@ -86,7 +91,7 @@ struct Pending {
 impl Pending {
     fn is_answered(&self) -> bool {
         self.waiter.is_none()
-            && self.action == EntryAction::Nothing
+            && matches!(self.action, EntryAction::Nothing)
             && self.sent_to.first() == Some(&NodeId(0))
     }
 
@@ -118,6 +123,7 @@ pub struct WriteChannel {
     /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
     open_returns: OpenReturns,
+    open_merge: OpenMerge,
     pending: VecDeque<Pending>,
     pending_bytes: usize,
     /// How many entries at the front of `pending` were sent to the current target.
@@ -148,6 +154,7 @@ impl WriteChannel {
             acknowledged: 0,
             before_pending: 0,
             open_returns: OpenReturns::default(),
+            open_merge: OpenMerge::default(),
             pending: VecDeque::new(),
             pending_bytes: 0,
             sent: 0,
@@ -229,6 +236,7 @@ impl WriteChannel {
             session,
             deadline,
             series: Series::NONE,
+            is_merged_into_next: false,
             sent_to: SmallVec::new(),
         });
         Ok(number)
@@ -264,24 +272,32 @@ impl WriteChannel {
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
         let acknowledged = self.acknowledgement();
-        for pending in self.pending.iter_mut().skip(self.sent) {
+        self.open_merge.close();
+        for at in self.sent..self.pending.len() {
+            self.pending[at].sent_to.push(target);
+            let pending = &self.pending[at];
+            if pending.is_merged_into_next {
+                continue;
+            }
+            let (action, session, deadline) = match self.sent == at {
+                true => (pending.action.clone(), pending.session, pending.deadline),
+                false => self.merged(self.sent..at + 1),
+            };
             let position =
                 ChannelPosition { coordinator, incarnation, number: pending.number, previous, acknowledged };
-            previous = pending.number;
-            pending.sent_to.push(target);
-            let deadline_ms = u32::try_from((pending.deadline - now).as_millis()).unwrap_or(u32::MAX);
+            (previous, self.sent) = (pending.number, at + 1);
+            let deadline_ms = u32::try_from((deadline - now).as_millis()).unwrap_or(u32::MAX);
             let forward = ForwardedWrite {
                 position,
                 deadline_ms,
-                session: pending.session,
+                session,
                 client: pending.client.clone(),
-                action: pending.action.clone(),
+                action,
                 series: pending.series,
                 users_revision: outbox.users_revision(),
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
         }
-        self.sent = self.pending.len();
     }
 
     /// The number up to which the replicas may forget the replies.
@@ -304,6 +320,9 @@ impl WriteChannel {
         for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
             // The probe's rejection must not pass for that of the write.
             pending.sent_to.push(target);
+            if pending.is_merged_into_next {
+                continue;
+            }
             let number = pending.number;
             let forward = ForwardedWrite {
                 position: ChannelPosition {
@@ -434,23 +453,25 @@ impl WriteChannel {
     pub(crate) fn rejected(&mut self, number: u64, &Rejection { from, why, now, outbox }: &Rejection<'_>) {
         self.probe.start(now, self.timeout);
         let Some(at) = self.at(number) else { return };
-        let pending = &mut self.pending[at];
+        let first = self.first_sent_with(at);
         // Only a rejection by the local node is final. A forward to another node may have been
         // duplicated in transit, and the duplicate may still be accepted.
-        let once = pending.sent_to.iter().filter(|node| **node == from).count() == 1;
+        let once = self.pending[at].sent_to.iter().filter(|node| **node == from).count() == 1;
         if from == outbox.me() && once {
-            pending.sent_to.retain(|node| *node != from);
+            self.pending
+                .range_mut(first..=at)
+                .for_each(|pending| pending.sent_to.retain(|node| *node != from));
         }
         if self.target != Some(from) {
             return;
         }
         let first_unsent = match why {
             RejectReason::NotLeader { .. } => 0,
-            RejectReason::Busy | RejectReason::Behind => self.sent.min(at),
+            RejectReason::Busy | RejectReason::Behind => self.sent.min(first),
             RejectReason::Gap { after } => {
                 self.before_pending = after.min(self.acknowledged);
                 let from_here = self.pending.iter().position(|pending| pending.number > after).unwrap_or(0);
-                self.sent.min(from_here)
+                self.sent.min(self.first_sent_with(from_here))
             }
         };
         if first_unsent < self.sent {
@@ -535,7 +556,7 @@ impl WriteChannel {
             && pending.sent_to.is_empty()
             && self.pending.iter().skip(at).all(|later| later.sent_to.is_empty())
         {
-            self.pending.remove(at);
+            self.remove_unsent(at);
         }
         waiter
     }
@@ -558,9 +579,10 @@ impl WriteChannel {
     }
 
     fn at(&self, number: u64) -> Option<usize> {
-        // Replies almost always arrive in order.
-        if self.pending.front()?.number == number {
-            return Some(0);
+        // The numbers rarely have gaps.
+        let likely = number.wrapping_sub(self.pending.front()?.number) as usize;
+        if self.pending.get(likely).is_some_and(|pending| pending.number == number) {
+            return Some(likely);
         }
         let at = self.pending.partition_point(|pending| pending.number < number);
         self.pending.get(at).filter(|pending| pending.number == number).map(|_| at)
@@ -602,6 +624,7 @@ impl WriteChannel {
         assert!(self.before_pending <= self.acknowledged, "a write names an unacknowledged predecessor");
         assert!(self.sent <= self.pending.len(), "more writes are sent than pending");
         assert!(self.pending.len() <= MAX_WRITE_CHANNEL_WINDOW, "a write channel exceeds its window");
+        self.check_merges();
         let (mut previous, mut bytes, mut waiters) = (self.acknowledged, 0, 0);
         for pending in &self.pending {
             assert!(
