@@ -1,10 +1,13 @@
 //! A node is ready once it has caught up since its start, whatever the state of other shards.
 
 use crate::cluster::{Cluster, text};
+use metadata::{settings, state::Change};
 use node::core::Core;
-use proto::ids::ShardId;
+use node::io::Input;
+use proto::ids::{NodeId, ShardId};
 use proto::limits::MAX_LEADER_WAIT_MS;
 use proto::peer::{ConsensusKind, Message};
+use proto::reply::Reply;
 
 const RESTARTED: usize = 2;
 
@@ -113,4 +116,30 @@ fn shards_without_a_quorum_delay_readiness_only_by_the_wait_for_a_leader() {
     assert_eq!((restarted(&cluster).has_caught_up(), status.catching_up), (false, own(false)));
     cluster.pass(2_000);
     assert!(restarted(&cluster).has_caught_up() && !restarted(&cluster).is_ready());
+}
+
+#[test]
+fn a_voter_takes_a_causal_write_while_the_replica_of_its_region_catches_up() {
+    const SHOP: usize = RESTARTED;
+    let mut cluster = Cluster::new(3, 2).upgraded();
+    let regions = ["office", "office", "shop"].into_iter().zip(1..);
+    let regions = regions.map(|(name, node)| Change::Region { node: NodeId(node), region: name.to_owned() });
+    let settings = [("replicas", "2"), ("voter-regions", "office")];
+    for change in regions.chain(settings.map(|(name, value)| settings::change(name, value).expect(name))) {
+        cluster.inputs.push_back((0, Input::Change { change }));
+        cluster.pass(100);
+    }
+    let (group, shop) = (cluster.group_of("a"), NodeId(SHOP as u64 + 1));
+    assert_ne!(group, cluster.group_of("b"));
+    cluster.until("the shop has a replica without a vote", |cluster| {
+        let routing = restarted(cluster).routing();
+        routing.replicas(group).contains(&shop) && !routing.voters(group).contains(&shop)
+    });
+    cluster.pass(3_000);
+    lose_appends(&mut cluster, "a");
+    cluster.call(0, "SET a 1");
+    // The session is now ahead of the shop's replica of the other shard.
+    cluster.call(SHOP, "SET b 1");
+    assert_eq!(cluster.call(SHOP, "INCR@causal a"), Reply::Int(2));
+    assert_eq!(cluster.call(SHOP, "GET@causal a"), text("2"));
 }

@@ -155,7 +155,11 @@ impl PendingWeakWrites {
                     && (has_waited || asked.until - now <= DEADLINE_MARGIN)
                     && !waiting.contains(&place)
             };
-            let target = next_replica(replicas, entry.rejected_by, outbox);
+            // If one replica without a vote is catching up, the others may be too.
+            let voters = routing.voters(asked.group);
+            let learner = entry.rejected_by.filter(|node| replicas.contains(node) && !voters.contains(node));
+            let target = learner.and_then(|_| next_replica(voters, learner, outbox));
+            let target = target.or_else(|| next_replica(replicas, entry.rejected_by, outbox));
             let target = target.or_else(|| is_hint().then(|| outbox.me()));
             let is_understood =
                 matches!(asked.action, WeakAction::Command(_)) || routing.protocol() >= Versions::LIFETIMES;

@@ -44,6 +44,8 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a request waits for the cut, and at most half of its time. After that its coordinator
 /// would ask another replica.
 const CUT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long a write waits for a replica that does not vote, beyond a round trip to its leader.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
@@ -87,6 +89,7 @@ pub enum Weak {
 #[derive(Debug)]
 struct WaitingRequest {
     request: WeakRequest,
+    arrived: Mono,
     /// When it stops waiting for an expiry or for the cut, once it has begun to.
     wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
@@ -136,6 +139,16 @@ pub(super) struct Turn<'a> {
 }
 
 impl WaitingRequest {
+    /// Whether a replica outside the voter regions has had time to reach a session if it were
+    /// current. After an outage its shards catch up one after another, which can take minutes.
+    fn should_go_to_voter(&self, ctx: &TentativeContext<'_>, id: GroupId) -> bool {
+        let leader =
+            ctx.routing.group_leader(id).map(|(_, leader)| leader).filter(|it| ctx.outbox.may_hand_to(*it));
+        let distance = leader.and_then(|leader| ctx.outbox.round_trips().distance(leader));
+        !ctx.routing.voters(id).contains(&ctx.outbox.me())
+            && distance.is_some_and(|distance| ctx.now.mono - self.arrived >= CATCH_UP_TIMEOUT + distance)
+    }
+
     /// The time that an eventual write briefly waits for, if a batch has just locked its key. That
     /// batch may already be acknowledged, and would supersede a write that has not seen it.
     fn awaited_outcome(&mut self, ctx: &TentativeContext<'_>, id: GroupId) -> Option<Timestamp> {
@@ -192,6 +205,7 @@ impl Tentative {
             Some(shard) => {
                 shard.waiting.requests.push(WaitingRequest {
                     request,
+                    arrived: ctx.now.mono,
                     wait_ends: None,
                     awaited: None,
                     lock: None,
@@ -253,6 +267,10 @@ impl Tentative {
                     holds_causal_writes |= is_write;
                 }
                 Err(MissingDependency::Release) => {}
+                Err(MissingDependency::Time(_)) if is_write && waiting.should_go_to_voter(ctx, id) => {
+                    not_taken(ctx, id, &waiting.request, RejectReason::Busy);
+                    continue;
+                }
                 Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
                     wanted = wanted.max(at);
