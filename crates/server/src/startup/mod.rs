@@ -16,24 +16,19 @@ use crate::driver::Driver;
 use crate::driver::discovery::Discovery;
 use crate::driver::runtime::{RESP, Runtime};
 use crate::error::ServerError;
-use crate::faults::FaultView;
 use crate::frontends::resp::{
-    Buffers, ClientCaches, Latency, Listener, Port, Rates, RespFrontend, ScriptCache, Settings, Shared,
-    SlowLog, WithDiagnostics,
+    Buffers, Common, Listener, Port, RespFrontend, Settings, Shared, SlowLog, WithDiagnostics,
 };
 use crate::links::LocalIdentity;
 use crate::security::scripts::Audited;
-use crate::trace::Trace;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
 use node::core::Core;
-use node::core::inspect::info_stats::InfoStats;
 use proto::ids::{Incarnation, NodeId};
 use proto::level::Level;
 use std::mem::ManuallyDrop;
-use std::sync::Arc;
 use storage::identity::{self, Identity};
 use storage::metadata_copy;
 
@@ -268,30 +263,17 @@ fn with_frontends(
         core.run_scripts_with(Box::new(Audited { interpreter, security: runtime.security.clone() }));
     }
     let mut negotiator = std::mem::take(&mut runtime.negotiator);
-    let shared = || Shared {
+    let common = Common {
         security: runtime.security.clone(),
         sentinel: runtime.sentinel.clone(),
-        slow_log: slow_log.clone(),
-        buffers: buffers.clone(),
-        latency: Latency::default(),
-        command_stats: Default::default(),
-        client_caches: ClientCaches::default(),
-        settings: settings.clone(),
-        max_clients: runtime.max_clients,
         metrics: runtime.metrics.clone(),
+        slow_log,
+        buffers,
+        settings,
+        max_clients: runtime.max_clients,
         started: runtime.clock.mono(),
         run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
         listening: runtime.resp_address,
-        counts: Default::default(),
-        counts_before: Default::default(),
-        rates: Rates::default(),
-        figures_before: InfoStats::default(),
-        faults: Arc::new(FaultView::default()),
-        scripts: ScriptCache::default(),
-        trace: Trace::default(),
-        backups: Default::default(),
-        core_inputs: Vec::new(),
-        pause: Default::default(),
     };
     let mut listeners = vec![Listener { listener, port: Port::default() }];
     listeners.append(&mut runtime.more_listeners);
@@ -303,7 +285,7 @@ fn with_frontends(
             runtime.poll.registry(),
             &core,
             runtime.open.clone(),
-            shared(),
+            Shared::new(common.clone()),
         )?;
         Ok((core, front))
     };

@@ -12,7 +12,7 @@ use super::commands::{
 use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::{Pending, ReplyTransform};
 use super::connection::rejected::Setting;
-use super::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
+use super::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode};
 use super::connection::{rejected, replies};
 use super::state::context::Context;
 use super::{RespFrontend, STOPPING, admission, class_of, row_number};
@@ -41,14 +41,18 @@ impl RespFrontend {
         others: &mut [Sibling<'_>],
         now: Now,
     ) {
-        if connection.users_generation != self.shared.security.users.generation() {
+        if connection.session().users_generation != self.shared.security.users.generation() {
             self.reauthorize(connection, core, now);
         }
-        if connection.is_closing && connection.session.account.is_none() {
+        if connection.is_closing() && connection.session().account.is_none() {
             return;
         }
-        if let Some(exec) = connection.session.transaction.deferred.take() {
+        if let Some(exec) = connection.session_mut().transaction.deferred.take() {
             return self.continue_exec(connection, exec, core, others, now);
+        }
+        if connection.is_between_sessions() {
+            core.step(now, Input::ConnectionClosed { connection: connection.id() });
+            connection.session_dropped();
         }
         let row = resolve(&head.argv);
         if let Ok(Row {
@@ -65,132 +69,121 @@ impl RespFrontend {
             return self.hold_paused(connection, head);
         }
         if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
-            (connection.head, connection.is_parked) = (Some(head), true);
-            return self.parked.push((super::index_of(connection.id), connection.id));
-        }
-        if std::mem::take(&mut connection.wants_new_session) {
-            // RESET preceded this command, and all earlier commands have completed, so the core may
-            // drop the session.
-            core.step(now, Input::ConnectionClosed { connection: connection.id });
+            connection.put_back(head);
+            connection.park();
+            return self.parked.push((super::index_of(connection.id()), connection.id()));
         }
         self.shared.counts.commands_processed += 1;
-        connection.last_command = now.mono;
-        let version = connection.session.version;
-        let skipped = connection.session.replies == ReplyMode::SkipNext;
-        if skipped {
-            connection.session.replies = ReplyMode::On;
+        let is_skipped = connection.session().replies == ReplyMode::SkipNext;
+        if is_skipped {
+            connection.session_mut().replies = ReplyMode::On;
         }
-        let is_silent = |connection: &Connection| skipped || connection.session.replies == ReplyMode::Off;
-        if self.drains_until.is_some() {
-            if !is_silent(connection) {
-                connection.reply(Reply::error(STOPPING), version, now.mono);
-            }
-            connection.is_closing = !connection.has_commands();
-            return;
-        }
-        if rejected::is_http(&head.argv) {
-            return self.reject_http(connection, now.mono);
-        }
+        let is_silent =
+            |connection: &Connection| is_skipped || connection.session().replies == ReplyMode::Off;
         let setting = Setting::of(&head.argv);
-        let mut is_forced = false;
-        let reply = match row {
-            Err(rejection) => {
-                if let Some(row) = lookup(&head.argv[0]).filter(|row| row.subcommands().is_empty()) {
-                    self.shared.command_stats.rejected(row_number(row));
-                }
-                if head.argv[0].eq_ignore_ascii_case(b"EXEC") {
-                    connection.session.transaction = Default::default();
-                    Some(exec_aborted(Reply::error("wrong number of arguments for 'exec' command")))
-                } else {
-                    connection.session.transaction.abort();
-                    standalone::rejection_of_unsupported(connection.port, &head.argv).or(Some(rejection))
-                }
+        let dispatch = match row {
+            _ if self.drains_until.is_some() && connection.has_commands() => {
+                Dispatch::Reply(Reply::error(STOPPING))
             }
+            _ if self.drains_until.is_some() => Dispatch::ReplyAndClose(Reply::error(STOPPING)),
+            Err(_) if rejected::is_http(&head.argv) => return self.reject_http(connection, now.mono),
+            Err(rejection) => Dispatch::Reply(self.reject_unresolved(connection, &head.argv, rejection)),
             Ok(row) => {
-                let meta = CommandMeta {
-                    row: row_number(row),
-                    bytes: head.bytes,
-                    arrived: head.arrived,
-                    is_silent: is_silent(connection),
-                };
-                connection.last_row = meta.row;
-                if let Some(denied) = self.authorize(connection, row, &head.argv, now) {
-                    self.shared.command_stats.rejected(meta.row);
-                    Some(denied)
-                } else if let Some(rejection) = connection.session.rejections.command(row, connection.taken) {
-                    self.shared.command_stats.rejected(meta.row);
-                    connection.session.transaction.abort();
-                    Some(rejection)
-                } else {
-                    let line = self.monitor_line(connection, row, &head.argv);
-                    // Other commands of the frontend are too short to be worth a clock reading.
-                    let began = matches!(row.family, Family::Server(ServerCommand::Debug)).then(Instant::now);
-                    let words =
-                        (began.is_some() || self.shared.slow_log.keeps_all()).then(|| head.argv.clone());
-                    let queued = connection.session.transaction.next_line(row, &head.argv);
-                    let is_audited = self.shared.security.audit.is_on();
-                    let audited = is_audited.then(|| Audited::of(connection, row, &head.argv)).flatten();
-                    let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
-                    let took = began
-                        .map(|began| began.elapsed())
-                        .inspect(|took| self.shared.latency.record(*took))
-                        .unwrap_or_default();
-                    if let Some(line) = queued {
-                        connection.session.transaction.keep_line(line);
-                    }
-                    if let Some(audited) = audited {
-                        self.audit_dispatched(connection, audited, &dispatch);
-                    }
-                    // A command that was put back will be executed again.
-                    if skipped && connection.head.is_some() {
-                        connection.session.replies = ReplyMode::SkipNext;
-                    }
-                    if let Some(line) = line.filter(|_| connection.head.is_none()) {
-                        self.send_to_monitors(line, core, now);
-                    }
-                    if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
-                        self.shared.slow_log.record(connection, row, &words, took);
-                    }
-                    // A command that the core runs is counted when it completes.
-                    let has_failed = match &dispatch {
-                        Dispatch::Reply(reply)
-                        | Dispatch::ForcedReply(reply)
-                        | Dispatch::ReplyAndClose(reply) => Some(reply.is_error()),
-                        Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(false),
-                    };
-                    if matches!(dispatch, Dispatch::Reply(Reply::Simple("QUEUED"))) {
-                        self.shared.command_stats.queued(meta.row);
-                    } else if let Some(has_failed) = has_failed {
-                        self.shared.command_stats.executed(meta.row, took, has_failed);
-                    }
-                    match dispatch {
-                        Dispatch::Reply(reply) => Some(reply),
-                        Dispatch::ForcedReply(reply) => {
-                            is_forced = true;
-                            Some(reply)
-                        }
-                        Dispatch::NoReply => None,
-                        Dispatch::ReplyAndClose(reply) => {
-                            connection.is_closing = true;
-                            Some(reply)
-                        }
-                    }
-                }
+                let (row, is_silent) = (row_number(row), is_silent(connection));
+                let meta = CommandMeta { row, bytes: head.bytes, arrived: head.arrived, is_silent };
+                self.call(connection, head, meta, core, others, now)
             }
         };
-        if let Some(reply) = reply {
-            let sends_reply = is_forced || !is_silent(connection);
+        // A command that was put back will be executed again.
+        if is_skipped && connection.head().is_some() {
+            connection.session_mut().replies = ReplyMode::SkipNext;
+        }
+        let sends_reply = matches!(dispatch, Dispatch::ForcedReply(_)) || !is_silent(connection);
+        if matches!(dispatch, Dispatch::ReplyAndClose(_)) {
+            connection.close();
+        }
+        if let Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) =
+            dispatch
+        {
             if let Some(setting) = setting {
-                connection.session.rejections.setting(setting, reply.is_error(), sends_reply);
+                connection.session_mut().rejections.setting(setting, reply.is_error(), sends_reply);
             }
             if sends_reply {
-                // HELLO's reply uses the protocol version that it selected.
-                connection.reply(reply, connection.session.version, now.mono);
+                connection.reply(reply, now.mono);
             }
         }
-        if connection.users_generation == 0 {
+        if connection.session().users_generation == 0 {
             self.reauthorize(connection, core, now);
         }
+    }
+
+    /// The error for an unknown command, or for one with a wrong number of arguments.
+    #[cold]
+    fn reject_unresolved(&mut self, connection: &mut Connection, argv: &[Bytes], rejection: Reply) -> Reply {
+        if let Some(row) = lookup(&argv[0]).filter(|row| row.subcommands().is_empty()) {
+            self.shared.command_stats.rejected(row_number(row));
+        }
+        if argv[0].eq_ignore_ascii_case(b"EXEC") {
+            connection.session_mut().transaction = Default::default();
+            return exec_aborted(Reply::error("wrong number of arguments for 'exec' command"));
+        }
+        connection.session_mut().transaction.abort();
+        standalone::rejection_of_unsupported(connection.peer().port, argv).unwrap_or(rejection)
+    }
+
+    /// Checks a command, dispatches it, and records what has become of it.
+    fn call(
+        &mut self,
+        connection: &mut Connection,
+        head: ParsedCommand,
+        meta: CommandMeta,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let (row, unmet) = (&table()[meta.row], connection.begin_command(meta.row, now.mono));
+        if let Some(rejection) = self.authorize(connection, row, &head.argv, now).or(unmet) {
+            self.shared.command_stats.rejected(meta.row);
+            connection.session_mut().transaction.abort();
+            return Dispatch::Reply(rejection);
+        }
+        let line = self.monitor_line(connection, row, &head.argv);
+        // Other commands of the frontend are too short to be worth a clock reading.
+        let began = matches!(row.family, Family::Server(ServerCommand::Debug)).then(Instant::now);
+        let words = (began.is_some() || self.shared.slow_log.keeps_all()).then(|| head.argv.clone());
+        let queued = connection.session().transaction.next_line(row, &head.argv);
+        let is_audited = self.shared.security.audit.is_on();
+        let audited = is_audited.then(|| Audited::of(connection, row, &head.argv)).flatten();
+        let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
+        let took = began
+            .map(|began| began.elapsed())
+            .inspect(|took| self.shared.latency.record(*took))
+            .unwrap_or_default();
+        if let Some(line) = queued {
+            connection.session_mut().transaction.keep_line(line);
+        }
+        if let Some(audited) = audited {
+            self.audit_dispatched(connection, audited, &dispatch);
+        }
+        if let Some(line) = line.filter(|_| connection.head().is_none()) {
+            self.send_to_monitors(line, core, now);
+        }
+        if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
+            self.shared.slow_log.record(connection, row, &words, took);
+        }
+        // A command that the core runs is counted when it completes.
+        let has_failed = match &dispatch {
+            Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => {
+                Some(reply.is_error())
+            }
+            Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(false),
+        };
+        if matches!(dispatch, Dispatch::Reply(Reply::Simple("QUEUED"))) {
+            self.shared.command_stats.queued(meta.row);
+        } else if let Some(has_failed) = has_failed {
+            self.shared.command_stats.executed(meta.row, took, has_failed);
+        }
+        dispatch
     }
 
     fn dispatch_command(
@@ -203,34 +196,34 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let row = &table()[meta.row];
-        if let Some(rejection) = connection.rejection.take() {
+        if let Some(Progress::Rejected(rejection)) = head.progress.as_deref() {
             // EXEC must not apply the other commands without this one.
-            connection.session.transaction.abort();
-            return Dispatch::Reply(rejection);
+            connection.session_mut().transaction.abort();
+            return Dispatch::Reply(rejection.clone());
         }
         // WITH is not allowed in a transaction, so its script is not looked up.
         let is_wrapper_in_multi =
-            matches!(row.family, Family::Wrapper) && connection.session.transaction.is_open();
+            matches!(row.family, Family::Wrapper) && connection.session().transaction.is_open();
         if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
             return match pubsub::restriction_error(connection, row) {
                 Some(rejection) => Dispatch::Reply(rejection),
                 None => self.call_stored(connection, head, call, meta, core, now),
             };
         }
-        if let Some(rejection) = standalone::rejection(connection.port, row) {
-            return Dispatch::Reply(match connection.session.transaction.is_open() {
+        if let Some(rejection) = standalone::rejection(connection.peer().port, row) {
+            return Dispatch::Reply(match connection.session().transaction.is_open() {
                 true => connection.queue_known(rejection),
                 false => pubsub::restriction_error(connection, row).unwrap_or(rejection),
             });
         }
-        if connection.session.transaction.must_queue(row) {
+        if connection.session().transaction.must_queue(row) {
             return Dispatch::Reply(connection.queue(row, &head.argv));
         }
         let argv = &head.argv[..];
         if let Some(rejection) = pubsub::restriction_error(connection, row) {
             return Dispatch::Reply(rejection);
         }
-        connection.usage.record_command(row);
+        connection.usage_mut().record_command(row);
         match row.family {
             Family::Wrapper if let Some(words) = with_multi::queued_words(argv) => {
                 let dispatch = self.with_multi(connection, (argv, words), meta, core, now);
@@ -255,10 +248,10 @@ impl RespFrontend {
                 subscribed.map_or_else(Dispatch::Reply, |replies| connection.reply_all(replies, now))
             }
             Family::Server(ServerCommand::QuartetFault) => {
-                self.fault(connection, argv, meta, now).map_or(Dispatch::NoReply, Dispatch::Reply)
+                self.fault(connection, argv, meta).map_or(Dispatch::NoReply, Dispatch::Reply)
             }
             Family::Server(ServerCommand::QuartetDoctor | ServerCommand::QuartetRelay) => {
-                self.submit_admin(connection, argv, meta, now)
+                self.submit_admin(connection, argv, meta)
             }
             Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
                 self.set_cluster_settings(connection, argv, meta, core, now)
@@ -307,14 +300,14 @@ impl RespFrontend {
                 return Dispatch::Reply(Reply::OK);
             }
             Family::Connection(ConnectionCommand::Reset) => {
-                self.stop_tracking(connection.id);
+                self.stop_tracking(connection.id());
                 pubsub::unsubscribe_all(connection, core, now);
             }
             _ => {}
         }
         let mut context = Context {
             now,
-            port: connection.port,
+            port: connection.peer().port,
             core,
             connections: &self.connections,
             siblings: others,
@@ -336,7 +329,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let mut parsed = match parse_request_in(connection.session.database, argv) {
+        let mut parsed = match parse_request_in(connection.session().database, argv) {
             Ok(parsed) => parsed,
             Err(rejection) => {
                 self.count(meta.row, OutcomeClass::Error, Duration::ZERO);
@@ -348,7 +341,7 @@ impl RespFrontend {
             parsed.request.command = Command::Changes(watch);
         }
         let awaited = match &parsed.request.command {
-            Command::Watch { .. } if connection.session.transaction.is_open() => {
+            Command::Watch { .. } if connection.session().transaction.is_open() => {
                 return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
             }
             Command::Watch { keys } => {
@@ -360,7 +353,7 @@ impl RespFrontend {
                     now,
                 ) {
                     Ok(request) => {
-                        connection.awaited = Some((request, Awaited::Versions { keys: keys.clone() }));
+                        connection.await_reply(request, Awaited::Versions { keys: keys.clone() });
                         Dispatch::NoReply
                     }
                     Err(rejection) => Dispatch::Reply(rejection),
@@ -368,8 +361,8 @@ impl RespFrontend {
             }
             // Later commands do not start until it completes.
             Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
-            Command::Blocking(_) => Some(Awaited::Element),
-            Command::Changes(watch) => Some(if watch.blocks() { Awaited::Element } else { Awaited::Attempt }),
+            Command::Changes(watch) if !watch.blocks() => Some(Awaited::Attempt),
+            Command::Blocking(_) | Command::Changes(_) => Some(Awaited::Element(Default::default())),
             Command::SessionResume { .. } => Some(Awaited::Session { sends_reply: !meta.is_silent }),
             Command::Script(script) => {
                 if self.keep_script(&script.source) && !table()[meta.row].calls_stored_script() {
@@ -379,8 +372,7 @@ impl RespFrontend {
             }
             _ => None,
         };
-        connection.usage.record(&parsed.request, now.mono);
-        connection.session.consistency.fill(&mut parsed.request);
+        connection.fill(&mut parsed.request, now.mono);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];
         let transform = match parsed.request.command {
@@ -389,7 +381,9 @@ impl RespFrontend {
         };
         match self.submit(connection, parsed, meta, transform, core, now) {
             Ok(request) => {
-                connection.awaited = awaited.map(|awaited| (request, awaited));
+                if let Some(awaited) = awaited {
+                    connection.await_reply(request, awaited);
+                }
                 Dispatch::NoReply
             }
             Err(rejection) => Dispatch::Reply(rejection),
@@ -420,10 +414,10 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        if connection.session.transaction.is_open() {
+        if connection.session().transaction.is_open() {
             let queued = planned
                 .map_or_else(Queued::Known, |(command, transform)| Queued::Translated(command, transform));
-            return Dispatch::Reply(connection.session.transaction.queue(queued, argv));
+            return Dispatch::Reply(connection.session_mut().transaction.queue(queued, argv));
         }
         let submitted = planned.and_then(|(command, transform)| {
             let parsed = ParsedRequest { request: Request::new(command), meta: Meta::Off };
@@ -442,17 +436,17 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
-        if let Some(account) = &connection.session.account {
+        if let Some(account) = &connection.session().account {
             account.sign(&mut parsed.request);
         }
         parsed.request.command.revise(core.routing().protocol());
-        parsed.request.orders_writes = connection.port.standalone.is_some();
+        parsed.request.orders_writes = connection.peer().port.standalone.is_some();
         parsed.request.touches = match table()[meta.row].name {
             "touch" => true,
             "exists" => false,
-            _ => !connection.session.is_no_touch,
+            _ => !connection.session().is_no_touch,
         };
-        let shape = Connection::shape(parsed.meta, parsed.request.level_chosen);
+        let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
         let waited = connection.waited(meta.arrived, now.mono);
         match admission::after_waiting(parsed.request.deadline_ms, waited) {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
@@ -462,41 +456,38 @@ impl RespFrontend {
                 return Err(replies::error_reply(&failure, shape.level_chosen));
             }
         }
-        let version = connection.session.version;
+        let version = connection.session().version;
         let mut pending = Pending::new(version, shape, meta.row, meta.bytes, meta.arrived);
         (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
         pending.has_small_reply = parsed.request.command.has_small_reply();
         pending.level = parsed.request.ladder.strongest();
-        let request = connection.pipeline.push(pending);
+        let request = connection.pipeline_mut().push(pending);
         if !self.shared.client_caches.is_empty() {
             parsed.request.lists_reads =
-                self.shared.client_caches.submitted(connection.id, request, &parsed.request.command);
+                self.shared.client_caches.submitted(connection.id(), request, &parsed.request.command);
         }
-        core.step(now, Input::Request { connection: connection.id, request, body: parsed.request });
+        core.step(now, Input::Request { connection: connection.id(), request, body: parsed.request });
         Ok(request)
     }
 }
 
 impl Connection {
-    /// Keeps the arguments of the command just started for the slow log, or, if it blocks, for a
-    /// later check of its permissions.
+    /// Keeps the arguments of the command just dispatched, if it is in flight.
     pub(super) fn keep_arguments(&mut self, words: Vec<Bytes>, dispatch: &Dispatch) {
-        match dispatch {
-            Dispatch::NoReply if self.is_blocked() => self.blocking_command = Some(words),
-            Dispatch::NoReply => self.pipeline.keep_arguments(words),
-            _ => {}
+        if matches!(dispatch, Dispatch::NoReply) {
+            self.keep_submitted(words);
         }
     }
 
     /// Sends several replies to one command.
     pub(super) fn reply_all(&mut self, replies: Vec<Reply>, now: Now) -> Dispatch {
-        replies.into_iter().for_each(|reply| self.reply(reply, self.session.version, now.mono));
+        replies.into_iter().for_each(|reply| self.reply(reply, now.mono));
         Dispatch::NoReply
     }
 
     /// Queues a command for EXEC.
     pub(super) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
-        let transaction = &mut self.session.transaction;
+        let transaction = &mut self.session_mut().transaction;
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
                 Ok(ParsedRequest { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
@@ -517,6 +508,6 @@ impl Connection {
 
     /// Queues a reply that is already known for EXEC.
     pub(super) fn queue_known(&mut self, reply: Reply) -> Reply {
-        self.session.transaction.queue(Queued::Known(reply), &[])
+        self.session_mut().transaction.queue(Queued::Known(reply), &[])
     }
 }

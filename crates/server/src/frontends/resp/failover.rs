@@ -75,28 +75,28 @@ pub(super) struct Failover {
 
 impl Failover {
     fn must_close(&self, connection: &Connection, now: Mono) -> bool {
-        let is_advertised = match connection.port.standalone {
+        let is_advertised = match connection.peer().port.standalone {
             Some(_) => true,
             None => {
-                connection.port.consistency.ladder.is_none()
-                    && self.last_master.is_some_and(|last| connection.opened <= last + STALE_MASTER)
+                connection.peer().port.consistency.ladder.is_none()
+                    && self.last_master.is_some_and(|last| connection.opened() <= last + STALE_MASTER)
             }
         };
-        let steps = connection.session.consistency.ladder.iter().flat_map(|ladder| ladder.steps());
+        let steps = connection.session().consistency.ladder.iter().flat_map(|ladder| ladder.steps());
         let is_weaker = steps.into_iter().any(|step| step.level < Level::Linearizable);
-        let is_old = self.isolated_since.is_some_and(|since| connection.opened < since);
-        let is_due = match connection.usage {
-            Usage::Unused => is_old && now - connection.opened >= FIRST_REQUEST,
+        let is_old = self.isolated_since.is_some_and(|since| connection.opened() < since);
+        let is_due = match connection.usage() {
+            Usage::Unused => is_old && now - connection.opened() >= FIRST_REQUEST,
             Usage::Plain(since) => is_old || now - since >= FIRST_COMMANDS,
             Usage::Named => false,
         };
-        is_advertised && is_due && !is_weaker && !connection.is_closing && !follows_master(connection)
+        is_advertised && is_due && !is_weaker && !connection.is_closing() && !follows_master(connection)
     }
 }
 
 /// Whether a connection waits for a sentinel's message that the master has changed.
 fn follows_master(connection: &Connection) -> bool {
-    connection.session.subscriptions.iter().any(|subscription| subscription.name() == "+switch-master")
+    connection.session().subscriptions.iter().any(|subscription| subscription.name() == "+switch-master")
 }
 
 impl RespFrontend {
@@ -121,8 +121,8 @@ impl RespFrontend {
         self.failover.isolated_since.get_or_insert(now.mono);
         for at in 0..self.connections.len() {
             let closing = self.connections[at].take_if(|connection| {
-                if !connection.session.subscriptions.is_empty() {
-                    connection.usage.begin(now.mono);
+                if !connection.session().subscriptions.is_empty() {
+                    connection.usage_mut().begin(now.mono);
                 }
                 self.failover.must_close(connection, now.mono)
             });

@@ -3,7 +3,7 @@
 //!
 //! * `admission`: accepts clients, and schedules which connection may start a command.
 //! * `access`: logins, permissions and audit records.
-//! * `connection`: one client's socket, buffers, session and commands in flight.
+//! * `connection`: one client's state, buffers, session and commands in flight.
 //! * `execution`: dispatches one command.
 //! * `failover`: sends plain clients away from a node without the majority.
 //! * `commands`: the commands that the frontend handles or translates itself.
@@ -27,6 +27,8 @@ mod execution;
 mod failover;
 mod siblings;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use admission::early_clients::EarlyClients;
 pub(crate) use admission::listeners::{Listener, Port};
@@ -39,10 +41,7 @@ pub(crate) use commands::sentinel::{MasterWatch, Sentinel};
 pub(crate) use connection::buffers::Buffers;
 pub(crate) use connection::replies::{class_of, error_reply};
 pub(crate) use siblings::{Sibling, SiblingMessage};
-pub(crate) use state::client_cache::ClientCaches;
-pub(crate) use state::context::Shared;
-pub(crate) use state::latency::Latency;
-pub(crate) use state::rates::Rates;
+pub(crate) use state::context::{Common, Shared};
 pub(crate) use state::script_diagnostics::WithDiagnostics;
 pub(crate) use state::settings::Settings;
 pub(crate) use state::slow_log::SlowLog;
@@ -52,14 +51,16 @@ use crate::os::readiness::Readiness;
 use crate::security::audit::Record;
 use crate::trace::Trace;
 use admission::Admission;
-use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};
+use admission::accept::MAX_LINGERING;
 use admission::listeners::Listeners;
 use commands::cluster_settings::PendingSetting;
 use commands::user_changes::PendingUserChange;
 use connection::broadcast::Broadcasts;
 use connection::corking::Corks;
 use connection::pipeline::Popped;
-use connection::{Connection, ConnectionEnd, ReplyMode, SMALL_BYTES};
+use connection::timeouts::Timeout;
+use connection::transport::Transport;
+use connection::{Connection, ConnectionEnd, Queue, SMALL_BYTES, Share};
 use mio::Registry;
 use node::core::Core;
 use node::io::Input;
@@ -75,7 +76,6 @@ use proto::limits::{
 };
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
-use proto::resp::ProtocolError;
 use proto::time::{Mono, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -87,14 +87,6 @@ use std::time::Duration;
 /// connections ever accepted.
 const INDEX_BITS: u32 = 14;
 const _: () = assert!(MAX_CONNECTIONS + MAX_LINGERING < (1 << INDEX_BITS) - 1);
-/// While the node's request budget is exhausted, a connection is closed if a large command stays
-/// incomplete for this long.
-const PARTIAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// A client that reads no reply bytes for this long is closed.
-const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// The same for a client that keeps sending while it is at its limit of unread replies.
-const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping node still replies to new commands, with `STOPPING`.
 const DRAIN_GRACE: Duration = Duration::from_millis(200);
 const STOPPING: &str = "TRYAGAIN this node is stopping; nothing was applied; retry on another node";
@@ -126,6 +118,8 @@ pub(crate) struct RespFrontend {
     first_token: usize,
     first_connection_token: usize,
     connections: Vec<Option<Box<Connection>>>,
+    /// The transport of the connection with the same index.
+    transports: Vec<Option<Box<dyn Transport>>>,
     free: Vec<usize>,
     accepted_count: u64,
     /// Connections that had nothing in flight and may have input.
@@ -199,6 +193,7 @@ impl RespFrontend {
             negotiator,
             first_token,
             connections: Vec::new(),
+            transports: Vec::new(),
             free: Vec::new(),
             accepted_count: 0,
             idle_queue: VecDeque::new(),
@@ -251,20 +246,16 @@ impl RespFrontend {
             return self.listeners.ready(token - self.first_token);
         };
         if let Some(Some(connection)) = self.connections.get_mut(at) {
-            connection.is_readable |= readiness.is_readable;
-            connection.is_hung_up |= readiness.is_hung_up;
-            if readiness.is_read_closed && !std::mem::replace(&mut connection.is_read_closed, true) {
+            if connection.note_readiness(readiness) {
                 // Sent now, because a wake-up for the connection may arrive before its turn.
-                self.shared.core_inputs.push(Input::StopWaiting { connection: connection.id });
+                self.shared.core_inputs.push(Input::StopWaiting { connection: connection.id() });
             }
-            if readiness.is_readable && !connection.is_queued {
-                connection.is_queued = true;
+            if readiness.is_readable && connection.enter(Queue::Turn) {
                 // Clients that do not pipeline have priority.
                 let list = if connection.is_idle() { &mut self.idle_queue } else { &mut self.ready_queue };
-                list.push_back((at, connection.id));
+                list.push_back((at, connection.id()));
             }
-            if readiness.is_writable && !connection.out.is_empty() && !connection.is_dirty {
-                connection.is_dirty = true;
+            if readiness.is_writable && connection.has_output() && connection.enter(Queue::Flush) {
                 self.dirty.push(at);
             }
         }
@@ -297,7 +288,7 @@ impl RespFrontend {
         }
         let at = index_of(connection);
         let Some(Some(found)) = self.connections.get_mut(at) else { return };
-        if found.id != connection {
+        if found.id() != connection {
             return;
         }
         if let Outcome::Done { reply: Reply::Error(error), .. } = &outcome {
@@ -309,8 +300,7 @@ impl RespFrontend {
         }
         let aborted = found.aborted_exec(request, &outcome);
         let outcome = found.arrived(request, outcome, &mut self.shared.scripts);
-        if found.pipeline.complete(request, outcome, achieved, now) && !found.is_dirty {
-            found.is_dirty = true;
+        if found.complete(request, outcome, achieved, now) && found.enter(Queue::Flush) {
             self.dirty.push(at);
         }
         if let Some(exec) = aborted
@@ -332,7 +322,7 @@ impl RespFrontend {
         let mut dirty = std::mem::take(&mut self.dirty);
         for at in dirty.drain(..) {
             let Some(mut connection) = self.connections[at].take() else { continue };
-            connection.is_dirty = false;
+            connection.leave(Queue::Flush);
             self.write(&mut connection, now);
             self.settle(at, connection, Ok(()), core, now);
         }
@@ -363,7 +353,7 @@ impl RespFrontend {
         }
         for at in 0..self.connections.len() {
             if let Some(mut connection) = self.connections[at].take() {
-                connection.is_closing = true;
+                connection.close();
                 self.settle(at, connection, Ok(()), core, now);
             }
         }
@@ -374,28 +364,7 @@ impl RespFrontend {
         self.connections
             .iter()
             .flatten()
-            .all(|connection| connection.lingering_since.is_some() && !connection.is_readable)
-    }
-
-    /// Replies to malformed or oversized input.
-    fn reject_input(connection: &mut Connection, error: &ProtocolError, now: Now) {
-        let is_silent = match error {
-            ProtocolError::Broken(_) => {
-                connection.is_closing = true;
-                false
-            }
-            ProtocolError::TooLong(_) => match connection.session.replies {
-                ReplyMode::On => false,
-                ReplyMode::Off => true,
-                ReplyMode::SkipNext => {
-                    connection.session.replies = ReplyMode::On;
-                    true
-                }
-            },
-        };
-        if !is_silent {
-            connection.reply(error.reply(), connection.session.version, now.mono);
-        }
+            .all(|connection| connection.lingering_since().is_some() && !connection.is_readable())
     }
 
     fn count(&mut self, number: usize, class: OutcomeClass, took: Duration) {
@@ -419,7 +388,7 @@ impl RespFrontend {
 
     /// Moves the next reply into the connection's buffer. Returns false if it is not ready.
     fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
-        let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
+        let Some(left) = connection.buffer_reply() else { return false };
         match left {
             Popped::Answered { row, words, started, begun, answered, class, level, served_by, failure } => {
                 let took = now.mono - started;
@@ -452,27 +421,15 @@ impl RespFrontend {
     }
 
     fn write(&mut self, connection: &mut Connection, now: Now) {
-        if std::mem::take(&mut connection.pipeline.is_served) {
-            connection.served = now.mono;
-        }
         self.buffer_untracked_replies(connection, now);
-        if !connection.out.errors.is_empty() {
-            self.shared.counts.error_replies +=
-                self.shared.command_stats.errors.collect(&mut connection.out.errors);
-        }
-        if self.corks.holds(connection, now.mono) || self.shared.client_caches.awaits_redirect(connection.id)
+        self.shared.counts.error_replies += connection.report_errors(&mut self.shared.command_stats.errors);
+        let Some(transport) = &mut self.transports[index_of(connection.id())] else { return };
+        if self.corks.holds(connection, now.mono)
+            || self.shared.client_caches.awaits_redirect(connection.id())
         {
             return;
         }
-        // Sampled before the replies are written: the client may send more as soon as it has them.
-        let received = connection.session.rejections.is_unsent().then(|| connection.received());
-        let n = connection.write(now.mono);
-        if let Some(received) = received
-            && connection.pipeline.is_empty()
-            && connection.out.is_empty()
-        {
-            connection.session.rejections.sent(received);
-        }
+        let n = connection.write(&mut **transport, now.mono);
         self.shared.counts.output_bytes += n as u64;
         self.tally.output_bytes += n as u64;
     }
@@ -486,52 +443,62 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) {
-        let is_over = result.is_err() || connection.is_finished() && !connection.begin_linger(now.mono);
-        let held = if is_over {
-            (0, 0, 0)
-        } else {
-            (connection.request_bytes(), connection.own_reply_bytes(), connection.pipeline.in_flight)
-        };
-        self.shared.buffers.requests.count(held.0, connection.accounted.0);
-        self.shared.buffers.replies.count(held.1, connection.accounted.1);
-        self.admission.count(held.2, connection.accounted.2);
-        connection.accounted = held;
-        connection.unread_allowance = self.unread_allowance();
-        let is_large = held.0 > SMALL_BYTES;
-        if self.privileged == Some(at) && !is_large {
-            self.privileged = None;
+        let transport = self.transports[at].as_deref_mut();
+        if result.is_err() || transport.is_some_and(|transport| connection.finish(transport, now.mono)) {
+            return self.remove(at, *connection, core, now);
         }
-        if is_over {
-            self.free.push(at);
-            self.open.fetch_sub(1, Ordering::Relaxed);
-            self.shared.metrics.connected_clients.dec();
-            self.shared.metrics.security.plaintext_clients.dec_by(connection.socket.tls().is_none().into());
-            self.audit_closed(connection.id);
-            self.stop_tracking(connection.id);
-            core.step(now, Input::ConnectionClosed { connection: connection.id });
-            return;
+        self.account(connection.recount());
+        connection.end_turn(self.unread_allowance(), now.mono);
+        let is_large = connection.accounted().request_bytes > SMALL_BYTES;
+        self.privileged.take_if(|privileged| *privileged == at && !is_large);
+        if connection.must_stop_waiting() {
+            core.step(now, Input::StopWaiting { connection: connection.id() });
         }
-        Self::stop_waits(&connection, core, now);
-        let waits_for_budget = is_large
-            && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
-            && self.privileged.is_some_and(|other| other != at);
-        let may_begin =
-            connection.has_commands() && (!connection.awaits_admission || connection.pipeline.in_flight == 0);
-        connection.update_stalled(now.mono);
-        let may_read = match connection.lingering_since {
-            Some(_) => connection.is_readable,
+        let waits_for_budget =
+            is_large && self.are_requests_full() && self.privileged.is_some_and(|other| other != at);
+        let may_begin = connection.has_commands()
+            && (!connection.is_in(Queue::Admission) || connection.pipeline().in_flight == 0);
+        let may_read = match connection.lingering_since() {
+            Some(_) => connection.is_readable(),
             None => self.should_read(&connection) && !waits_for_budget,
         };
-        if (may_begin || may_read) && !connection.is_queued {
-            connection.is_queued = true;
-            self.ready_queue.push_back((at, connection.id));
+        if (may_begin || may_read) && connection.enter(Queue::Turn) {
+            self.ready_queue.push_back((at, connection.id()));
         }
         self.connections[at] = Some(connection);
     }
 
+    /// Changes a connection's share of the accounts.
+    fn account(&mut self, (now, before): (Share, Share)) {
+        self.shared.buffers.requests.count(now.request_bytes, before.request_bytes);
+        self.shared.buffers.replies.count(now.reply_bytes, before.reply_bytes);
+        self.admission.count(now.in_flight, before.in_flight);
+    }
+
+    /// Whether the node's request budget is exhausted.
+    fn are_requests_full(&self) -> bool {
+        self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
+    }
+
+    /// Releases everything that a connection has held.
+    #[cold]
+    fn remove(&mut self, at: usize, connection: Connection, core: &mut Core, now: Now) {
+        self.account((Share::default(), connection.accounted()));
+        self.privileged.take_if(|privileged| *privileged == at);
+        self.free.push(at);
+        if let Some(transport) = self.transports[at].take() {
+            self.open.fetch_sub(1, Ordering::Relaxed);
+            self.shared.metrics.connected_clients.dec();
+            self.shared.metrics.security.plaintext_clients.dec_by(transport.is_plaintext().into());
+        }
+        self.audit_closed(connection.id());
+        self.stop_tracking(connection.id());
+        core.step(now, Input::ConnectionClosed { connection: connection.id() });
+    }
+
     fn disconnect(&mut self, at: usize, core: &mut Core, now: Now, why: &str) {
         if let Some(connection) = self.connections[at].take() {
-            tracing::warn!("closed the connection of client {}: {why}", connection.remote);
+            tracing::warn!("closed the connection of client {}: {why}", connection.peer().remote);
             self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
         }
     }
@@ -546,45 +513,14 @@ impl RespFrontend {
         let totals =
             [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];
         shared.rates.sample(now.mono, totals);
-        let is_full = self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES;
-        let idle_timeout = self.shared.settings.seconds("timeout");
-        let allowance = self.unread_allowance();
+        let (is_full, idle_timeout) = (self.are_requests_full(), self.shared.settings.seconds("timeout"));
         for at in 0..self.connections.len() {
-            let Some(connection) = &mut self.connections[at] else { continue };
-            let is_large = connection.partial_bytes + connection.input.len() > SMALL_BYTES;
-            connection.unread_sweeps += u32::from(!connection.out.is_empty());
-            let unread_for = SWEEP_INTERVAL * connection.unread_sweeps;
-            connection.unread_allowance = allowance;
-            if let Some(since) = connection.lingering_since {
-                if now.mono - since >= LINGER_TIMEOUT
-                    && let Some(connection) = self.connections[at].take()
-                {
-                    self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
-                }
-            } else if !idle_timeout.is_zero() && connection.idle_for(now.mono) >= idle_timeout {
-                connection.is_closing = true;
-                if let Some(connection) = self.connections[at].take() {
-                    self.settle(at, connection, Ok(()), core, now);
-                }
-            } else if is_full && is_large && now.mono - connection.partial_since >= PARTIAL_COMMAND_TIMEOUT {
-                self.disconnect(
-                    at,
-                    core,
-                    now,
-                    "it sent a large command too slowly while the node's request buffers were full",
-                );
-            } else if unread_for >= UNREAD_TIMEOUT {
-                self.disconnect(at, core, now, "it does not read its replies");
-            } else if connection.is_stuck() && unread_for >= STUCK_TIMEOUT {
-                let unread_bytes = connection.out.len_bytes();
-                let why = format!("it keeps sending without reading replies ({unread_bytes} bytes unread)");
-                self.disconnect(at, core, now, &why);
-            } else if (connection.may_read() || connection.has_commands() && !connection.awaits_admission)
-                && !connection.is_queued
-            {
-                connection.is_queued = true;
-                self.ready_queue.push_back((at, connection.id));
+            let Some(mut connection) = self.connections[at].take() else { continue };
+            let timeout = connection.sweep(idle_timeout, is_full, now.mono);
+            if let Some(Timeout::Slow(why)) = &timeout {
+                tracing::warn!("closed the connection of client {}: {why}", connection.peer().remote);
             }
+            self.settle(at, connection, timeout.map_or(Ok(()), |_| Err(ConnectionEnd::Closed)), core, now);
         }
     }
 

@@ -5,7 +5,7 @@
 //! the driver has borrowed all workers (`crate::workers`); later commands of its connection wait.
 
 use super::admission::accept::AcceptedClient;
-use super::connection::Connection;
+use super::connection::{Connection, Queue};
 use super::{INDEX_BITS, RespFrontend, ScriptCache, index_of};
 use bytes::Bytes;
 use mio::Registry;
@@ -130,9 +130,9 @@ impl RespFrontend {
 
     /// Whether this command must wait for the other workers.
     pub(super) fn must_park(&self, connection: &Connection, row: &Row) -> bool {
-        let transaction = &connection.session.transaction;
+        let transaction = &connection.session().transaction;
         !self.layout.is_alone()
-            && connection.session.account.is_some()
+            && connection.session().account.is_some()
             && match transaction.is_open() {
                 true => {
                     matches!(row.family, Family::Transaction(TransactionCommand::Exec))
@@ -161,7 +161,11 @@ impl RespFrontend {
             > MAX_NODE_REPLY_BYTES
         {
             let clients = all.iter().enumerate().flat_map(|(of, (frontend, _))| {
-                frontend.connections.iter().flatten().map(move |client| (client.reply_bytes(), of, client.id))
+                frontend
+                    .connections
+                    .iter()
+                    .flatten()
+                    .map(move |client| (client.reply_bytes(), of, client.id()))
             });
             let Some((_, of, id)) = clients.max() else { return };
             let (frontend, core) = &mut all[of];
@@ -184,12 +188,12 @@ impl RespFrontend {
         others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
         for ticket @ (at, _) in std::mem::take(&mut self.parked) {
             let Some(mut connection) = self.take(ticket) else { continue };
-            connection.is_parked = false;
-            if let Some(head) = connection.head.take() {
+            connection.unpark();
+            if let Some(head) = connection.take_head() {
                 self.execute(&mut connection, head, core, others, now);
             }
-            connection.is_closing |= connection.has_ended && !connection.has_unstarted();
-            if !std::mem::replace(&mut connection.is_dirty, true) {
+            connection.close_if_ended();
+            if connection.enter(Queue::Flush) {
                 self.dirty.push(at);
             }
             self.settle(at, connection, Ok(()), core, now);

@@ -16,10 +16,11 @@ impl Audited {
     /// A queued command gets its record at EXEC, and a deferred one when it runs.
     pub(crate) fn of(connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<Audited> {
         let record = |row: &Row, argv: &[Bytes]| {
-            let record = Record::new(Event::of(row)?, connection.user(), Some(connection.remote), row.name);
+            let record =
+                Record::new(Event::of(row)?, connection.user(), Some(connection.peer().remote), row.name);
             Some(record.with_arguments(row, argv))
         };
-        let transaction = &connection.session.transaction;
+        let transaction = &connection.session().transaction;
         let records: Vec<Record> = match row.family {
             Family::Transaction(TransactionCommand::Exec) => {
                 transaction.undeferred_lines().filter_map(|line| record(line.row, &line.argv)).collect()
@@ -27,7 +28,7 @@ impl Audited {
             _ if transaction.is_open() => return None,
             _ => vec![record(row, argv)?],
         };
-        (!records.is_empty()).then(|| Audited(connection.pipeline.next_request(), records))
+        (!records.is_empty()).then(|| Audited(connection.pipeline().next_request(), records))
     }
 }
 
@@ -45,7 +46,7 @@ impl RespFrontend {
                     .into_iter()
                     .for_each(|record| self.shared.security.audit.write(|| record.ended_with(reply)));
             }
-            Dispatch::NoReply => self.audited.entry((connection.id, request)).or_default().extend(records),
+            Dispatch::NoReply => self.audited.entry((connection.id(), request)).or_default().extend(records),
         }
     }
 

@@ -3,7 +3,7 @@
 //! After repeated failures a login waits for its turn (`security::users`). Its connection runs no
 //! command meanwhile.
 
-use crate::frontends::resp::connection::{Connection, ParsedCommand};
+use crate::frontends::resp::connection::{Connection, ParsedCommand, Progress};
 use crate::frontends::resp::state::context::Context;
 use crate::frontends::resp::{RespFrontend, index_of};
 use crate::security::Security;
@@ -12,7 +12,6 @@ use bytes::Bytes;
 use node::core::Core;
 use proto::acl::DEFAULT_USER;
 use proto::reply::Reply;
-use proto::resp::RequestDecoder;
 use proto::time::Now;
 use std::sync::Arc;
 
@@ -22,25 +21,27 @@ const TOO_EARLY: &str = "TRYAGAIN too many failed logins; the password was not c
 impl Connection {
     /// Makes this the connection's user, and applies its consistency level.
     pub(crate) fn log_in(&mut self, account: Arc<Account>) {
-        let before = self.session.account.as_ref();
+        let before = self.session().account.clone();
+        let before = before.as_ref();
         if account.user.level.is_some() || before.is_some_and(|before| before.user.level.is_some()) {
-            self.session.consistency.ladder = account.user.level.or(self.port.consistency.ladder);
+            self.session_mut().consistency.ladder =
+                account.user.level.or(self.peer().port.consistency.ladder);
         }
         if before.is_some_and(|before| before.user.name() != account.user.name()) {
-            self.session.rejections.database(false);
+            self.session_mut().rejections.database(false);
         }
-        self.session.account = Some(account);
-        self.decoder.authenticated();
+        self.session_mut().account = Some(account);
+        self.follow_login();
     }
 
     /// Logs in without a command, as a new connection and after RESET. `by_certificate` is the user
     /// that its certificate names.
     pub(crate) fn begin_session(&mut self, by_certificate: Option<Arc<Account>>, security: &Security) {
         // The next command checks that this is still the user's current account.
-        self.users_generation = 0;
-        match by_certificate.or_else(|| security.users.table().anonymous(self.certificate.names())) {
+        self.session_mut().users_generation = 0;
+        match by_certificate.or_else(|| security.users.table().anonymous(self.peer().certificate.names())) {
             Some(account) => self.log_in(account),
-            None => self.decoder = RequestDecoder::unauthenticated(),
+            None => self.follow_login(),
         }
     }
 }
@@ -52,8 +53,8 @@ pub(crate) fn authenticate(
     password: &[u8],
     context: &Context<'_>,
 ) -> Result<(), Reply> {
-    let (security, remote) = (&context.shared.security, connection.remote);
-    let by_certificate = security.users.table().named_by(connection.certificate.names());
+    let (security, remote) = (&context.shared.security, connection.peer().remote);
+    let by_certificate = security.users.table().named_by(connection.peer().certificate.names());
     let account = match by_certificate
         .filter(|account| password.is_empty() && account.user.name().as_bytes() == user)
     {
@@ -73,7 +74,7 @@ pub(crate) fn authenticate(
     };
     connection.log_in(account);
     // Its subscriptions must be checked for the new user.
-    connection.users_generation = 0;
+    connection.session_mut().users_generation = 0;
     Ok(())
 }
 
@@ -96,15 +97,19 @@ impl RespFrontend {
         head: ParsedCommand,
         now: Now,
     ) -> Option<ParsedCommand> {
-        let (users, since) = (&self.shared.security.users, connection.login_since.take().unwrap_or(now.mono));
-        let delay = credentials(&head.argv)
-            .map(|(user, password)| users.login_delay(user, password, connection.remote, now.mono - since));
+        let since =
+            if let Some(Progress::Delayed(since)) = head.progress.as_deref() { *since } else { now.mono };
+        let users = &self.shared.security.users;
+        let delay = credentials(&head.argv).map(|(user, password)| {
+            users.login_delay(user, password, connection.peer().remote, now.mono - since)
+        });
         // A client that has disconnected gets its error at once, and frees its connection.
         let Some(delay) = delay.filter(|delay| !delay.is_zero() && !connection.is_disconnected()) else {
             return Some(head);
         };
-        (connection.head, connection.is_parked, connection.login_since) = (Some(head), true, Some(since));
-        self.delayed_logins.insert((now.mono + delay, (index_of(connection.id), connection.id)));
+        connection.put_back(ParsedCommand { progress: Some(Box::new(Progress::Delayed(since))), ..head });
+        connection.park();
+        self.delayed_logins.insert((now.mono + delay, (index_of(connection.id()), connection.id())));
         None
     }
 
@@ -114,7 +119,7 @@ impl RespFrontend {
             && let Some((_, ticket)) = self.delayed_logins.pop_first()
         {
             if let Some(mut connection) = self.take(ticket) {
-                connection.is_parked = false;
+                connection.unpark();
                 self.settle(ticket.0, connection, Ok(()), core, now);
             }
         }

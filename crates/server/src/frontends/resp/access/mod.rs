@@ -31,7 +31,7 @@ impl Connection {
     /// The permissions of its user, unless everything is allowed.
     #[inline]
     pub(crate) fn restrictions(&self) -> Option<&Arc<Rights>> {
-        self.session
+        self.session()
             .account
             .as_ref()
             .filter(|account| !account.is_unrestricted)
@@ -40,18 +40,18 @@ impl Connection {
 
     /// The name of its user; empty if it has not logged in.
     pub(crate) fn user(&self) -> &str {
-        self.session.account.as_ref().map_or("", |account| account.user.name())
+        self.session().account.as_ref().map_or("", |account| account.user.name())
     }
 
     /// Limits a watch to the keys that its user may read.
     pub(super) fn restrict_watch(&self, watch: &mut WatchRequest, row: &Row, argv: &[Bytes]) {
         let Some(rights) = self.restrictions() else { return };
-        watch.rights = rights.for_watch(row, argv, self.session.database);
+        watch.rights = rights.for_watch(row, argv, self.session().database);
         if let (None, Ok(streams)) = (&watch.rights, &watch.streams) {
             watch.streams =
                 Err(Denial::Key(String::from_utf8_lossy(&streams[0].name).into_owned()).reply(rights.user()));
         }
-        if rights.check(row, argv, self.session.database).is_err() {
+        if rights.check(row, argv, self.session().database).is_err() {
             watch.stored = None;
         }
     }
@@ -62,7 +62,7 @@ impl Connection {
         let Some(rights) = self.restrictions().filter(|_| row.lists_keys()) else {
             return ReplyTransform::Unchanged;
         };
-        let listings = vec![(None, row, self.session.database)];
+        let listings = vec![(None, row, self.session().database)];
         ReplyTransform::HideKeys(Box::new(HiddenKeys {
             rights: rights.clone(),
             listings,
@@ -89,13 +89,13 @@ impl RespFrontend {
         argv: &[Bytes],
         now: Now,
     ) -> Option<Reply> {
-        match &connection.session.account {
+        match &connection.session().account {
             Some(account) if account.is_unrestricted => None,
             Some(_) => self.authorize_restricted(connection, row, argv, now),
             None if row.flags.contains(&"no_auth") => None,
             None if self.shared.security.users.is_locked() => Some(Reply::error(LOCKED)),
             None => {
-                self.shared.security.denied_anonymous(connection.remote, row.name);
+                self.shared.security.denied_anonymous(connection.peer().remote, row.name);
                 Some(Reply::error("NOAUTH Authentication required."))
             }
         }
@@ -108,26 +108,24 @@ impl RespFrontend {
         argv: &[Bytes],
         now: Now,
     ) -> Option<Reply> {
-        let transaction = &connection.session.transaction;
+        let transaction = &connection.session().transaction;
         let is_in_multi = transaction.is_open();
         let (database, context) = match is_in_multi {
             true => (transaction.database(), Context::Transaction),
-            false => (connection.session.database, Context::TopLevel),
+            false => (connection.session().database, Context::TopLevel),
         };
         let error = self.check(connection, (row, argv, database), context, now).err()?;
-        // An earlier attempt of this command may have read its script.
-        (connection.stored_script, connection.rejection) = (None, None);
-        connection.session.transaction.abort();
+        connection.session_mut().transaction.abort();
         match row.family {
             Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
-                connection.session.transaction = Default::default();
+                connection.session_mut().transaction = Default::default();
                 return Some(exec_aborted(error));
             }
             Family::Connection(ConnectionCommand::Select)
                 if !is_in_multi && argv[1] != database.number().to_string() =>
             {
                 // The following commands were meant for another database.
-                connection.session.rejections.database(true)
+                connection.session_mut().rejections.database(true)
             }
             _ => {}
         }
@@ -157,7 +155,7 @@ impl RespFrontend {
                 matches!(row.family, Family::Wrapper).then(|| resolve(inner_command(argv)?).ok()).flatten();
             self.shared.security.denied(
                 rights.user(),
-                connection.remote,
+                connection.peer().remote,
                 inner.unwrap_or(row).name,
                 &denial,
                 context,
@@ -186,32 +184,31 @@ impl RespFrontend {
     /// no longer receive the messages that it has asked for, or if its certificate is revoked.
     pub(super) fn reauthorize(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
         let table = self.shared.security.users.table();
-        connection.users_generation = table.generation;
-        if connection.certificate.is_revoked() {
-            connection.session.account = None;
+        connection.session_mut().users_generation = table.generation;
+        if connection.peer().certificate.is_revoked() {
+            connection.session_mut().account = None;
             return self.end_session(connection, core, now);
         }
-        let Some(before) = &connection.session.account else {
+        let Some(before) = &connection.session().account else {
             return table
-                .anonymous(connection.certificate.names())
+                .anonymous(connection.peer().certificate.names())
                 .into_iter()
                 .for_each(|default| connection.log_in(default));
         };
         let has_other_rights =
             table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);
-        connection.session.account =
+        connection.session_mut().account =
             table.successor(before).filter(|account| self.may_keep_messages(connection, account));
-        if connection.session.account.is_none() {
+        if connection.session().account.is_none() {
             self.end_session(connection, core, now);
-        } else if connection.is_blocked()
-            && let Some(argv) = &connection.blocking_command
+        } else if let Some(argv) = connection.blocking_command()
             && let Ok(row) = resolve(argv)
             && let Err(error) = self
-                .check(connection, (row, argv, connection.session.database), Context::TopLevel, now)
+                .check(connection, (row, argv, connection.session().database), Context::TopLevel, now)
                 .and_then(|()| check_blocked_watch(argv, has_other_rights))
         {
-            connection.denial = Some(error);
-            core.step(now, Input::Unblock { connection: connection.id, with_error: false });
+            connection.deny_blocked(error);
+            core.step(now, Input::Unblock { connection: connection.id(), with_error: false });
         }
     }
 
@@ -219,31 +216,32 @@ impl RespFrontend {
         let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
         let may_monitor =
             || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
-        let tracking = self.shared.client_caches.mode(connection.id);
+        let tracking = self.shared.client_caches.mode(connection.id());
         let prefixes = tracking.and_then(|mode| mode.prefixes.as_ref());
         // Its cache may hold keys that it may no longer read. A client empties it on disconnection.
         let is_unchanged =
-            connection.session.account.as_ref().is_some_and(|before| before.user.rights == *rights);
+            connection.session().account.as_ref().is_some_and(|before| before.user.rights == *rights);
         let may_cache = is_unchanged || tracking.is_none() || prefixes.is_some();
         account.is_unrestricted
             || connection
-                .session
+                .session()
                 .subscriptions
                 .iter()
                 .all(|subscription| rights.allows_subscription(subscription))
                 && prefixes.into_iter().flatten().all(|prefix| rights.allows_tracking(prefix))
                 && may_cache
-                && (!connection.session.is_monitor || may_monitor())
+                && (!connection.session().is_monitor || may_monitor())
     }
 
     /// The commands in flight still get their replies, but none blocks any longer.
     fn end_session(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
-        (connection.is_closing, connection.session.is_monitor) = (true, false);
-        self.stop_tracking(connection.id);
+        connection.close();
+        connection.session_mut().is_monitor = false;
+        self.stop_tracking(connection.id());
         pubsub::unsubscribe_all(connection, core, now);
         if connection.is_blocked() {
-            connection.denial = Some(Reply::error("NOPERM this user was deleted or revoked"));
-            core.step(now, Input::StopWaiting { connection: connection.id });
+            connection.deny_blocked(Reply::error("NOPERM this user was deleted or revoked"));
+            core.step(now, Input::StopWaiting { connection: connection.id() });
         }
     }
 }

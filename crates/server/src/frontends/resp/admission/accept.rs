@@ -5,7 +5,8 @@
 //! ([`crate::os::descriptors`]).
 
 use super::negotiation::NewClient;
-use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::transport::Transport;
+use crate::frontends::resp::connection::{Connection, Peer, Queue};
 use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
@@ -17,8 +18,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const ACCEPTS_PER_TURN: usize = 128;
-/// How long a client may take to close its side after its last reply.
-pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// This many clients beyond the limit are accepted briefly, to send them the error.
 pub(crate) const MAX_LINGERING: usize = crate::os::descriptors::MAX_REJECTING;
 const FULL: &str = "ERR max number of clients reached";
@@ -79,10 +78,7 @@ impl RespFrontend {
     /// Registers an accepted client as a connection of this frontend.
     pub(crate) fn add_connection(&mut self, accepted: AcceptedClient, registry: &Registry, now: Mono) {
         let AcceptedClient { mut client, number } = accepted;
-        let at = self.free.pop().unwrap_or_else(|| {
-            self.connections.push(None);
-            self.connections.len() - 1
-        });
+        let at = self.free_index();
         let interest = Interest::READABLE | Interest::WRITABLE;
         #[cfg(target_os = "linux")]
         let interest = interest | Interest::PRIORITY; // for urgent data: see `readiness`
@@ -95,27 +91,44 @@ impl RespFrontend {
             return;
         }
         tune(client.socket.tcp(), self.shared.settings.seconds("tcp-keepalive"));
+        let (peer, transport) = (client.peer(), Box::new(client.socket));
+        self.open_connection((at, number), peer, transport, client.rejection, now);
+    }
 
+    /// An index without a connection.
+    pub(crate) fn free_index(&mut self) -> usize {
+        self.free.pop().unwrap_or_else(|| {
+            self.connections.push(None);
+            self.transports.push(None);
+            self.connections.len() - 1
+        })
+    }
+
+    /// Serves a client with this index and number, or only sends it the `rejection`.
+    pub(crate) fn open_connection(
+        &mut self,
+        (at, number): (usize, u64),
+        peer: Peer,
+        transport: Box<dyn Transport>,
+        rejection: Option<&'static str>,
+        now: Mono,
+    ) {
         self.shared.metrics.connected_clients.inc();
-        self.shared.metrics.security.plaintext_clients.inc_by(client.socket.tls().is_none().into());
-
-        let id = ConnectionId(number << INDEX_BITS | at as u64);
-        let rejection = client.rejection;
-        let mut connection = Connection::new(id, client, now);
+        self.shared.metrics.security.plaintext_clients.inc_by(transport.is_plaintext().into());
+        self.transports[at] = Some(transport);
+        let mut connection = Connection::new(ConnectionId(number << INDEX_BITS | at as u64), peer, now);
         if let Some(rejection) = rejection {
-            connection.reply(Reply::error(rejection), connection.session.version, now);
-            connection.is_closing = true;
-            connection.is_dirty = true;
-            self.dirty.push(at);
+            connection.reply(Reply::error(rejection), now);
+            connection.close();
+            self.dirty.extend(connection.enter(Queue::Flush).then_some(at));
         } else {
             let security = &self.shared.security;
-            let by_certificate =
-                security.log_in_by_certificate(connection.certificate.names(), connection.remote);
+            let by_certificate = security
+                .log_in_by_certificate(connection.peer().certificate.names(), connection.peer().remote);
             connection.begin_session(by_certificate, security);
             self.shared.counts.connections_received += 1;
             self.shared.metrics.connections_accepted.inc();
-            connection.is_queued = true;
-            self.ready_queue.push_back((at, connection.id));
+            self.ready_queue.extend(connection.enter(Queue::Turn).then_some((at, connection.id())));
         }
         self.connections[at] = Some(Box::new(connection));
     }
@@ -123,11 +136,11 @@ impl RespFrontend {
     /// Closes a client that sends HTTP. It uses the wrong port, or is a browser that a web page
     /// controls, so nothing that follows may run as a command.
     pub(crate) fn reject_http(&mut self, connection: &mut Connection, now: Mono) {
-        connection.is_closing = true;
+        connection.close();
         if let Some(others) = self.throttle.admit(now) {
             tracing::warn!(
                 "closed the connection of client {} (and {others} earlier ones): it sent HTTP to the Redis port, possibly as a cross-protocol attack from a web page; nothing was applied; send HTTP requests to the HTTP port",
-                connection.remote
+                connection.peer().remote
             );
         }
     }

@@ -3,20 +3,20 @@
 //!
 //! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
 
-use super::accept::{LINGER_TIMEOUT, MAX_LINGERING};
+use super::accept::MAX_LINGERING;
 use super::listeners::Port;
 use super::negotiation::{Negotiator, NewClient};
 use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::timeouts::LINGER_TIMEOUT;
 use mio::net::TcpListener;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
-use proto::resp::Version;
 use proto::time::Mono;
 use std::collections::VecDeque;
 
 /// Clients that were sent the error and have not closed their side yet, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct EarlyClients(VecDeque<Connection>);
+pub(crate) struct EarlyClients(VecDeque<(Connection, NewClient)>);
 
 impl EarlyClients {
     /// Replies to new clients on these listeners, and discards the input of earlier ones.
@@ -40,23 +40,24 @@ impl EarlyClients {
         while let Some(client) = negotiator.finished() {
             self.reject(client, why, now);
         }
-        self.0.retain_mut(|client| {
-            client.is_readable = true;
-            let is_lingering = client.lingering_since.is_some_and(|since| now - since < LINGER_TIMEOUT);
-            client.discard_input(scratch).is_ok() && is_lingering
+        self.0.retain_mut(|(connection, client)| {
+            connection.expect_input();
+            let is_lingering = connection.lingering_since().is_some_and(|since| now - since < LINGER_TIMEOUT);
+            connection.discard_input(&mut client.socket, scratch).is_ok() && is_lingering
         });
     }
 
-    fn reject(&mut self, client: NewClient, why: &str, now: Mono) {
+    fn reject(&mut self, mut client: NewClient, why: &str, now: Mono) {
         let error = client.rejection.map_or_else(|| format!("LOADING {why}"), str::to_owned);
-        let mut client = Connection::new(ConnectionId(0), client, now);
-        client.reply(Reply::error(error), Version::default(), now);
-        client.write(now); // an empty socket takes a short line at once
-        if client.begin_linger(now) {
+        let mut connection = Connection::new(ConnectionId(0), client.peer(), now);
+        connection.reply(Reply::error(error), now);
+        connection.close();
+        connection.write(&mut client.socket, now); // an empty socket takes a short line at once
+        if !connection.finish(&mut client.socket, now) {
             if self.0.len() >= MAX_LINGERING {
                 self.0.pop_front();
             }
-            self.0.push_back(client);
+            self.0.push_back((connection, client));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::listeners::Port;
 use crate::config::TlsMode;
+use crate::frontends::resp::connection::Peer;
 use crate::security::tls::ClientCertificate;
 use crate::security::tls::handshakes::{Handshakes, Negotiated};
 use mio::Waker;
@@ -27,6 +28,11 @@ pub(crate) struct NewClient {
 }
 
 impl NewClient {
+    pub(crate) fn peer(&self) -> Peer {
+        let (local, certificate) = (self.socket.tcp().local_addr().ok(), self.certificate.clone());
+        Peer { remote: self.remote, local, port: self.port, certificate }
+    }
+
     /// A client without TLS.
     pub(crate) fn plain(stream: TcpStream, remote: SocketAddr, port: Port) -> NewClient {
         NewClient {

@@ -13,8 +13,10 @@
 //! will be once its own replies have made room.
 
 use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, read_ahead_bytes};
-use crate::frontends::resp::SWEEP_INTERVAL;
-use crate::frontends::resp::connection::{Connection, ConnectionEnd, READ_PER_TURN_BYTES, SMALL_BYTES};
+use crate::frontends::resp::connection::timeouts::SWEEP_INTERVAL;
+use crate::frontends::resp::connection::{
+    Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES,
+};
 use crate::frontends::resp::{ConnectionRef, RespFrontend};
 use mio::Registry;
 use node::core::Core;
@@ -76,12 +78,12 @@ impl RespFrontend {
 
     /// Takes a connection out of `connections`, if it is still open.
     pub(crate) fn take(&mut self, (at, id): ConnectionRef) -> Option<Box<Connection>> {
-        self.connections[at].take_if(|connection| connection.id == id)
+        self.connections[at].take_if(|connection| connection.id() == id)
     }
 
     fn visit_queued(&mut self, ticket: ConnectionRef, turn: &mut Turn<'_>) {
         if let Some(mut connection) = self.take(ticket) {
-            connection.is_queued = false;
+            connection.leave(Queue::Turn);
             self.visit(ticket.0, connection, turn);
         }
     }
@@ -89,7 +91,7 @@ impl RespFrontend {
     fn visit_admission_queue(&mut self, turn: &mut Turn<'_>) {
         let Some(ticket) = self.admission_queue.pop_front() else { return };
         if let Some(mut connection) = self.take(ticket) {
-            connection.awaits_admission = false;
+            connection.leave(Queue::Admission);
             self.visit(ticket.0, connection, turn);
         }
     }
@@ -97,14 +99,12 @@ impl RespFrontend {
     /// A connection's turn.
     fn visit(&mut self, at: usize, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
         let result = self.pump(at, &mut connection, turn);
-        connection.is_closing |= connection.has_ended && !connection.has_unstarted();
-        if !connection.out.is_empty() && !connection.is_dirty {
-            connection.is_dirty = true;
+        connection.close_if_ended();
+        if connection.has_output() && connection.enter(Queue::Flush) {
             self.dirty.push(at);
         }
-        if result.is_ok() && connection.has_commands() && !connection.awaits_admission {
-            connection.awaits_admission = true;
-            self.admission_queue.push_back((at, connection.id));
+        if result.is_ok() && connection.has_commands() && connection.enter(Queue::Admission) {
+            self.admission_queue.push_back((at, connection.id()));
         }
         self.settle(at, connection, result, turn.core, turn.now);
     }
@@ -117,30 +117,31 @@ impl RespFrontend {
         turn: &mut Turn<'_>,
     ) -> Result<(), ConnectionEnd> {
         let now = turn.now;
-        if connection.lingering_since.is_some() {
-            return connection.discard_input(turn.scratch);
+        if let (Some(_), Some(transport)) = (connection.lingering_since(), &mut self.transports[at]) {
+            return connection.discard_input(&mut **transport, turn.scratch);
         }
         let (mut read, mut quota) = (0, COMMANDS_PER_VISIT.min(turn.left));
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
                     Ok(true)
-                        if self.admission.admits(connection.pipeline.in_flight, connection.accounted.2) =>
+                        if self
+                            .admission
+                            .admits(connection.pipeline().in_flight, connection.accounted().in_flight) =>
                     {
-                        let head = connection.head.take().expect("just parsed");
+                        let head = connection.take_head().expect("just parsed");
                         (quota, turn.left) = (quota - 1, turn.left - 1);
                         self.execute(connection, head, turn.core, &mut [], now);
                     }
                     Ok(_) => break,
-                    Err(error) => Self::reject_input(connection, &error, now),
+                    Err(error) => connection.reject_input(&error, now.mono),
                 }
             }
             if !self.should_read(connection) || read >= READ_PER_TURN_BYTES {
                 return Ok(());
             }
             if connection.is_blocked() {
-                connection.has_overflowed = self.is_input_full(connection);
-                if connection.has_overflowed {
+                if connection.overflows(self.are_requests_full()) {
                     return Ok(());
                 }
             } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
@@ -152,12 +153,9 @@ impl RespFrontend {
                     Some(_) => {}
                 }
             }
-            match connection.read(turn.scratch, now.mono) {
-                0 if !connection.is_readable => return Ok(()),
-                0 => {
-                    connection.has_ended = true;
-                    return Ok(());
-                }
+            let Some(transport) = &mut self.transports[at] else { return Ok(()) };
+            match connection.read(&mut **transport, turn.scratch, now.mono) {
+                0 => return Ok(()),
                 n => {
                     read += n;
                     self.shared.counts.input_bytes += n as u64;
@@ -169,7 +167,7 @@ impl RespFrontend {
 
     /// Whether to read more from this connection.
     pub(crate) fn should_read(&self, connection: &Connection) -> bool {
-        let ahead = connection.input.len() + connection.head.as_ref().map_or(0, |head| head.bytes);
+        let ahead = connection.ahead_bytes();
         let may_be_ahead = read_ahead_bytes(self.open.load(Ordering::Relaxed));
         connection.may_read()
             && (ahead < may_be_ahead || !connection.has_unstarted() || connection.is_blocked())

@@ -60,7 +60,7 @@ pub(crate) fn run(
             }
             (_, Err(error)) => error,
             (Some(account), Ok(row)) => {
-                match account.user.rights.check(row, words, connection.session.database) {
+                match account.user.rights.check(row, words, connection.session().database) {
                     Ok(()) => Reply::OK,
                     Err(denial) => Reply::bulk(denial.message(account.user.name())),
                 }

@@ -5,12 +5,11 @@ use super::server_commands;
 use crate::admin::{Client, Request};
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
-use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::state::context::Context;
 use crate::frontends::resp::{Port, RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
-use proto::commands::{Meta, Row};
+use proto::commands::Row;
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
@@ -23,7 +22,6 @@ impl RespFrontend {
         connection: &mut Connection,
         argv: &[Bytes],
         meta: CommandMeta,
-        now: Now,
     ) -> Dispatch {
         let request = match argv {
             [_, _, node, words @ ..] => {
@@ -34,16 +32,13 @@ impl RespFrontend {
                 };
                 Request::Relay {
                     to: NodeId(node),
-                    client: connection.remote.to_string(),
+                    client: connection.peer().remote.to_string(),
                     words: words.to_vec(),
                 }
             }
             _ => Request::Doctor,
         };
-        let shape = Connection::shape(Meta::Off, false);
-        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, now.mono);
-        pending.is_silent = meta.is_silent;
-        self.admin_requests.push((Client::Resp(connection.id, connection.pipeline.push(pending)), request));
+        self.admin_requests.push((Client::Resp(connection.id(), connection.reserve_reply(meta)), request));
         Dispatch::NoReply
     }
 

@@ -1,7 +1,7 @@
 //! CLIENT KILL and CLIENT UNBLOCK, which act on other clients of this node.
 
+use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::Dispatch;
-use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::{RespFrontend, Sibling};
 use crate::security::users::UserTable;
 use bytes::Bytes;
@@ -76,12 +76,12 @@ impl KillFilter {
             filter.as_ref().is_none_or(|filter| filter.as_ref() == found.as_bytes())
         };
         !self.matches_none
-            && self.id.is_none_or(|id| client.id.0 == id)
-            && is(&self.address, &client.remote.to_string())
+            && self.id.is_none_or(|id| client.id().0 == id)
+            && is(&self.address, &client.peer().remote.to_string())
             && is(&self.user, client.user())
             && is(&self.local, &client.local_address())
-            && self.is_subscriber.is_none_or(|filter| client.session.subscriptions.is_empty() != filter)
-            && self.age_s.is_none_or(|age_s| (now - client.opened).as_secs() >= age_s)
+            && self.is_subscriber.is_none_or(|filter| client.session().subscriptions.is_empty() != filter)
+            && self.age_s.is_none_or(|age_s| (now - client.opened()).as_secs() >= age_s)
     }
 }
 
@@ -122,7 +122,7 @@ impl RespFrontend {
     fn kill(&mut self, filter: &KillFilter, core: &mut Core, now: Now) -> usize {
         let is_match = |at: &usize| {
             let other = self.connections[*at].as_deref();
-            other.is_some_and(|other| other.lingering_since.is_none() && filter.is_match(other, now.mono))
+            other.is_some_and(|other| other.lingering_since().is_none() && filter.is_match(other, now.mono))
         };
         let matching: Vec<usize> = (0..self.connections.len()).filter(is_match).collect();
         matching.iter().for_each(|at| self.disconnect(*at, core, now, "another client sent CLIENT KILL"));
@@ -154,10 +154,9 @@ impl RespFrontend {
     }
 
     fn unblock(&self, id: u64, with_error: bool, core: &mut Core, now: Now) -> bool {
-        let waits =
-            |other: &&Connection| other.id.0 == id && matches!(other.awaited, Some((_, Awaited::Element)));
+        let waits = |other: &&Connection| other.id().0 == id && other.is_blocked();
         let waiting =
-            self.connections.iter().flatten().map(|other| &**other).find(waits).map(|other| other.id);
+            self.connections.iter().flatten().map(|other| &**other).find(waits).map(|other| other.id());
         if let Some(connection) = waiting {
             core.step(now, Input::Unblock { connection, with_error });
         }

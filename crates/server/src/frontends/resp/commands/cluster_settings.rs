@@ -6,14 +6,12 @@
 
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
-use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
 use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
-use proto::commands::Meta;
 use proto::eviction;
 use proto::ids::{ConnectionId, RequestId};
 use proto::key_events::{self, KeyEvents};
@@ -152,13 +150,10 @@ impl RespFrontend {
         if reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere() {
             return Dispatch::Reply(reply);
         }
-        let shape = Connection::shape(Meta::Off, false);
-        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
-        pending.is_silent = meta.is_silent;
-        let request = connection.pipeline.push(pending);
+        let request = connection.reserve_reply(meta);
         // Later commands do not start until it completes.
-        connection.awaited = Some((request, Awaited::Element));
-        let (id, until) = (connection.id, now.mono + SETTING_TIMEOUT);
+        connection.await_reply(request, Awaited::Cluster);
+        let (id, until) = (connection.id(), now.mono + SETTING_TIMEOUT);
         self.pending_settings.push(PendingSetting {
             connection: id,
             request,

@@ -37,25 +37,28 @@ pub(crate) fn run(
         ConnectionCommand::Echo => Reply::Bulk(copy(&argv[1])),
         ConnectionCommand::Quit => return Dispatch::ReplyAndClose(Reply::OK),
         ConnectionCommand::Reset => {
-            let Session { library, library_version, .. } = std::mem::take(&mut connection.session);
-            let consistency = connection.port.consistency;
-            connection.session = Session { consistency, library, library_version, ..Default::default() };
-            connection.wants_new_session = true;
+            let Session { library, library_version, .. } = std::mem::take(connection.session_mut());
+            let consistency = connection.peer().port.consistency;
+            *connection.session_mut() =
+                Session { consistency, library, library_version, ..Default::default() };
+            connection.end_session();
             let security = &context.shared.security;
-            connection
-                .begin_session(security.users.table().named_by(connection.certificate.names()), security);
+            connection.begin_session(
+                security.users.table().named_by(connection.peer().certificate.names()),
+                security,
+            );
             Reply::Simple("RESET")
         }
         ConnectionCommand::Select => select(connection, &argv[1]),
         ConnectionCommand::Asking | ConnectionCommand::ReadOnly | ConnectionCommand::ReadWrite => Reply::OK,
         ConnectionCommand::Consistency => consistency(connection, &argv[1..]),
         ConnectionCommand::Help => help(row.container().unwrap_or(row.name)),
-        ConnectionCommand::ClientId => Reply::Int(i64::try_from(connection.id.0).unwrap_or(i64::MAX)),
+        ConnectionCommand::ClientId => Reply::Int(i64::try_from(connection.id().0).unwrap_or(i64::MAX)),
         ConnectionCommand::ClientGetName => {
-            if connection.session.name.is_empty() {
+            if connection.session().name.is_empty() {
                 Reply::Nil
             } else {
-                Reply::Bulk(connection.session.name.clone())
+                Reply::Bulk(connection.session().name.clone())
             }
         }
         ConnectionCommand::ClientSetName => set_name(connection, &argv[2]),
@@ -64,7 +67,7 @@ pub(crate) fn run(
         ConnectionCommand::ClientList => client_list(connection, argv, context),
         // Clients are never evicted to free memory for data.
         ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
-        ConnectionCommand::ClientNoTouch => switch(&mut connection.session.is_no_touch, &argv[2]),
+        ConnectionCommand::ClientNoTouch => switch(&mut connection.session_mut().is_no_touch, &argv[2]),
         ConnectionCommand::ClientReply => return client_reply(connection, &argv[2]),
         ConnectionCommand::ClientKill
         | ConnectionCommand::ClientPause
@@ -83,8 +86,8 @@ fn select(connection: &mut Connection, number: &[u8]) -> Reply {
         Some(None) => Some(Reply::error("ERR DB index is out of range")),
         Some(Some(_)) => None,
     };
-    connection.session.rejections.database(rejection.is_some());
-    connection.session.database = database.flatten().unwrap_or(connection.session.database);
+    connection.session_mut().rejections.database(rejection.is_some());
+    connection.session_mut().database = database.flatten().unwrap_or(connection.session().database);
     rejection.unwrap_or(Reply::OK)
 }
 
@@ -92,11 +95,12 @@ fn select(connection: &mut Connection, number: &[u8]) -> Reply {
 /// that sets them.
 fn consistency(connection: &mut Connection, arguments: &[Bytes]) -> Reply {
     if arguments.is_empty() {
-        return Reply::bulk(connection.session.consistency.to_string());
+        return Reply::bulk(connection.session().consistency.to_string());
     }
     match Consistency::parse(arguments) {
         Ok(consistency) => {
-            (connection.session.consistency, connection.usage) = (consistency, Usage::Named);
+            connection.session_mut().consistency = consistency;
+            *connection.usage_mut() = Usage::Named;
             Reply::OK
         }
         Err(rejection) => rejection,
@@ -173,7 +177,7 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
     {
         return rejection;
     }
-    if connection.session.account.is_none() {
+    if connection.session().account.is_none() {
         return Reply::error(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time",
         );
@@ -185,16 +189,16 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         }
     }
     if let Some(version) = version {
-        connection.session.version = version;
+        connection.session_mut().version = version;
     }
-    let proto = if connection.session.version == Version::Resp3 { 3 } else { 2 };
+    let proto = if connection.session().version == Version::Resp3 { 3 } else { 2 };
     let pair = |name: &'static str, value| (Reply::bulk(name), value);
     Reply::Map(vec![
         pair("server", Reply::bulk("redis")),
         pair("version", Reply::bulk(REDIS_VERSION)),
         pair("proto", Reply::Int(proto)),
-        pair("id", Reply::Int(i64::try_from(connection.id.0).unwrap_or(i64::MAX))),
-        pair("mode", Reply::bulk(connection.port.mode())),
+        pair("id", Reply::Int(i64::try_from(connection.id().0).unwrap_or(i64::MAX))),
+        pair("mode", Reply::bulk(connection.peer().port.mode())),
         pair("role", Reply::bulk("master")),
         pair("modules", Reply::Array(Vec::new())),
     ])
@@ -209,15 +213,15 @@ fn set_name(connection: &mut Connection, name: &Bytes) -> Reply {
     if !is_a_name(name) {
         return Reply::error("ERR Client names cannot contain spaces, newlines or special characters.");
     }
-    connection.session.name = copy(name);
+    connection.session_mut().name = copy(name);
     Reply::OK
 }
 
 fn set_info(connection: &mut Connection, what: &Bytes, value: &Bytes) -> Reply {
     let place = if is(what, "LIB-NAME") {
-        &mut connection.session.library
+        &mut connection.session_mut().library
     } else if is(what, "LIB-VER") {
-        &mut connection.session.library_version
+        &mut connection.session_mut().library_version
     } else {
         return Reply::error(format!(
             "ERR Unrecognized option '{}'",
@@ -258,9 +262,9 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
         _ => return Reply::error("ERR syntax error"),
     }
     let mut text = String::new();
-    for client in context.others().filter(|other| other.lingering_since.is_none()).chain([connection]) {
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id.0))
-            && wants_subscribers.is_none_or(|wanted| wanted != client.session.subscriptions.is_empty())
+    for client in context.others().filter(|other| other.lingering_since().is_none()).chain([connection]) {
+        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id().0))
+            && wants_subscribers.is_none_or(|wanted| wanted != client.session().subscriptions.is_empty())
         {
             text.push_str(&client.describe(now));
             text.push('\n');
@@ -279,14 +283,14 @@ fn switch(is_on: &mut bool, mode: &Bytes) -> Reply {
 
 fn client_reply(connection: &mut Connection, mode: &Bytes) -> Dispatch {
     if is(mode, "ON") {
-        connection.session.replies = ReplyMode::On;
+        connection.session_mut().replies = ReplyMode::On;
         Dispatch::ForcedReply(Reply::OK)
     } else if is(mode, "OFF") {
-        connection.session.replies = ReplyMode::Off;
+        connection.session_mut().replies = ReplyMode::Off;
         Dispatch::NoReply
     } else if is(mode, "SKIP") {
-        if connection.session.replies == ReplyMode::On {
-            connection.session.replies = ReplyMode::SkipNext;
+        if connection.session().replies == ReplyMode::On {
+            connection.session_mut().replies = ReplyMode::SkipNext;
         }
         Dispatch::NoReply
     } else {

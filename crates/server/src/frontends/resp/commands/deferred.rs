@@ -119,8 +119,13 @@ impl DeferredExec {
 impl Connection {
     /// Puts an EXEC back, so that it continues before any other command.
     pub(super) fn defer(&mut self, exec: Box<DeferredExec>) {
-        self.head = Some(ParsedCommand { argv: vec!["EXEC".into()], bytes: 0, arrived: exec.meta.arrived });
-        self.session.transaction.deferred = Some(exec);
+        self.put_back(ParsedCommand {
+            argv: vec!["EXEC".into()],
+            bytes: 0,
+            arrived: exec.meta.arrived,
+            progress: None,
+        });
+        self.session_mut().transaction.deferred = Some(exec);
     }
 }
 
@@ -136,8 +141,8 @@ impl RespFrontend {
     ) {
         if others.is_empty() && !self.layout.is_alone() {
             connection.defer(exec);
-            connection.is_parked = true;
-            return self.parked.push((index_of(connection.id), connection.id));
+            connection.park();
+            return self.parked.push((index_of(connection.id()), connection.id()));
         }
         if let Some(sources) = exec.scripts_after_flush.take().filter(|_| exec.has_committed()) {
             self.forget_scripts_everywhere(core, now);
@@ -149,14 +154,14 @@ impl RespFrontend {
             let audited = Audited::of(connection, row, &argv).filter(|_| self.shared.security.audit.is_on());
             let dispatch = self.run_deferred(connection, &mut exec, (row, &argv), core, others, now);
             audited.into_iter().for_each(|audited| self.audit_dispatched(connection, audited, &dispatch));
-            if let Some((_, awaited)) = &mut connection.awaited {
-                *awaited = Awaited::Exec(Some(at));
+            if let Some(request) = connection.awaited_request() {
+                connection.await_reply(request, Awaited::Exec(Some(at)));
                 return connection.defer(exec);
             }
             exec.set(at, connection.reply_in_exec(dispatch));
         }
-        if connection.session.replies == ReplyMode::SkipNext && exec.meta.is_silent {
-            connection.session.replies = ReplyMode::On;
+        if connection.session().replies == ReplyMode::SkipNext && exec.meta.is_silent {
+            connection.session_mut().replies = ReplyMode::On;
         }
         let DeferredExec { meta, reply, confirmations, .. } = *exec;
         let reply = if reply.weight_bytes() > MAX_NODE_REPLY_BYTES {
@@ -179,7 +184,7 @@ impl RespFrontend {
     ) -> Dispatch {
         // The user's permissions may have changed since the commit.
         if let Err(denied) =
-            self.check(connection, (row, argv, connection.session.database), Context::Transaction, now)
+            self.check(connection, (row, argv, connection.session().database), Context::Transaction, now)
         {
             return Dispatch::Reply(denied);
         }

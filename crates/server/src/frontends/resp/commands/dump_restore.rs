@@ -63,9 +63,9 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let transaction = &connection.session.transaction;
+        let transaction = &connection.session().transaction;
         let database =
-            if transaction.is_open() { transaction.database() } else { connection.session.database };
+            if transaction.is_open() { transaction.database() } else { connection.session().database };
         let planned = if command == PayloadCommand::Dump {
             dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
         } else if !transaction.is_open() {

@@ -4,13 +4,11 @@ use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report}
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::CommandMeta;
-use crate::frontends::resp::connection::pipeline::Pending;
 use bytes::Bytes;
-use proto::commands::Meta;
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
-use proto::time::{Mono, Now};
+use proto::time::Mono;
 use std::sync::Arc;
 
 /// A command for `crate::faults::PendingFaults`.
@@ -23,18 +21,13 @@ impl RespFrontend {
         connection: &mut Connection,
         argv: &[Bytes],
         meta: CommandMeta,
-        now: Now,
     ) -> Option<Reply> {
         let command = match FaultCommand::from_words(&argv[2..]) {
             Ok(command) => command,
             Err(error) => return Some(error_reply(&error)),
         };
-        let version = connection.session.version;
-        let shape = Connection::shape(Meta::Off, false);
-        let mut pending = Pending::new(version, shape, meta.row, meta.bytes, now.mono);
-        pending.is_silent = meta.is_silent;
-        let request = connection.pipeline.push(pending);
-        self.fault_commands.push((connection.id, request, command));
+        let request = connection.reserve_reply(meta);
+        self.fault_commands.push((connection.id(), request, command));
         None
     }
 

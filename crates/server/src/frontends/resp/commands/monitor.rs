@@ -21,9 +21,9 @@ const MAX_ARGUMENT_BYTES: usize = 1_024;
 impl RespFrontend {
     /// MONITOR.
     pub(crate) fn monitor(&mut self, connection: &mut Connection) -> Reply {
-        connection.session.is_monitor = true;
-        if !self.monitors.contains(&connection.id) {
-            self.monitors.push(connection.id);
+        connection.session_mut().is_monitor = true;
+        if !self.monitors.contains(&connection.id()) {
+            self.monitors.push(connection.id());
             let me = self.layout.me;
             self.send_to_siblings(|| SiblingMessage::Monitors(me, true));
         }
@@ -49,7 +49,7 @@ impl RespFrontend {
         let connections = &self.connections;
         // The calling connection is not in `connections` at the moment.
         let watches = |id: &&ConnectionId| {
-            connections[index_of(**id)].as_ref().is_some_and(|connection| connection.session.is_monitor)
+            connections[index_of(**id)].as_ref().is_some_and(|connection| connection.session().is_monitor)
         };
         let watching: Vec<ConnectionId> = self.monitors.iter().filter(watches).copied().collect();
         self.push(&watching, &Reply::Status(line), core, now);
@@ -61,7 +61,7 @@ impl RespFrontend {
         let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
         self.monitors.retain(|id| {
             let connection = connections[index_of(*id)].as_ref();
-            connection.is_some_and(|connection| connection.id == *id && connection.session.is_monitor)
+            connection.is_some_and(|connection| connection.id() == *id && connection.session().is_monitor)
         });
         if had_some && self.monitors.is_empty() {
             self.send_to_siblings(|| SiblingMessage::Monitors(me, false));
@@ -75,8 +75,8 @@ fn line(connection: &Connection, argv: &[Bytes]) -> String {
         "{}.{:06} [{} {}]",
         now_us / 1_000_000,
         now_us % 1_000_000,
-        connection.session.database.number(),
-        connection.remote
+        connection.session().database.number(),
+        connection.peer().remote
     );
     for word in argv.iter().take(MAX_ARGUMENTS) {
         line.push_str(" \"");

@@ -52,7 +52,7 @@ impl Pause {
     /// How many of these connections have a command that waits for its end.
     pub(crate) fn count<'a>(self, connections: impl Iterator<Item = &'a Connection>, now: Mono) -> usize {
         let is_delayed = |connection: &&Connection| {
-            let head = connection.head.as_ref().filter(|_| self.is_active(now));
+            let head = connection.head().filter(|_| self.is_active(now));
             head.is_some_and(|head| {
                 resolve(&head.argv).is_ok_and(|row| self.delays(connection, row, &head.argv))
             })
@@ -62,7 +62,7 @@ impl Pause {
 
     /// Whether an active pause delays this command. Operators can still log in and end the pause.
     pub(crate) fn delays(self, connection: &Connection, row: &Row, argv: &[Bytes]) -> bool {
-        let is_exempt = connection.session.account.is_none()
+        let is_exempt = connection.session().account.is_none()
             || row.flags.contains(&"no_auth")
             || row.name == "client|unpause"
             || matches!(row.container(), Some("quartet" | "sentinel"));
@@ -73,7 +73,7 @@ impl Pause {
             }
             Family::Wrapper => inner_command(argv).is_some_and(|inner| resolve(inner).is_ok_and(may_write)),
             _ if row.name == "exec" => {
-                connection.session.transaction.lines().iter().any(|line| may_write(line.row))
+                connection.session().transaction.lines().iter().any(|line| may_write(line.row))
             }
             _ => may_write(row),
         };
@@ -89,10 +89,11 @@ impl RespFrontend {
     /// Puts a command back until the pause ends. Drops it if its client has disconnected.
     pub(crate) fn hold_paused(&mut self, connection: &mut Connection, head: ParsedCommand) {
         if connection.is_disconnected() {
-            connection.is_closing = true;
+            connection.close();
         } else {
-            (connection.head, connection.is_parked) = (Some(head), true);
-            self.paused.push((index_of(connection.id), connection.id));
+            connection.put_back(head);
+            connection.park();
+            self.paused.push((index_of(connection.id()), connection.id()));
         }
     }
 
@@ -100,9 +101,9 @@ impl RespFrontend {
     pub(crate) fn retry_paused(&mut self, core: &mut Core, now: Now) {
         for ticket in std::mem::take(&mut self.paused) {
             if let Some(mut connection) = self.take(ticket) {
-                connection.is_parked = false;
+                connection.unpark();
                 if connection.is_disconnected() {
-                    (connection.head, connection.is_closing) = (None, true);
+                    connection.discard_commands();
                 }
                 self.settle(ticket.0, connection, Ok(()), core, now);
             }

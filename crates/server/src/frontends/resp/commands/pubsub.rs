@@ -4,7 +4,7 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
-use crate::frontends::resp::connection::{Awaited, Connection};
+use crate::frontends::resp::connection::{Connection, Queue};
 use crate::frontends::resp::{RespFrontend, index_of};
 use bytes::Bytes;
 use node::core::Core;
@@ -45,24 +45,24 @@ impl RespFrontend {
         let mut named: Vec<Subscription> =
             argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
         if named.is_empty() {
-            let all = connection.session.subscriptions.iter();
+            let all = connection.session().subscriptions.iter();
             let is_kind = |subscription: &&Subscription| {
                 std::mem::discriminant(*subscription) == std::mem::discriminant(&kind(Bytes::new()))
             };
             named = all.filter(is_kind).cloned().collect();
         }
-        if is_on && connection.session.subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
+        if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
             return Err(Reply::error(format!(
                 "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
             )));
         }
         let mut replies = Vec::new();
         for subscription in named {
-            let own = &mut connection.session.subscriptions;
+            let own = &mut connection.session_mut().subscriptions;
             let has_changed =
                 if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
             if has_changed {
-                let id = connection.id;
+                let id = connection.id();
                 let subscription = subscription.clone();
                 core.step(now, Input::Subscribe { connection: id, subscription, is_on });
             }
@@ -78,15 +78,17 @@ impl RespFrontend {
     pub(crate) fn release_messages(&mut self, now: Mono) {
         self.held_messages.retain(|at, until| {
             let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
-            let Some((request, Awaited::Element)) = connection.awaited else { return false };
+            let Some(request) = connection.awaited_request().filter(|_| connection.is_blocked()) else {
+                return false;
+            };
             if now < *until {
                 return true;
             }
-            let Some(messages) = connection.pipeline.take_behind(request) else { return true };
+            let Some(messages) = connection.pipeline_mut().take_behind(request) else { return true };
             for message in messages {
-                connection.out.push(&message, connection.session.version);
+                connection.deliver_now(&message, connection.session().version);
             }
-            if !std::mem::replace(&mut connection.is_dirty, true) {
+            if connection.enter(Queue::Flush) {
                 self.dirty.push(*at);
             }
             false
@@ -105,7 +107,8 @@ impl RespFrontend {
         if let Some(subscription) = subscription_of(message) {
             to.retain(|id| {
                 let connection = self.connections.get(index_of(*id)).and_then(Option::as_deref);
-                connection.is_some_and(|connection| connection.session.subscriptions.contains(&subscription))
+                connection
+                    .is_some_and(|connection| connection.session().subscriptions.contains(&subscription))
             });
         }
         self.push(&to, message, core, now);
@@ -118,30 +121,24 @@ impl RespFrontend {
             let at = index_of(*id);
             let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
             // The message may have been routed before a RESET.
-            let has_left = connection.wants_new_session || connection.session.account.is_none();
-            if connection.id != *id
+            let has_left = connection.is_between_sessions() || connection.session().account.is_none();
+            if connection.id() != *id
                 || has_left
                 || connection.restrictions().is_some_and(|rights| !rights.may_receive(message))
             {
                 continue;
             }
-            let version = connection.session.version;
-            match &mut broadcast {
-                Some(broadcast) if connection.pipeline.is_empty() => {
-                    connection.out.push_shared(broadcast.encoded(version));
-                }
-                _ => connection.reply(message.clone(), version, now.mono),
-            }
-            let bytes = connection.own_reply_bytes();
-            self.shared.buffers.replies.count(bytes, std::mem::replace(&mut connection.accounted.1, bytes));
-            if let Some((_, Awaited::Element)) = connection.awaited {
+            connection.deliver(message, broadcast.as_mut(), now.mono);
+            let shares = connection.recount();
+            if connection.is_blocked() {
                 self.held_messages.entry(at).or_insert(now.mono + MESSAGE_HOLD_TIMEOUT);
             }
-            if !connection.is_dirty {
-                connection.is_dirty = true;
+            if connection.enter(Queue::Flush) {
                 self.dirty.push(at);
             }
-            if connection.reply_bytes() > MAX_SUBSCRIBER_UNREAD_BYTES {
+            let unread_bytes = connection.reply_bytes();
+            self.account(shares);
+            if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
                 let why = format!(
                     "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
                 );
@@ -171,8 +168,8 @@ impl RespFrontend {
 
 /// Ends all subscriptions of a client, without confirmations.
 pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now: Now) {
-    for subscription in std::mem::take(&mut connection.session.subscriptions) {
-        core.step(now, Input::Subscribe { connection: connection.id, subscription, is_on: false });
+    for subscription in std::mem::take(&mut connection.session_mut().subscriptions) {
+        core.step(now, Input::Subscribe { connection: connection.id(), subscription, is_on: false });
     }
 }
 
@@ -194,7 +191,7 @@ fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
         row.family,
         Family::Subscription(SubscriptionCommand::SSubscribe | SubscriptionCommand::SUnsubscribe)
     );
-    let own = connection.session.subscriptions.iter();
+    let own = connection.session().subscriptions.iter();
     let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
     Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
 }
@@ -209,7 +206,7 @@ pub(crate) fn restriction_error(connection: &Connection, row: &Row) -> Option<Re
             )
     );
     let is_bound =
-        connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();
+        connection.session().version == Version::Resp2 && !connection.session().subscriptions.is_empty();
     (is_bound && !is_allowed).then(|| {
         Reply::error(format!(
             "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
@@ -221,7 +218,7 @@ pub(crate) fn restriction_error(connection: &Connection, row: &Row) -> Option<Re
 /// PING of a subscriber in RESP2.
 pub(crate) fn ping(connection: &Connection, argv: &[Bytes]) -> Option<Reply> {
     let is_bound =
-        connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();
+        connection.session().version == Version::Resp2 && !connection.session().subscriptions.is_empty();
     let message = argv.get(1).map_or(Reply::bulk(""), |message| Reply::Bulk(Bytes::copy_from_slice(message)));
     is_bound.then(|| Reply::Array(vec![Reply::bulk("pong"), message]))
 }

@@ -57,6 +57,7 @@ impl Settings {
             rejections,
             database,
             account: _,
+            users_generation: _,
             subscriptions: _,
             transaction: _,
             is_monitor: _,
@@ -129,8 +130,8 @@ impl Connection {
     /// unless the transaction has committed.
     #[inline]
     pub(crate) fn aborted_exec(&mut self, request: RequestId, outcome: &Outcome) -> Option<Box<Uncommitted>> {
-        self.awaited.as_ref().filter(|(awaited, _)| *awaited == request)?;
-        let exec = self.session.transaction.uncommitted.take()?;
+        self.awaited_request().filter(|awaited| *awaited == request)?;
+        let exec = self.session_mut().transaction.uncommitted.take()?;
         (!matches!(outcome, Outcome::Done { reply: Reply::Array(_), .. })).then_some(exec)
     }
 }
@@ -148,20 +149,21 @@ impl RespFrontend {
             matches!(row.family, Family::Connection(ConnectionCommand::Tracking(TrackingCommand::Tracking)))
         });
         Some(Checkpoint {
-            settings: Settings::of(&connection.session),
-            account: connection.session.account.clone(),
-            subscriptions: subscribes.then(|| connection.session.subscriptions.clone()),
-            tracking: tracks.then(|| self.shared.client_caches.mode(connection.id).cloned()),
+            settings: Settings::of(connection.session()),
+            account: connection.session().account.clone(),
+            subscriptions: subscribes.then(|| connection.session().subscriptions.clone()),
+            tracking: tracks.then(|| self.shared.client_caches.mode(connection.id()).cloned()),
         })
     }
 
     /// Rolls back an EXEC that the core has not committed, before its reply is written.
     pub(crate) fn abort_exec(&mut self, connection: &mut Connection, request: RequestId, exec: Uncommitted) {
         self.roll_back(connection, exec.checkpoint);
-        let Session { version, ref subscriptions, .. } = connection.session;
+        let (version, subscriptions) =
+            (connection.session().version, connection.session().subscriptions.clone());
         let expects_pushes = version == Version::Resp3 || !subscriptions.is_empty();
         let mut position = 0;
-        connection.pipeline.revise_from(request, version, |message| {
+        connection.pipeline_mut().revise_from(request, version, |message| {
             position += 1;
             let is_subscribed = || subscription_of(message).is_none_or(|to| subscriptions.contains(&to));
             position > exec.confirmations
@@ -172,7 +174,7 @@ impl RespFrontend {
     /// Returns a connection to a checkpoint.
     pub(super) fn roll_back(&mut self, connection: &mut Connection, checkpoint: Checkpoint) {
         let Checkpoint { settings, account, subscriptions, tracking } = checkpoint;
-        let session = &mut connection.session;
+        let session = connection.session_mut();
         settings.restore(session);
         // Its user was deleted meanwhile, and the connection is closing.
         if session.account.is_none() {
@@ -180,7 +182,7 @@ impl RespFrontend {
         }
         session.account = account;
         // The restored user's rules may have changed.
-        connection.users_generation = 0;
+        session.users_generation = 0;
         let mut changed = BTreeSet::new();
         if let Some(before) = subscriptions {
             changed = &before ^ &session.subscriptions;
@@ -188,14 +190,14 @@ impl RespFrontend {
         }
         match tracking {
             None => {}
-            Some(None) => self.stop_tracking(connection.id),
+            Some(None) => self.stop_tracking(connection.id()),
             Some(Some(mode)) => {
-                self.start_tracking(connection.id, mode);
+                self.start_tracking(connection.id(), mode);
                 // Changes may have been missed under the other options.
-                self.shared.client_caches.invalidate_all(connection.id);
+                self.shared.client_caches.invalidate_all(connection.id());
             }
         }
-        self.rolled_back.push(RolledBack { connection: connection.id, subscriptions: changed });
+        self.rolled_back.push(RolledBack { connection: connection.id(), subscriptions: changed });
     }
 
     /// Whether [`RespFrontend::finish_rollbacks`] has work.
@@ -210,7 +212,7 @@ impl RespFrontend {
         for RolledBack { connection: id, subscriptions } in std::mem::take(&mut self.rolled_back) {
             let Some(mut connection) = self.take((index_of(id), id)) else { continue };
             for subscription in subscriptions {
-                let is_on = connection.session.subscriptions.contains(&subscription);
+                let is_on = connection.session().subscriptions.contains(&subscription);
                 core.step(now, Input::Subscribe { connection: id, subscription, is_on });
             }
             self.reauthorize(&mut connection, core, now);

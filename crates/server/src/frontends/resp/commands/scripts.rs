@@ -14,7 +14,7 @@ use super::transactions::Queued;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use crate::frontends::resp::connection::replies;
-use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand};
+use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand, Progress};
 use crate::frontends::resp::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
 use node::core::Core;
@@ -156,16 +156,16 @@ impl RespFrontend {
     pub(crate) fn call_stored(
         &mut self,
         connection: &mut Connection,
-        head: ParsedCommand,
+        mut head: ParsedCommand,
         call: StoredCall,
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let (name, read) = (call.name(&head.argv), connection.stored_script.take());
+        let (read, name) = (head.take_script(), call.name(&head.argv));
         let found = if call.is_function {
             // A function is read when its call is queued, which is before a queued change applies.
-            let changes = connection.session.transaction.library_changes();
+            let changes = connection.session().transaction.library_changes();
             if read.as_ref().map_or(!changes.is_empty(), |read| read.as_ref().is_ok_and(Bytes::is_empty)) {
                 let search = (functions::search(name, changes), Awaited::Function { is_exact: false });
                 return self.read_stored(connection, head, search, meta, core, now);
@@ -175,7 +175,7 @@ impl RespFrontend {
             let source =
                 read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
             source.map(|source| match source? {
-                source if connection.session.transaction.flushes_script(&source) => {
+                source if connection.session().transaction.flushes_script(&source) => {
                     Err(Reply::error(UNKNOWN))
                 }
                 source => Ok(call.as_eval(&head.argv, source)),
@@ -183,7 +183,7 @@ impl RespFrontend {
         } else {
             Some(Err(Reply::error(UNKNOWN)))
         };
-        let is_in_multi = connection.session.transaction.is_open();
+        let is_in_multi = connection.session().transaction.is_open();
         match found {
             None => {
                 let read = read_of(call, name);
@@ -227,12 +227,12 @@ impl RespFrontend {
             now,
         ) {
             Ok(request) => {
-                connection.head = Some(head);
-                connection.awaited = Some((request, awaited));
+                connection.put_back(head);
+                connection.await_reply(request, awaited);
                 Dispatch::NoReply
             }
             Err(rejection) => {
-                connection.session.transaction.abort();
+                connection.session_mut().transaction.abort();
                 Dispatch::Reply(rejection)
             }
         }
@@ -243,15 +243,16 @@ impl RespFrontend {
     pub(crate) fn flush_scripts(
         &mut self,
         connection: &mut Connection,
-        head: ParsedCommand,
+        mut head: ParsedCommand,
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let (argv, transaction) = (&head.argv, &mut connection.session.transaction);
+        let (names, argv, transaction) =
+            (head.take_script(), &head.argv, &mut connection.session_mut().transaction);
         let is_mode =
             |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
-        let planned = match connection.stored_script.take() {
+        let planned = match names {
             _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {
                 Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"))
             }
@@ -307,7 +308,7 @@ impl RespFrontend {
             ScriptCommand::Exists => {
                 let names = &argv[2..];
                 let cached = names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()));
-                let is_kept = |source: &Bytes| !connection.session.transaction.flushes_script(source);
+                let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
                 let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
                 let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
                 let keys = names.iter().map(|name| stored(name)).collect();
@@ -329,7 +330,7 @@ impl Connection {
     /// The deadline of a call of a stored script, and whether the client chose a level for it.
     fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
         let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
-        let consistency = &self.session.consistency;
+        let consistency = &self.session().consistency;
         match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {
             Some(ParsedRequest { mut request, .. }) => {
                 consistency.fill(&mut request);
@@ -341,23 +342,23 @@ impl Connection {
     }
 
     /// Handles the result of reading the script for the next command, an EVALSHA.
-    pub(crate) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut ScriptCache) {
-        self.found_stored(outcome, UNKNOWN);
-        if let Some(Ok(source)) = &self.stored_script {
+    pub(crate) fn found_script(&self, name: Bytes, outcome: &Outcome, scripts: &mut ScriptCache) -> Progress {
+        let found = self.found_stored(outcome, UNKNOWN);
+        if let Progress::Script(Ok(source)) = &found {
             scripts.keep_as(name, Bytes::copy_from_slice(source));
         }
+        found
     }
 
-    /// Keeps a script that was read for the next command, or the error for that command. A read
-    /// that failed does not show that the script is missing, so the client gets that failure.
-    pub(crate) fn found_stored(&mut self, outcome: &Outcome, missing: &'static str) {
-        let Some(head) = &self.head else { return };
+    /// The script that was read for the next command, or the error for that command. A read that
+    /// failed does not show that the script is missing, so the client gets that failure.
+    pub(crate) fn found_stored(&self, outcome: &Outcome, missing: &'static str) -> Progress {
         match outcome {
-            Outcome::Done { reply: Reply::Bulk(script), .. } => self.stored_script = Some(Ok(script.clone())),
-            Outcome::Done { .. } => self.stored_script = Some(Err(Reply::error(missing))),
+            Outcome::Done { reply: Reply::Bulk(script), .. } => Progress::Script(Ok(script.clone())),
+            Outcome::Done { .. } => Progress::Script(Err(Reply::error(missing))),
             Outcome::Failed(failure) => {
-                let (_, level_chosen) = self.deadline_and_choice(&head.argv);
-                self.rejection = Some(replies::error_reply(failure, level_chosen));
+                let level_chosen = self.head().is_some_and(|head| self.deadline_and_choice(&head.argv).1);
+                Progress::Rejected(replies::error_reply(failure, level_chosen))
             }
         }
     }

@@ -4,7 +4,7 @@
 //! The invalidations for a client's own write follow its reply directly, in the same buffer, as in
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
-use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::{Connection, Queue};
 use crate::frontends::resp::state::client_cache::{Invalidation, Mode, Readiness};
 use crate::frontends::resp::{RespFrontend, Sibling, SiblingMessage, index_of};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ impl RespFrontend {
         argv: &[Bytes],
         others: &[Sibling<'_>],
     ) -> Reply {
-        let id = connection.id;
+        let id = connection.id();
         let client_caches = &mut self.shared.client_caches;
         match command {
             TrackingCommand::Tracking => self.track(connection, argv, others).unwrap_or_else(Reply::error),
@@ -115,7 +115,7 @@ impl RespFrontend {
                 if mode.redirect.is_some() {
                     return Err("ERR A client can only redirect to a single other client".to_owned());
                 }
-                if id != connection.id
+                if id != connection.id()
                     && !self.is_connected(id)
                     && !others.iter().any(|other| other.frontend.is_connected(id))
                 {
@@ -137,13 +137,13 @@ impl RespFrontend {
             }
         }
         if is(&argv[2], "OFF") {
-            self.stop_tracking(connection.id);
+            self.stop_tracking(connection.id());
             return Ok(Reply::OK);
         }
         if !is(&argv[2], "ON") {
             return Err(syntax());
         }
-        let known = self.shared.client_caches.mode(connection.id);
+        let known = self.shared.client_caches.mode(connection.id());
         if !prefixes.is_empty() && !is_broadcast {
             return Err("ERR PREFIX option requires BCAST mode to be enabled".to_owned());
         }
@@ -165,7 +165,7 @@ impl RespFrontend {
             let known = known.and_then(|known| known.prefixes.clone()).unwrap_or_default();
             mode.prefixes = Some(with_prefixes(known, prefixes)?);
         }
-        self.start_tracking(connection.id, mode);
+        self.start_tracking(connection.id(), mode);
         Ok(Reply::OK)
     }
 
@@ -191,7 +191,8 @@ impl RespFrontend {
 
     fn is_connected(&self, id: ConnectionId) -> bool {
         let known = self.connections.get(index_of(id)).and_then(Option::as_deref);
-        known.is_some_and(|other| other.id == id && other.lingering_since.is_none() && !other.is_closing)
+        known
+            .is_some_and(|other| other.id() == id && other.lingering_since().is_none() && !other.is_closing())
     }
 
     /// Keys have changed. The next flush sends the invalidations.
@@ -205,7 +206,7 @@ impl RespFrontend {
         if self.shared.client_caches.is_empty() {
             return;
         }
-        let dirty = self.dirty.iter().filter_map(|at| Some(self.connections[*at].as_ref()?.id));
+        let dirty = self.dirty.iter().filter_map(|at| Some(self.connections[*at].as_ref()?.id()));
         for id in self.shared.client_caches.with_replies(dirty) {
             self.buffer_tracked_replies(id, core, now);
         }
@@ -220,8 +221,8 @@ impl RespFrontend {
 
     /// Buffers the replies that are ready, up to the first that affects the client's cache.
     pub(crate) fn buffer_untracked_replies(&mut self, connection: &mut Connection, now: Now) {
-        while let Some((request, _)) = connection.pipeline.first()
-            && !self.shared.client_caches.tracks(connection.id, request)
+        while let Some((request, _)) = connection.pipeline().first()
+            && !self.shared.client_caches.tracks(connection.id(), request)
             && self.buffer_reply(connection, now)
         {}
     }
@@ -234,7 +235,7 @@ impl RespFrontend {
             self.shared.client_caches.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
         let mut redirected = Vec::new();
         self.buffer_untracked_replies(&mut connection, now);
-        while let Some((request, version)) = connection.pipeline.first() {
+        while let Some((request, version)) = connection.pipeline().first() {
             match self.shared.client_caches.readiness(id, request, core, now.mono) {
                 Readiness::Ready => {}
                 Readiness::Waits => break,
@@ -252,12 +253,12 @@ impl RespFrontend {
                 match (redirect, version) {
                     (Some(_), _) => redirected.push(keys),
                     (None, Version::Resp3) => {
-                        connection.out.push(&Reply::Push(vec![Reply::bulk("invalidate"), keys]), version);
+                        connection.deliver_now(&Reply::Push(vec![Reply::bulk("invalidate"), keys]), version);
                     }
                     (None, Version::Resp2) => {}
                 }
             }
-            if !std::mem::replace(&mut connection.is_dirty, true) {
+            if connection.enter(Queue::Flush) {
                 self.dirty.push(at);
             }
             self.buffer_untracked_replies(&mut connection, now);
@@ -332,7 +333,7 @@ impl RespFrontend {
             return self.redirect_broken(reader, to, core, now);
         }
         let reader = self.connections[index_of(to)].as_deref();
-        let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
+        let has_subscribed = reader.is_some_and(|reader| !reader.session().subscriptions.is_empty());
         let message = match self.version_of(to) {
             Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
             // A RESP2 client that has not subscribed could not distinguish the message from a
@@ -345,7 +346,7 @@ impl RespFrontend {
 
     fn version_of(&self, id: ConnectionId) -> Option<Version> {
         let known = self.connections.get(index_of(id)).and_then(Option::as_deref);
-        known.filter(|connection| connection.id == id).map(|connection| connection.session.version)
+        known.filter(|connection| connection.id() == id).map(|connection| connection.session().version)
     }
 }
 

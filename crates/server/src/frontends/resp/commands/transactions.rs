@@ -334,8 +334,8 @@ impl RespFrontend {
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
-        let database = connection.session.database;
-        let transaction = &mut connection.session.transaction;
+        let database = connection.session().database;
+        let transaction = &mut connection.session_mut().transaction;
         Dispatch::Reply(match (command, transaction.is_open()) {
             (TransactionCommand::Multi, true) => Reply::error("ERR MULTI calls can not be nested"),
             (TransactionCommand::Multi, false) => {
@@ -366,7 +366,7 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let Transaction { queue, watches, is_watch_lost, .. } =
-            std::mem::take(&mut connection.session.transaction);
+            std::mem::take(&mut connection.session_mut().transaction);
         let queue = queue.unwrap_or_default();
         if queue.is_broken || is_watch_lost {
             let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
@@ -386,7 +386,7 @@ impl RespFrontend {
         }
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
-            (connection.session.account.clone(), connection.restrictions().cloned());
+            (connection.session().account.clone(), connection.restrictions().cloned());
         let own = queue.commands.iter().filter_map(|queued| match queued {
             Queued::Own(row, _) => Some(*row),
             _ => None,
@@ -408,8 +408,7 @@ impl RespFrontend {
             return connection.finish_exec(exec, now);
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
-        connection.usage.record(&request, now.mono);
-        connection.session.consistency.fill(&mut request);
+        connection.fill(&mut request, now.mono);
         let parsed = ParsedRequest { request, meta: Meta::Off };
         let mut transform = ReplyTransform::Transaction { own: known, transforms };
         if let Some(rights) = restrictions {
@@ -423,10 +422,10 @@ impl RespFrontend {
                 (std::mem::take(&mut transform), parsed.request.level_chosen);
         }
         let meta = CommandMeta { is_silent: meta.is_silent || is_deferred, ..meta };
-        let next_account = std::mem::replace(&mut connection.session.account, account);
+        let next_account = std::mem::replace(&mut connection.session_mut().account, account);
         let submitted = self.submit(connection, parsed, meta, transform, core, now);
-        connection.session.account = next_account;
-        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(&connection.session));
+        connection.session_mut().account = next_account;
+        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(connection.session()));
         let request = match submitted {
             Ok(request) => request,
             Err(rejection) => {
@@ -435,10 +434,10 @@ impl RespFrontend {
             }
         };
         if is_deferred || checkpoint.is_some() {
-            connection.awaited = Some((request, Awaited::Exec(None)));
+            connection.await_reply(request, Awaited::Exec(None));
         }
         let confirmations = if is_deferred { 0 } else { exec.confirmations.len() };
-        connection.session.transaction.uncommitted =
+        connection.session_mut().transaction.uncommitted =
             checkpoint.map(|checkpoint| Box::new(Uncommitted { checkpoint, confirmations }));
         if is_deferred {
             connection.finish_exec(exec, now)
@@ -540,7 +539,9 @@ impl Connection {
 
     /// The result of a queued command as an element of the reply of EXEC.
     pub(super) fn reply_in_exec(&mut self, dispatch: Dispatch) -> Reply {
-        self.is_closing |= matches!(dispatch, Dispatch::ReplyAndClose(_));
+        if matches!(dispatch, Dispatch::ReplyAndClose(_)) {
+            self.close();
+        }
         match dispatch {
             Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => reply,
             Dispatch::NoReply => Reply::OK,

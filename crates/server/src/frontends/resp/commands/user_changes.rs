@@ -6,14 +6,13 @@
 
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
-use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::connection::{Awaited, Connection};
 use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::core::Core;
 use node::io::Input;
 use proto::acl::{DEFAULT_USER, User, check_name, file};
-use proto::commands::{AclCommand, Meta, resolve};
+use proto::commands::{AclCommand, resolve};
 use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_PENDING_USER_CHANGES;
@@ -81,12 +80,9 @@ impl RespFrontend {
             let why = format!("TRYAGAIN {MAX_PENDING_USER_CHANGES} changes of users are already waiting");
             return Dispatch::Reply(Reply::error(why));
         }
-        let shape = Connection::shape(Meta::Off, false);
-        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
-        pending.is_silent = meta.is_silent;
-        let request = connection.pipeline.push(pending);
-        connection.awaited = Some((request, Awaited::UserChange));
-        let (client, until) = ((connection.id, request), now.mono + TIMEOUT);
+        let request = connection.reserve_reply(meta);
+        connection.await_reply(request, Awaited::Cluster);
+        let (client, until) = ((connection.id(), request), now.mono + TIMEOUT);
         self.user_changes.push(PendingUserChange {
             client,
             command,

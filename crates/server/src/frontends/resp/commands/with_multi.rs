@@ -64,8 +64,7 @@ impl RespFrontend {
                 return Dispatch::Reply(rejection);
             }
         };
-        connection.usage.record(&parsed.request, now.mono);
-        connection.session.consistency.fill(&mut parsed.request);
+        connection.fill(&mut parsed.request, now.mono);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let submitted = self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now);
         submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)
@@ -78,7 +77,7 @@ impl RespFrontend {
         words: &[Bytes],
         now: Now,
     ) -> Result<ParsedRequest, Reply> {
-        let (database, key) = (connection.session.database, &argv[1]);
+        let (database, key) = (connection.session().database, &argv[1]);
         let permit = |line: &[Bytes]| {
             let row = resolve(line)?;
             self.check(connection, (row, line, database), Context::Transaction, now).map(|()| row)

@@ -7,69 +7,113 @@
 //! TCP delivers the end of a stream only after all data before it. So the node keeps reading from a
 //! blocked client. If that input exceeds its limit, the command ends with an error.
 
+use super::waiting::Wait;
 use super::{Awaited, Connection, SMALL_BYTES};
-use crate::frontends::resp::RespFrontend;
-use bytes::BytesMut;
-use node::core::Core;
-use node::io::Input;
+use bytes::Bytes;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::RequestId;
-use proto::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_NODE_REQUEST_BYTES};
+use proto::limits::MAX_CONNECTION_REQUEST_BYTES;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::time::Now;
 
 const TOO_MUCH_INPUT: &str = "UNBLOCKED too much input is pipelined behind this blocking command; nothing was consumed; read its reply before sending more";
 
+/// A blocking command in flight.
+#[derive(Debug, Default)]
+pub(crate) struct Blocked {
+    /// Its arguments, to check it again when users change.
+    command: Vec<Bytes>,
+    interruption: Option<Interruption>,
+}
+
+/// Why it must end, unless it has already found something.
+#[derive(Debug)]
+enum Interruption {
+    /// It is no longer allowed, and gets this error.
+    Denied(Reply),
+    /// More input is pipelined behind it than the node buffers.
+    Overflow,
+}
+
 impl Connection {
-    /// Whether a blocking pop or stream read is in flight.
-    pub(crate) fn is_blocked(&self) -> bool {
-        matches!(self.awaited, Some((_, Awaited::Element)))
+    fn blocked(&self) -> Option<&Blocked> {
+        if let Wait::Reply(_, Awaited::Element(blocked)) = &self.wait { Some(blocked) } else { None }
     }
 
-    /// Whether the client will send nothing more.
-    pub(crate) fn is_disconnected(&self) -> bool {
-        self.is_read_closed || self.has_ended || self.is_gone
+    fn blocked_mut(&mut self) -> Option<&mut Blocked> {
+        if let Wait::Reply(_, Awaited::Element(blocked)) = &mut self.wait { Some(blocked) } else { None }
+    }
+
+    /// Whether a blocking pop or stream read is in flight.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.blocked().is_some()
+    }
+
+    /// Its arguments.
+    pub(crate) fn blocking_command(&self) -> Option<&[Bytes]> {
+        self.blocked().map(|blocked| &blocked.command[..]).filter(|words| !words.is_empty())
+    }
+
+    /// Keeps the arguments of the command just submitted for the statistics, or, if it blocks, for
+    /// a later check of its permissions.
+    #[inline]
+    pub(crate) fn keep_submitted(&mut self, words: Vec<Bytes>) {
+        match self.blocked_mut() {
+            Some(blocked) => blocked.command = words,
+            None => self.pipeline.keep_arguments(words),
+        }
+    }
+
+    pub(super) fn reads_while_blocked(&self) -> bool {
+        !self.is_closing() && self.blocked().is_some_and(|blocked| blocked.interruption.is_none())
+    }
+
+    /// Makes the blocking command end with this error.
+    pub(crate) fn deny_blocked(&mut self, error: Reply) {
+        if let Some(blocked) = self.blocked_mut() {
+            blocked.interruption = Some(Interruption::Denied(error));
+        }
+    }
+
+    /// Interrupts the blocking command if no more input can be buffered behind it, and returns
+    /// whether it has. `is_full`: the node's request budget is exhausted.
+    pub(crate) fn overflows(&mut self, is_full: bool) -> bool {
+        let bytes = self.input.unparsed_bytes();
+        let overflows = bytes >= MAX_CONNECTION_REQUEST_BYTES || bytes > SMALL_BYTES && is_full;
+        if let Some(blocked) = self.blocked_mut().filter(|_| overflows) {
+            blocked.interruption.get_or_insert(Interruption::Overflow);
+        }
+        overflows
+    }
+
+    /// Whether it has commands in flight that must not block.
+    pub(crate) fn must_stop_waiting(&self) -> bool {
+        let has_overflowed =
+            matches!(self.blocked(), Some(Blocked { interruption: Some(Interruption::Overflow), .. }));
+        (self.is_disconnected() || has_overflowed) && self.pipeline.in_flight > 0
     }
 
     /// Handles the outcome of the blocking command. Returns the outcome for the client.
-    pub(crate) fn unblocked(&mut self, request: RequestId, mut outcome: Outcome) -> Outcome {
-        let has_overflowed = std::mem::take(&mut self.has_overflowed);
-        self.blocking_command = None;
-        if let (Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. }, Some(denial)) =
-            (&mut outcome, self.denial.take())
-        {
-            *reply = denial;
-        }
-        match &mut outcome {
-            Outcome::Done { reply: Reply::Nil | Reply::NilArray, .. }
-            | Outcome::Failed(Failure { kind: ErrorKind::Unknown, .. })
-                if self.is_disconnected() =>
-            {
+    pub(super) fn unblocked(
+        &mut self,
+        request: RequestId,
+        blocked: Blocked,
+        mut outcome: Outcome,
+    ) -> Outcome {
+        let nothing = match &mut outcome {
+            Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. } => Some(reply),
+            Outcome::Failed(Failure { kind: ErrorKind::Unknown, .. }) => None,
+            _ => return outcome,
+        };
+        match (nothing, blocked.interruption) {
+            (Some(reply), Some(Interruption::Denied(error))) => *reply = error,
+            _ if self.is_disconnected() => {
                 self.pipeline.silence(request);
-                (self.input, self.is_closing) = (BytesMut::new(), true);
+                self.discard_commands();
             }
-            Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. } if has_overflowed => {
-                *reply = Reply::error(TOO_MUCH_INPUT);
-            }
+            (Some(reply), Some(Interruption::Overflow)) => *reply = Reply::error(TOO_MUCH_INPUT),
             _ => {}
         }
         outcome
-    }
-}
-
-impl RespFrontend {
-    /// Whether the node can buffer no more input behind this connection's blocking command.
-    pub(crate) fn is_input_full(&self, connection: &Connection) -> bool {
-        let bytes = connection.input.len();
-        bytes >= MAX_CONNECTION_REQUEST_BYTES
-            || bytes > SMALL_BYTES && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
-    }
-
-    /// Notifies the core if this connection's commands in flight must stop blocking.
-    pub(crate) fn stop_waits(connection: &Connection, core: &mut Core, now: Now) {
-        if (connection.is_disconnected() || connection.has_overflowed) && connection.pipeline.in_flight > 0 {
-            core.step(now, Input::StopWaiting { connection: connection.id });
-        }
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! `pipeline` keeps the replies in order.
 
-use super::Connection;
+use super::{Connection, Queue};
 use crate::frontends::resp::{ConnectionRef, RespFrontend, index_of};
 use proto::limits::MAX_CORKED_BYTES;
 use proto::time::Mono;
@@ -54,7 +54,7 @@ impl RespFrontend {
             && let Some((_, (at, id))) = self.corks.0.pop_first()
         {
             if let Some(connection) = self.connections[at].as_mut().filter(|connection| connection.id == id)
-                && !std::mem::replace(&mut connection.is_dirty, true)
+                && connection.enter(Queue::Flush)
             {
                 self.dirty.push(at);
             }
@@ -66,7 +66,7 @@ impl RespFrontend {
 mod tests {
     use super::super::pipeline::Pending;
     use super::*;
-    use crate::frontends::resp::admission::negotiation::NewClient;
+    use crate::frontends::resp::tests::peer;
     use proto::ids::{ConnectionId, RequestId};
     use proto::outcome::{Achieved, Certificate, Outcome};
     use proto::reply::Reply;
@@ -74,11 +74,7 @@ mod tests {
 
     /// A connection whose commands arrived at these times.
     fn connection_with(arrivals: &[Mono]) -> Connection {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("its address");
-        let stream = mio::net::TcpStream::connect(address).expect("it listens");
-        let mut connection =
-            Connection::new(ConnectionId(0), NewClient::plain(stream, address, Default::default()), Mono(0));
+        let mut connection = Connection::new(ConnectionId(0), peer(Default::default()), Mono(0));
         for arrived in arrivals {
             connection.pipeline.push(Pending::new(Version::Resp2, Default::default(), 0, 0, *arrived));
         }

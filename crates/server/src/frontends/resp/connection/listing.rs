@@ -19,7 +19,7 @@ impl Connection {
         format!(
             "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
             self.id,
-            self.remote,
+            self.peer.remote,
             text(&session.name),
             (now - self.opened).as_secs(),
             (now - self.last_command).as_secs(),
@@ -30,8 +30,8 @@ impl Connection {
             count(|subscription| matches!(subscription, Subscription::ShardChannel(_))),
             session.transaction.waiting().map_or(-1, |count| count as i64),
             session.transaction.watched(),
-            self.input.len(),
-            self.partial_bytes,
+            self.input.unparsed_bytes(),
+            self.input.partial().0,
             self.out.len_bytes(),
             self.request_bytes() + self.reply_bytes(),
             proto::commands::table()[self.last_row].name,
@@ -39,6 +39,11 @@ impl Connection {
             text(&session.library),
             text(&session.library_version),
         )
+    }
+
+    /// The node's end of the connection.
+    pub(crate) fn local_address(&self) -> String {
+        self.peer.local.map_or_else(String::new, |address| address.to_string())
     }
 
     fn flags(&self) -> String {

@@ -219,8 +219,6 @@ pub(crate) struct Pipeline {
     pub request_bytes: usize,
     /// Bytes of completed replies that wait for an earlier one.
     pub held_reply_bytes: usize,
-    /// A command was served from the state, in or out of order, since this flag was cleared.
-    pub is_served: bool,
     /// The arrival time of the command whose reply was written last.
     last_started: Option<Mono>,
     /// The commands in `waiting` whose replies may be large, and their limit.
@@ -237,7 +235,6 @@ impl Default for Pipeline {
             in_flight: 0,
             request_bytes: 0,
             held_reply_bytes: 0,
-            is_served: false,
             last_started: None,
             in_window: 0,
             window: FIRST_WINDOW,
@@ -363,7 +360,6 @@ impl Pipeline {
                 weight = reply.weight_bytes();
             }
             self.held_reply_bytes += weight;
-            self.is_served = true;
             // The estimate rises at once with a large reply and decays slowly.
             self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
         }

@@ -109,7 +109,50 @@ pub(crate) struct Shared {
     pub core_inputs: Vec<Input>,
 }
 
+/// The fields of [`Shared`] that all workers begin with.
+#[derive(Clone, Debug)]
+pub(crate) struct Common {
+    pub security: Arc<Security>,
+    pub sentinel: Arc<Sentinel>,
+    pub metrics: Arc<Metrics>,
+    pub settings: Settings,
+    pub slow_log: SlowLog,
+    pub buffers: Buffers,
+    pub max_clients: usize,
+    pub started: Mono,
+    pub run_id: String,
+    pub listening: SocketAddr,
+}
+
 impl Shared {
+    pub(crate) fn new(common: Common) -> Shared {
+        Shared {
+            security: common.security,
+            sentinel: common.sentinel,
+            metrics: common.metrics,
+            settings: common.settings,
+            slow_log: common.slow_log,
+            buffers: common.buffers,
+            max_clients: common.max_clients,
+            started: common.started,
+            run_id: common.run_id,
+            listening: common.listening,
+            counts: Default::default(),
+            counts_before: Default::default(),
+            rates: Default::default(),
+            figures_before: Default::default(),
+            faults: Default::default(),
+            scripts: Default::default(),
+            pause: Default::default(),
+            latency: Default::default(),
+            command_stats: Default::default(),
+            client_caches: Default::default(),
+            trace: Default::default(),
+            backups: Default::default(),
+            core_inputs: Default::default(),
+        }
+    }
+
     /// CONFIG SET, for settings that are local to this node.
     pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
         let reply = self.settings.set(pairs);

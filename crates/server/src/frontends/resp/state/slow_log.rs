@@ -106,8 +106,8 @@ impl SlowLog {
             at_s: (clock::wall_us() / 1_000_000) as i64,
             took,
             words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
-            remote: connection.remote,
-            name: connection.session.name.clone(),
+            remote: connection.peer().remote,
+            name: connection.session().name.clone(),
         });
         commands.truncate(self.max_len);
         *next_id += 1;

@@ -6,9 +6,9 @@
 //! node.
 
 use crate::frontends::resp::RespFrontend;
-use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
+use crate::frontends::resp::connection::{Connection, Progress};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
@@ -296,10 +296,10 @@ impl RespFrontend {
 impl Connection {
     /// Handles the result of reading the function that the next command calls. An empty result
     /// stands for a name that may still exist in another case.
-    pub(crate) fn found_function(&mut self, outcome: &Outcome, is_exact: bool) {
-        self.found_stored(outcome, UNKNOWN);
-        if is_exact && matches!(self.stored_script, Some(Err(_))) {
-            self.stored_script = Some(Ok(Bytes::new()));
+    pub(crate) fn found_function(&self, outcome: &Outcome, is_exact: bool) -> Progress {
+        match self.found_stored(outcome, UNKNOWN) {
+            Progress::Script(Err(_)) if is_exact => Progress::Script(Ok(Bytes::new())),
+            found => found,
         }
     }
 }

@@ -1,0 +1,151 @@
+//! The bytes that a client has sent, until they are commands that have started.
+//!
+//! Invariant: `arrivals` has a time for each buffered byte.
+
+use bytes::{Bytes, BytesMut};
+use proto::reply::Reply;
+use proto::resp::{ProtocolError, RequestDecoder};
+use proto::time::Mono;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// Bytes received within this interval share one arrival time.
+const SAME_ARRIVAL: Duration = Duration::from_millis(5);
+
+/// A command that was parsed but has not started.
+#[derive(Debug)]
+pub(crate) struct ParsedCommand {
+    /// Its arguments.
+    pub argv: Vec<Bytes>,
+    /// Its length on the wire.
+    pub bytes: usize,
+    /// When its last byte arrived.
+    pub arrived: Mono,
+    /// What has happened since it was put back.
+    pub progress: Option<Box<Progress>>,
+}
+
+/// The result of a command's wait.
+#[derive(Debug)]
+pub(crate) enum Progress {
+    /// The stored script or function that it calls, or the error that it is missing.
+    Script(Result<Bytes, Reply>),
+    /// That could not be read, so the command gets this error.
+    Rejected(Reply),
+    /// It is a login, and has waited for its turn since this time.
+    Delayed(Mono),
+}
+
+impl ParsedCommand {
+    /// Takes what was read from the stored scripts for it.
+    pub(crate) fn take_script(&mut self) -> Option<Result<Bytes, Reply>> {
+        match *self.progress.take()? {
+            Progress::Script(found) => Some(found),
+            Progress::Rejected(_) | Progress::Delayed(_) => None,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct InputBuffer {
+    decoder: RequestDecoder,
+    bytes: BytesMut,
+    /// So many of them are known to hold no complete command.
+    examined: usize,
+    /// When they arrived: pairs of a number of bytes and a time.
+    arrivals: VecDeque<(usize, Mono)>,
+    /// Total bytes that the decoder has consumed. `head` ends at this offset.
+    taken: u64,
+    /// Bytes of the incomplete command, which the decoder holds, and when it began.
+    partial_bytes: usize,
+    partial_since: Mono,
+    /// The next command.
+    pub(super) head: Option<ParsedCommand>,
+}
+
+impl InputBuffer {
+    /// Appends bytes. Unless `is_timed`, they count as having arrived with the earlier ones.
+    pub(super) fn push(&mut self, bytes: &[u8], is_timed: bool, now: Mono) {
+        self.bytes.extend_from_slice(bytes);
+        match self.arrivals.back_mut().filter(|(_, then)| !is_timed || now - *then < SAME_ARRIVAL) {
+            Some((count, _)) => *count += bytes.len(),
+            None => self.arrivals.push_back((bytes.len(), now)),
+        }
+    }
+
+    /// Parses the next command unless one is already parsed. Returns false if more input is needed.
+    #[inline]
+    pub(super) fn parse(&mut self, now: Mono) -> Result<bool, ProtocolError> {
+        if self.head.is_some() || self.bytes.is_empty() {
+            return Ok(self.head.is_some());
+        }
+        let before = self.bytes.len();
+        let decoded = self.decoder.decode(&mut self.bytes);
+        if self.partial_bytes == 0 {
+            self.partial_since = now;
+        }
+        let used = before - self.bytes.len();
+        (self.taken, self.examined) = (self.taken + used as u64, 0);
+        let (bytes, arrived) = (std::mem::take(&mut self.partial_bytes) + used, self.arrival_of(used, now));
+        if let Some(argv) = decoded? {
+            self.head = Some(ParsedCommand { argv, bytes, arrived, progress: None });
+            return Ok(true);
+        }
+        // An oversized command is discarded, not buffered.
+        self.partial_bytes = if self.decoder.is_discarding() { 0 } else { bytes };
+        self.examined = self.bytes.len();
+        if self.bytes.is_empty() {
+            (self.bytes, self.arrivals) = Default::default(); // an idle connection holds no buffer
+        }
+        Ok(false)
+    }
+
+    /// Consumes `used` bytes of `arrivals`, and returns when the last of them arrived.
+    fn arrival_of(&mut self, mut used: usize, now: Mono) -> Mono {
+        let mut arrived = now;
+        while used > 0
+            && let Some((bytes, then)) = self.arrivals.front_mut()
+        {
+            arrived = *then;
+            let taken = used.min(*bytes);
+            (used, *bytes) = (used - taken, *bytes - taken);
+            if *bytes == 0 {
+                self.arrivals.pop_front();
+            }
+        }
+        debug_assert_eq!(used, 0, "input has no time of arrival");
+        arrived
+    }
+
+    /// Whether it may hold a complete command.
+    #[inline]
+    pub(super) fn has_unstarted(&self) -> bool {
+        self.head.is_some() || self.bytes.len() > self.examined
+    }
+
+    /// Accepts only small commands unless the client has logged in. Call it between two commands.
+    pub(super) fn set_logged_in(&mut self, is_logged_in: bool) {
+        match is_logged_in {
+            true => self.decoder.authenticated(),
+            false => self.decoder = RequestDecoder::unauthenticated(),
+        }
+    }
+
+    pub(super) fn unparsed_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// The same with the next command.
+    pub(super) fn ahead_bytes(&self) -> usize {
+        self.bytes.len() + self.head.as_ref().map_or(0, |head| head.bytes)
+    }
+
+    /// The parsed bytes of an incomplete command, and when it began.
+    pub(super) fn partial(&self) -> (usize, Mono) {
+        (self.partial_bytes, self.partial_since)
+    }
+
+    pub(super) fn taken(&self) -> u64 {
+        self.taken
+    }
+}
