@@ -216,7 +216,7 @@ impl LeaderState {
     /// Handles the verdict on a tentative write.
     pub(super) fn tentative_applied(&mut self, verdict: Verdict) {
         let is_rejected = matches!(verdict, Verdict::TooEarly | Verdict::LacksCopy);
-        self.window.ended(!is_rejected);
+        self.window.applied(!is_rejected);
         if is_rejected {
             self.forget_submitted();
         }
@@ -225,9 +225,9 @@ impl LeaderState {
         }
     }
 
-    /// Whether tentative writes may be waiting until earlier ones are applied.
-    pub(crate) fn paces_tentative(&self) -> bool {
-        self.window.is_limited()
+    /// Whether applied tentative writes have made room for waiting ones since the last call.
+    pub(crate) fn take_tentative_room(&mut self) -> bool {
+        self.window.take_opened()
     }
 
     /// Proposes a gc floor that every origin has promised.
@@ -488,7 +488,7 @@ impl LeaderState {
                     reached(Mark::WriteRefusedForMemory);
                     *refused = Some(GrowthRejection::ForMemory);
                 }
-                (Admission::Discard, Proposal::Tentative(_)) => self.window.ended(false),
+                (Admission::Discard, Proposal::Tentative(_)) => self.window.discarded(),
                 (_, Proposal::BatchPart(_)) => self.queued_part = None,
                 (_, Proposal::Evict(_)) => self.queued_evictions -= 1,
                 _ => {}

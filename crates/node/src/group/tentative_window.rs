@@ -14,11 +14,14 @@ pub(super) struct TentativeWindow {
     /// The writes that are queued or proposed, and not yet applied.
     in_flight: usize,
     limit: Option<usize>,
+    /// Whether an applied write has made room for one that the limit may have held back.
+    has_opened: bool,
 }
 
 impl TentativeWindow {
-    pub(super) fn is_limited(&self) -> bool {
-        self.limit.is_some()
+    /// Whether the window has opened since the last call.
+    pub(super) fn take_opened(&mut self) -> bool {
+        std::mem::take(&mut self.has_opened)
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -29,14 +32,39 @@ impl TentativeWindow {
         self.in_flight += 1;
     }
 
-    /// Records that a write was applied or discarded, and whether it is resolved.
-    pub(super) fn ended(&mut self, is_resolved: bool) {
+    /// Records that a write has left the queue without an entry. This does not open the window: if
+    /// the write were proposed again at once, it would be discarded again, without end.
+    pub(super) fn discarded(&mut self) {
         self.in_flight = self.in_flight.saturating_sub(1);
+    }
+
+    /// Records that a write was applied, and whether it is resolved.
+    pub(super) fn applied(&mut self, is_resolved: bool) {
+        self.in_flight = self.in_flight.saturating_sub(1);
+        self.has_opened |= self.limit.is_some();
         self.limit =
             self.limit.map(|limit| limit + usize::from(is_resolved)).filter(|limit| *limit < LARGEST);
     }
 
     pub(super) fn rejected(&mut self) {
-        self.limit = Some(SMALLEST);
+        (self.limit, self.has_opened) = (Some(SMALLEST), true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_applied_write_opens_a_limited_window() {
+        let mut window = TentativeWindow::default();
+        window.rejected();
+        assert!(window.take_opened());
+        (0..SMALLEST).for_each(|_| window.queued());
+        assert!(!window.has_room());
+        window.discarded();
+        assert!(window.has_room() && !window.take_opened());
+        window.applied(true);
+        assert!(window.take_opened() && !window.take_opened());
     }
 }

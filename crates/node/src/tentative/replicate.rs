@@ -354,7 +354,7 @@ impl Tentative {
             holdings.holds(*origin)
         });
         peers.into_iter().for_each(|peer| self.report_missing(ctx, peer, id));
-        if ctx.groups.led(id).is_some_and(|(_, leader_state)| leader_state.paces_tentative()) {
+        if ctx.groups.led(id).is_some_and(|(_, leader_state)| leader_state.take_tentative_room()) {
             self.propose_held(ctx, id);
         }
     }
