@@ -3,6 +3,7 @@
 
 The files `packages.*` do the main job of each package, in database 0, which is in all shards, and in database 1, which is in one.
 `programs.py` does the same for proxies, a shell, a scheduler and further libraries.
+`balanced.*` use the standalone ports as one server, and `serverless.*` send commands over HTTP.
 Those named `restarted_worker.*` restart the idle worker of each queue, and then enqueue jobs, in both databases too.
 Those named `killed_leader.*` fill queues, and the leader of their database is killed while they work. `redis-py` are that library's own tests.
 `sessions.py` keeps web sessions active through a partition, on a cluster of its own.
@@ -108,9 +109,9 @@ def run(word, version):
         return [[programs[path.suffix], str(path)] for path in sorted(HERE.glob(f"{name}.*")) if word in path.name and path.suffix in programs]
 
     def packages(cluster):
-        addresses = [node["resp"] for node in cluster.nodes]
-        scripts = commands("restarted_worker") + commands("packages") + commands("programs")
-        return [report(start(command, addresses, database)) for database in (1, 0) for command in scripts]
+        ports = {"restarted_worker": "resp", "packages": "resp", "programs": "resp", "balanced": "standalone", "serverless": "http"}
+        scripts = [(command, [node[port] for node in cluster.nodes]) for name, port in ports.items() for command in commands(name)]
+        return [report(start(command, addresses, database)) for database in (1, 0) for command, addresses in scripts]
 
     results = on_a_cluster(packages)
     if word in "redis-py":

@@ -12,7 +12,7 @@ import time
 START_LIMIT_S = 120
 STOP_LIMIT_S = 60
 # `quartet dev` also listens up to this far above its first port.
-PORT_SPAN = 388
+PORT_SPAN = 464
 
 
 def random_port():

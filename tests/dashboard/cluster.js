@@ -11,7 +11,7 @@ const Redis = require('ioredis');
 
 const BINARY = process.env.QUARTET_BIN ?? path.join(__dirname, '../../target/debug/quartet');
 /** `quartet dev` also listens up to this far above its first port. */
-const PORT_SPAN = 388;
+const PORT_SPAN = 464;
 const START_ATTEMPTS = 5;
 
 /** A port in TEST_PORTS=FIRST-LAST. The default lies below the ports of outgoing connections. */

@@ -1,14 +1,15 @@
-// The dashboard's test in CI: all three views, on a three-node cluster with a partition.
+// The dashboard's test in CI: all four views, on a three-node cluster with a partition.
 'use strict';
 const assert = require('node:assert');
 const fs = require('node:fs');
+const http = require('node:http');
 const path = require('node:path');
 const { audit, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
 const { main, test } = require('./report.js');
 
 const SOURCE = path.join(__dirname, '../../crates/server/dashboard');
-const MAX_BYTES = 120_000;
+const MAX_BYTES = 128_000;
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
 
 async function clusterView(page, redis) {
@@ -47,6 +48,53 @@ async function keysView(page) {
     await see(page, '#key .verdict', '3 replicas agree');
     assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
     await audit(page, 'keys');
+  });
+}
+
+async function consoleView(page, redis) {
+  const type = async (line, expected) => {
+    await page.getByLabel('Command', { exact: true }).fill(line);
+    await page.keyboard.press('Enter');
+    await see(page, '#replies .exchange:first-child .reply', expected);
+  };
+  await test('the console runs commands at the chosen level, and shows their replies as text', async () => {
+    await page.getByRole('link', { name: 'Console' }).click();
+    await type(`HGETALL "odd:${MARKUP}"`, `<b>field</b>${MARKUP}`);
+    await type('KEYS odd:*', 'odd:\\xff\\x00%+&');
+    await type('INCRBY large 9007199254740993', '(integer) 9007199254740993');
+    await type('LLEN large', 'WRONGTYPE');
+    await type('SET "open 1', 'a quote must be closed');
+    await page.locator('#level').selectOption('causal');
+    await type('HINCRBY cart:7 apples 2', 'causal(integer) 2');
+    assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
+  });
+
+  await test('the hot keys include those of another node', async () => {
+    await press(page, 'Track for a minute');
+    await see(page, '#hot-keys button', 'Stop tracking');
+    await redis.set(MARKUP, 'x'.repeat(5000));
+    await press(page, 'Stop tracking');
+    await see(page, '#hot-keys td', MARKUP);
+    await audit(page, 'console');
+  });
+}
+
+async function otherOrigin(browser, target, redis) {
+  await test('a page of another origin cannot run a command', async () => {
+    // The form's body is valid JSON.
+    const form = `<form method=post enctype=text/plain action="${target}"><input name='["SET","forged","' value='"]'><button>Send`;
+    const site = http.createServer((_, response) => response.setHeader('Content-Type', 'text/html').end(form));
+    await new Promise((resolve) => { site.listen(0, '127.0.0.1', resolve).unref(); });
+    const page = await openPage(browser, `http://127.0.0.1:${site.address().port}/`);
+    const request = { method: 'POST', body: '["SET","forged",1]', headers: { 'Content-Type': 'application/json' } };
+    for (const mode of ['cors', 'no-cors']) {
+      await page.evaluate(([url, options]) => fetch(url, options).catch(() => {}), [target, { ...request, mode }]);
+    }
+    const [response] = await Promise.all([page.waitForResponse((each) => each.request().isNavigationRequest()), press(page, 'Send')]);
+    assert.deepStrictEqual([response.status(), await redis.exists('forged')], [403, 0]);
+    await page.close();
+    await fetch(target, request);
+    assert.strictEqual(await redis.exists('forged'), 1);
   });
 }
 
@@ -98,5 +146,7 @@ main(() => Cluster.with({ options: ['--shards', '8'] }, (cluster) => withBrowser
   const page = await openPage(browser, cluster.url(1));
   await clusterView(page, redis);
   await keysView(page);
+  await consoleView(page, cluster.redis(2));
+  await otherOrigin(browser, new URL('redis', cluster.url(1)).href, redis);
   await playgroundView(page);
 })));

@@ -43,7 +43,6 @@ EXTRA = {
         "XCFGSET stream IDMP-MAXSIZE positive",
         "XREADGROUP GROUP group consumer [COUNT count] CLAIM 0 STREAMS stream >",
     ),
-    "bitmaps": ("BITOP (DIFF | DIFF1 | ANDOR | ONE) bits bits bits...",),
     "sorted-sets": ("(ZUNIONSTORE | ZINTERSTORE) zset #(zset | zset | set) [WEIGHTS =weight] AGGREGATE COUNT",),
     "strings": ("INCREX num [BYINT integer | BYFLOAT float] [EX seconds | PERSIST]",),
     "keys": ("MOVE key (0 | 1)", "COPY key key DB (0 | 1) [REPLACE]", "SWAPDB 0 1"),

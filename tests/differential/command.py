@@ -54,9 +54,11 @@ class Context:
     database: int
     protocol: int
     standalone: bool = False
+    http: bool = False
     # For EXEC: the state of the watched keys, and the commands on them since WATCH.
     watched_unchanged: bool = False
     since_watch: tuple[Command, ...] = ()
 
     def __str__(self) -> str:
-        return f"{self.mode}, node {self.node + 1}{', standalone port' * self.standalone}, database {self.database}, RESP{self.protocol}"
+        port = ", HTTP" if self.http else ", standalone port" * self.standalone
+        return f"{self.mode}, node {self.node + 1}{port}, database {self.database}, RESP{self.protocol}"

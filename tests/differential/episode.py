@@ -7,7 +7,7 @@ from checker import Checker
 from clients import Client, Clients
 from command import Command
 from generator import Generator
-from normalize import saturate
+from normalize import restore_types, saturate
 from reference import Reference, reference
 from resp import Reply
 
@@ -50,6 +50,8 @@ class Episode:
             expected = asked.expected([next(remaining) for _ in asked.commands])
             if client.context.mode == "script":
                 expected = expected._replace(reply=saturate(expected.reply, reply))
+            if client.context.http:
+                reply = restore_types(expected.reply, reply)
             self.checker.statistics.not_applied += not asked.commands
             self.checker.check(each, client.context, expected.reply, reply)
             if expected.diverges:

@@ -128,3 +128,10 @@ def saturate(redis: Reply, quartet: Reply) -> Reply:
     if redis.items and len(redis.items) == len(quartet.items):
         return redis._replace(items=tuple(map(saturate, redis.items, quartet.items)))
     return redis
+
+
+def restore_types(redis: Reply, quartet: Reply) -> Reply:
+    """JSON has one kind of string and one null. Gives those in Quartet's reply the types that Redis's have."""
+    if (redis.kind, quartet.kind) in (("+", "$"), ("*-1", "$-1")):
+        return quartet._replace(kind=redis.kind)
+    return quartet._replace(items=(*map(restore_types, redis.items, quartet.items), *quartet.items[len(redis.items) :]))

@@ -10,6 +10,7 @@ import cross_shard
 import disconnects
 import keyspace
 import lua
+import over_http
 import pubsub
 from checker import Checker
 from clients import Clients
@@ -36,6 +37,9 @@ SCENARIOS = {
     "watch": Scenario(batches.watch, 6, "WATCH, UNWATCH"),
     "script": Scenario(batches.script, 10, "EVAL, EVALSHA, FCALL"),
     "script-resp3": Scenario(batches.script_resp3, 4),
+    "http": Scenario(over_http.plain, 2),
+    "http-pipeline": Scenario(over_http.pipeline, 3),
+    "http-multi": Scenario(over_http.transaction, 2),
     "cross-shard": Scenario(cross_shard.atomic, 5),
     "databases": Scenario(cross_shard.databases, 3, "MOVE"),
     "expiry": Scenario(cross_shard.expiry, 2),

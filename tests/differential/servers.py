@@ -17,7 +17,7 @@ START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 60
 START_ATTEMPTS = 5
 # `quartet dev` also listens up to this far above its first port.
-PORT_SPAN = 388
+PORT_SPAN = 464
 INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
 
 
@@ -30,6 +30,8 @@ class Servers:
     redis: Address
     nodes: list[Address]
     standalone: list[Address]
+    sentinels: list[Address]
+    http: list[Address]
     redis_version: str
 
 
@@ -131,7 +133,7 @@ def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_
         return [quartet, "dev", "--json", "--nodes", str(node_count), "--data", f"{directory}/data", "--port", str(port)]
 
     def has_all_ports(description: str) -> bool:
-        return len(addresses(description, "standalone")) == node_count
+        return all(len(addresses(description, field)) == node_count for field in ("standalone", "sentinel"))
 
     with ExitStack() as stack:
         redis = stack.enter_context(start_redis(redis_server, ports, redis_options))
@@ -140,4 +142,4 @@ def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_
         found, needed = version_at(redis), version_at(nodes[0])
         if [*map(int, found.split("."))] < [*map(int, needed.split("."))]:
             raise SetupError(f"{redis_server} is Redis {found}, but Quartet reports {needed}; pass a newer one with --redis")
-        yield Servers(redis, nodes, addresses(ready, "standalone"), found)
+        yield Servers(redis, nodes, addresses(ready, "standalone"), addresses(ready, "sentinel"), addresses(ready, "http"), found)

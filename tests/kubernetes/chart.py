@@ -168,7 +168,7 @@ def test_platform_values_reach_every_object(plane: ControlPlane, _: Path) -> Non
     probe = by_kind["StatefulSet"]["template"]["spec"]["containers"][0]["livenessProbe"]
     expect((probe["failureThreshold"], probe["periodSeconds"]) == (9, 10), f"the probe is {probe}")
     protocols = {port["name"]: port["appProtocol"] for port in by_kind["Service"]["ports"]}
-    expect(protocols == {"http": "https", "resp": "tcp", "standalone": "tcp"}, f"the protocols are {protocols}")
+    expect(protocols == {"http": "https", "resp": "tcp", "sentinel": "tcp", "standalone": "tcp"}, f"the protocols are {protocols}")
     peers, clients = by_kind["NetworkPolicy"]["ingress"]
     expect(peers["from"] == [{"podSelector": by_kind["StatefulSet"]["selector"]}], f"the peers are {peers}")
     expect({port["port"] for port in clients["ports"]} == protocols.keys(), f"the clients are {clients}")

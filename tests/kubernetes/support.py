@@ -13,7 +13,7 @@ BINARY = Path(os.environ.get("QUARTET_BIN", "")).resolve()
 TOOLS = Path(os.environ.get("KUBERNETES_TOOLS", ROOT / "target/gate/kubernetes/bin")).resolve()
 
 # Each container listens on its own loopback address, so all nodes share these ports.
-NODE_PORTS = {"resp": 28001, "http": 28101, "peer": 28201, "standalone": 28379}
+NODE_PORTS = {"resp": 28001, "http": 28101, "peer": 28201, "standalone": 28379, "sentinel": 28449}
 ETCD_PORT, ETCD_PEER_PORT, API_PORT, S3_PORT = 28900, 28901, 28902, 28903
 # Only ends a hang.
 WAIT_LIMIT_S = 300

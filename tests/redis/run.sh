@@ -52,8 +52,8 @@ awk '/^start_server/ { block++; sub(/external:skip/, "") } block == 2 { print; i
 sed -i -f "$here/edits.sed" tests/unit/*.tcl tests/unit/type/*.tcl
 cat "$here/support.tcl" >>tests/support/util.tcl
 
-# `quartet dev` also listens up to 388 above its first port.
-random_port() { echo $((first_port + RANDOM % (last_port - first_port - 388))); }
+# `quartet dev` also listens up to 464 above its first port.
+random_port() { echo $((first_port + RANDOM % (last_port - first_port - 464))); }
 
 # Starts a cluster and leaves its first port in `port`, its process in `cluster`.
 start_cluster() {

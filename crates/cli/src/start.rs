@@ -86,6 +86,8 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.resp_port = arguments.resp_port;
     config.level_ports.clone_from(&arguments.level_port);
     config.standalone_port = arguments.standalone_port;
+    config.sentinel_port = arguments.sentinel_port;
+    config.advertise_sentinel.clone_from(&arguments.advertise_sentinel);
     config.http_port = arguments.http_port;
     config.http_level = arguments.http_level;
     config.peer_port = arguments.peer_port;

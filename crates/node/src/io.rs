@@ -213,6 +213,8 @@ pub enum Output {
         to: Vec<ConnectionId>,
         /// The message.
         message: Reply,
+        /// Whether it was published at this node, by a client or by a shard that the node leads.
+        is_local: bool,
     },
     /// These keys have changed (`Input::FollowChanges`).
     Changed {

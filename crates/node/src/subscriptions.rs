@@ -92,10 +92,18 @@ impl Subscriptions {
         self.by_connection.get(&client).cloned().unwrap_or_default()
     }
 
-    /// Executes a request for the clients of this node.
-    fn execute(&self, order: &ToSubscribers, outbox: &mut Outbox, out: &mut Vec<Output>) -> Reply {
+    /// Executes a request for the clients of this node. `is_local`: it comes from this node too.
+    fn execute(
+        &self,
+        order: &ToSubscribers,
+        is_local: bool,
+        outbox: &mut Outbox,
+        out: &mut Vec<Output>,
+    ) -> Reply {
         match order {
-            ToSubscribers::Publish(publication) => Reply::Int(self.deliver(publication, outbox, out) as i64),
+            ToSubscribers::Publish(publication) => {
+                Reply::Int(self.deliver(publication, is_local, outbox, out) as i64)
+            }
             ToSubscribers::Channels { pattern, is_sharded } => {
                 let channels = self.subscribers.keys().filter_map(|subscription| match subscription {
                     Subscription::Channel(channel) if !is_sharded => Some(channel),
@@ -126,6 +134,7 @@ impl Subscriptions {
     pub(crate) fn deliver(
         &self,
         publication: &Publication,
+        is_local: bool,
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> usize {
@@ -141,10 +150,10 @@ impl Subscriptions {
                 if *core == me {
                     to.push(*connection);
                 } else if notified.insert(*core) {
-                    outbox.post(*core, WorkerMessage::Publish(publication.clone()));
+                    outbox.post(*core, WorkerMessage::Publish { publication: publication.clone(), is_local });
                 }
             }
-            out.push(Output::Push { to, message: Reply::Push(words) });
+            out.push(Output::Push { to, message: Reply::Push(words), is_local });
         };
         if let Some(clients) = self.subscribers.get(&of_channel(channel, *is_sharded)) {
             let kind = if *is_sharded { "smessage" } else { "message" };
@@ -174,7 +183,7 @@ impl Subscriptions {
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
-        let (mut replies, mut missing) = (vec![self.execute(&order, outbox, out)], BTreeSet::new());
+        let (mut replies, mut missing) = (vec![self.execute(&order, true, outbox, out)], BTreeSet::new());
         self.last += 1;
         for (node, assumed) in others {
             let step = SubscribersStep::Request(order.clone());
@@ -212,7 +221,7 @@ impl Subscriptions {
             return None;
         }
         *newest = (incarnation, number);
-        Some(self.execute(order, outbox, out))
+        Some(self.execute(order, false, outbox, out))
     }
 
     /// Records another node's reply. If it was the last one, returns the requester and the merged
@@ -343,7 +352,12 @@ mod tests {
     fn publish(subscriptions: &Subscriptions, channel: &'static str, is_sharded: bool) -> (i64, usize) {
         let mut out = Vec::new();
         let publication = Publication { channel: name(channel), message: name("m"), is_sharded };
-        match subscriptions.execute(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out) {
+        match subscriptions.execute(
+            &ToSubscribers::Publish(publication),
+            true,
+            &mut Outbox::default(),
+            &mut out,
+        ) {
             Reply::Int(receivers) => (receivers, out.len()),
             other => panic!("{other:?}"),
         }

@@ -102,6 +102,8 @@ pub struct Metrics {
     finding: Family<FindingLabels, Gauge>,
     /// Open client connections of all frontends.
     pub connected_clients: Gauge,
+    /// Requests to `/redis` in progress.
+    pub http_exchanges: Gauge,
     /// Bytes that the state holds in memory.
     pub state_bytes: Gauge,
     /// Bytes of snapshots that other nodes have sent.
@@ -176,6 +178,7 @@ impl Metrics {
             lag_entries: Family::default(),
             finding: Family::default(),
             connected_clients: Gauge::default(),
+            http_exchanges: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
             undecided: Gauge::default(),
@@ -246,6 +249,7 @@ impl Metrics {
         r.register("finding", help, self.finding.clone());
         let help = "Open Redis and HTTP client connections";
         r.register("connected_clients", help, self.connected_clients.clone());
+        r.register("http_command_requests", "Requests to /redis in progress", self.http_exchanges.clone());
         let help = "Bytes of snapshots received from other nodes";
         r.register_with_unit("snapshots_received", help, Unit::Bytes, self.snapshot_bytes_in.clone());
         let help = "Bytes of memory used by the data and bookkeeping of this node's replicas, and by its unresolved writes";

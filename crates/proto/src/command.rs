@@ -18,6 +18,7 @@ use crate::ops::{
 };
 use crate::ops::{ReadScope, scope_of, single_key};
 use crate::script::Script;
+use crate::script_calls::Detail;
 use crate::slots::slot_of;
 use crate::subscribers::ToSubscribers;
 use crate::versions::Versions;
@@ -339,6 +340,12 @@ impl Command {
             Command::Write { write: Write::Bitmap(write), .. } if write.needs_long_string() => {
                 Versions::LATER_KINDS
             }
+            Command::Write { write: Write::Bitmap(write), .. } if write.compares_sources() => {
+                Versions::BIT_COMPARISONS
+            }
+            Command::Across(across) if matches!(&across.step, Step::Write(Write::Bitmap(write)) if write.compares_sources()) => {
+                Versions::BIT_COMPARISONS
+            }
             _ => oldest,
         }
     }
@@ -392,6 +399,10 @@ pub struct Request {
     pub touches: bool,
     /// Whether its client needs to know which keys its scripts read (`Achieved::script_reads`).
     pub lists_reads: bool,
+    /// What its reply tells about the calls of its scripts ([`crate::script_calls`]).
+    pub lists_calls: Option<Detail>,
+    /// For a read of the key space: only the shards with these numbers.
+    pub shards: Option<std::ops::Range<u16>>,
 }
 
 impl Request {
@@ -415,6 +426,8 @@ impl Request {
             orders_writes: false,
             touches: true,
             lists_reads: false,
+            lists_calls: None,
+            shards: None,
         }
     }
 }

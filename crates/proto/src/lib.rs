@@ -38,6 +38,7 @@ pub mod resp;
 pub mod returned;
 pub mod score;
 pub mod script;
+pub mod script_calls;
 pub mod script_header;
 pub mod sequencer;
 pub mod session;

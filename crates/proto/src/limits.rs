@@ -179,6 +179,24 @@ pub const MAX_RESTORED_LIBRARIES: usize = 256;
 /// Client connections of one node. HTTP gets an additional tenth, so that it stays available when
 /// Redis clients have used up the rest.
 pub const MAX_CONNECTIONS: usize = 10_000;
+/// Requests to `/redis` in progress at one node. Further ones get 503.
+pub const MAX_HTTP_EXCHANGES: usize = 4_096;
+/// Their unwritten responses. Beyond this, a large one is replaced by an error.
+pub const MAX_HTTP_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
+/// A response up to this size is always sent.
+pub const MAX_UNCOUNTED_RESPONSE_BYTES: usize = 64 * 1024;
+/// The arguments of a command that `MONITOR` shows.
+pub const MAX_MONITORED_ARGUMENTS: usize = 128;
+/// The bytes that it shows of each.
+pub const MAX_MONITORED_ARGUMENT_BYTES: usize = 1_024;
+/// The arguments that it shows of the calls of one request's scripts. Further calls are counted.
+pub const MAX_MONITORED_SCRIPT_BYTES: usize = 64 * 1024;
+/// The keys that `HOTKEYS GET` returns for each metric.
+pub const MAX_HOT_KEYS: usize = 64;
+/// The candidates that a worker keeps for each metric. Beyond this, it drops the lighter half.
+pub const MAX_HOT_KEY_BYTES: usize = 256 * 1024;
+/// Commands that a node runs on all other nodes at one time. Further ones wait.
+pub const MAX_FAN_OUTS: usize = 16;
 /// HTTP connections beyond that tenth. Each gets one request, which must be a probe or a scrape.
 pub const MAX_OVERFLOW_CONNECTIONS: usize = 64;
 /// How long a starting node waits for a group to elect a leader. It then becomes ready without
@@ -433,7 +451,7 @@ pub const MAX_RELAYED_COMMANDS: usize = 8;
 pub const MAX_RELAY_WAIT_MS: u64 = 10_000;
 /// Messages about relayed commands that a node takes from its peers in one turn of its loop. It
 /// drops further ones, and their senders report a timeout.
-pub const MAX_ADMIN_MESSAGES: usize = 2 * MAX_NODES * (MAX_RELAYED_COMMANDS + 1);
+pub const MAX_ADMIN_MESSAGES: usize = 2 * MAX_NODES * (MAX_RELAYED_COMMANDS + MAX_FAN_OUTS + 1);
 /// Clients that wait for the next health check of a node (`QUARTET DOCTOR`). Further ones get
 /// TRYAGAIN.
 pub const MAX_DOCTOR_REQUESTS: usize = 64;

@@ -13,6 +13,7 @@ use crate::limits::{
 };
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
+use crate::script_calls::Detail;
 use crate::script_header::{ALLOW_OOM, Header};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -70,6 +71,9 @@ pub enum Part {
     /// Returns the stored names of the keys that the earlier parts have read
     /// (`Versions::SCRIPT_EFFECTS`). It is the last part, and makes the reply an array.
     ListReads,
+    /// Has no reply of its own, but attaches `ScriptCalls` to that of the program
+    /// (`Versions::SCRIPT_EFFECTS`).
+    ListCalls(Detail),
 }
 
 /// The encoding of a [`Part`]. A script without rights keeps the form that earlier releases stored.
@@ -79,6 +83,7 @@ enum EncodedPart<Step, Script, Rights> {
     Script(Script),
     ScriptWithRights(Script, Rights),
     ListReads,
+    ListCalls(Detail),
 }
 
 impl Serialize for Part {
@@ -86,6 +91,7 @@ impl Serialize for Part {
         let encoded = match self {
             Part::Step(step) => EncodedPart::Step(step),
             Part::ListReads => EncodedPart::ListReads,
+            Part::ListCalls(detail) => EncodedPart::ListCalls(*detail),
             Part::Script(script) => match script.rights.as_deref() {
                 Some(rights) => EncodedPart::ScriptWithRights(script, rights),
                 None => EncodedPart::Script(script),
@@ -100,6 +106,7 @@ impl<'de> Deserialize<'de> for Part {
         Ok(match EncodedPart::<Step, Script, Rights>::deserialize(deserializer)? {
             EncodedPart::Step(step) => Part::Step(step),
             EncodedPart::ListReads => Part::ListReads,
+            EncodedPart::ListCalls(detail) => Part::ListCalls(detail),
             EncodedPart::Script(script) => Part::Script(script),
             EncodedPart::ScriptWithRights(script, rights) => {
                 Part::Script(Script { rights: Some(Arc::new(rights)), ..script })
@@ -119,13 +126,21 @@ impl Program {
         matches!(self.parts.last(), Some(Part::ListReads))
     }
 
+    /// What its reply tells about the calls of its scripts.
+    pub fn lists_calls(&self) -> Option<Detail> {
+        self.parts
+            .iter()
+            .rev()
+            .find_map(|part| if let Part::ListCalls(detail) = part { Some(*detail) } else { None })
+    }
+
     /// Whether it has scripts, and all have the flag `allow-oom`.
     pub fn allows_oom(&self) -> bool {
         let allows = |part: &Part| match part {
             Part::Script(script) => {
                 Header::of(&script.source).is_some_and(|header| header.has_flag(ALLOW_OOM))
             }
-            Part::Step(_) | Part::ListReads => true,
+            Part::Step(_) | Part::ListReads | Part::ListCalls(_) => true,
         };
         self.has_script() && self.parts.iter().all(allows)
     }
@@ -135,7 +150,7 @@ impl Program {
         self.parts.iter().any(|part| match part {
             Part::Step(step) => matches!(step, Step::Write(_)),
             Part::Script(script) => script.may_write,
-            Part::ListReads => false,
+            Part::ListReads | Part::ListCalls(_) => false,
         })
     }
 
@@ -144,7 +159,7 @@ impl Program {
         let part = |part: &Part| match part {
             Part::Step(step) => step.weight_bytes(),
             Part::Script(script) => script.weight_bytes(),
-            Part::ListReads => 0,
+            Part::ListReads | Part::ListCalls(_) => 0,
         };
         64 + self.watches.iter().map(Watch::weight_bytes).sum::<usize>()
             + self.parts.iter().map(part).sum::<usize>()

@@ -78,7 +78,9 @@ pub const NO_WRITES: &str = "no-writes";
 /// The flag of those that may add a little data at the memory limit.
 pub const ALLOW_OOM: &str = "allow-oom";
 /// The valid flags of scripts and functions. Only the first two have an effect.
-pub const FLAGS: [&str; 5] = [NO_WRITES, ALLOW_OOM, "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+/// `allow-key-locking` is one of Upstash's, and has no effect.
+pub const FLAGS: [&str; 6] =
+    [NO_WRITES, ALLOW_OOM, "allow-stale", "no-cluster", "allow-cross-slot-keys", "allow-key-locking"];
 /// The option that names the function to call. A library is stored once for each of its functions.
 pub const CALL_OPTION: &str = "call";
 

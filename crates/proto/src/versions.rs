@@ -3,6 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The name of the Rust client's connections. `cluster-node-scope` does not apply to them.
+pub const OWN_CLIENT_NAME: &str = "quartet-client";
+
 /// The version of Redis that clients and scripts are shown.
 pub const REDIS_VERSION: &str = "7.4.0";
 
@@ -54,6 +57,8 @@ impl Versions {
     pub const SHARD_WEIGHTS: u8 = 14;
     /// Nodes have regions, and a shard may have more replicas than `MAX_REPLICAS`, with learners.
     pub const REGIONS: u8 = 14;
+    /// `BITOP` has `DIFF`, `DIFF1`, `ANDOR` and `ONE`.
+    pub const BIT_COMPARISONS: u8 = 14;
     /// Idle groups share their heartbeats.
     pub const SLEEP: u8 = 14;
     /// Appends may leave out values (`abridged`).

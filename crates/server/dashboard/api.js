@@ -40,17 +40,30 @@ export const asFailure = (error) =>
  * @param {string} path relative to the page @param {string} [method] @param {object} [body]
  * @returns {Promise<any>}
  */
-export async function request(path, method = 'GET', body) {
+export const request = async (path, method = 'GET', body) => (await exchange(path, method, body)).json;
+
+/** Keeps the 64-bit integers of a command's reply exact.
+ * @param {string} _ @param {unknown} value @param {{ source: string }} [token] */
+const exact = (_, value, token) =>
+  (typeof value === 'number' && !Number.isSafeInteger(value) && token ? BigInt(token.source) : value);
+
+/**
+ * The same with headers in both directions.
+ * @param {string} path @param {string} method @param {object} [body] @param {Record<string, string>} [headers]
+ * @returns {Promise<{ json: any, headers: Headers }>}
+ */
+export async function exchange(path, method, body, headers) {
   if (isClosed()) return new Promise(() => {});
   const before = responses;
   const silence = setTimeout(() => responses === before && report('offline'), SILENCE_MS);
   const response = await fetch(new URL(path, pageUrl()), {
     method,
-    headers: body && { 'Content-Type': 'application/json' },
+    headers: body && { 'Content-Type': 'application/json', ...headers },
     body: body && JSON.stringify(body),
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch(() => null);
-  const json = await response?.json().catch(() => null);
+  const reviver = path.startsWith('redis/') ? exact : undefined;
+  const json = await response?.text().then((source) => JSON.parse(source, reviver)).catch(() => null);
   clearTimeout(silence);
   if (isClosed()) return new Promise(() => {});
   // Without JSON, a success was cut off, and a server error comes from a proxy.
@@ -60,7 +73,7 @@ export async function request(path, method = 'GET', body) {
   }
   responses += 1;
   report(response.status === 401 ? 'unauthorized' : 'online');
-  if (response.ok) return json;
+  if (response.ok) return { json, headers: response.headers };
   throw failure(response.status, json?.detail ?? `HTTP ${response.status} ${response.statusText}`);
 }
 

@@ -3,6 +3,7 @@
 
 import { isClosed } from './api.js';
 import { cluster } from './cluster.js';
+import { commandConsole } from './console.js';
 import { byId } from './dom.js';
 import { showHeader, startHeader } from './header.js';
 import { identity, identityListeners, identityPoll, mayRead, mayViewCluster } from './identity.js';
@@ -10,7 +11,7 @@ import { keys } from './keys.js';
 import { playground } from './playground.js';
 import { listeners, statusPoll } from './status.js';
 
-const VIEWS = [cluster, keys, playground];
+const VIEWS = [cluster, keys, commandConsole, playground];
 /** @type {View | undefined} */
 let current;
 let permissions = '';

@@ -1,6 +1,7 @@
 //! The options of `quartet start` and their validation.
 
 use crate::error::ServerError;
+use crate::links::ClientPorts;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
@@ -29,6 +30,8 @@ pub struct Config {
     pub advertise_peer: Option<Address>,
     /// The same for the standalone port.
     pub advertise_standalone: Option<Address>,
+    /// The same for the sentinel port.
+    pub advertise_sentinel: Option<Address>,
     /// The master names to which SENTINEL answers.
     pub sentinel_names: Vec<String>,
     /// The port for Redis clients.
@@ -37,6 +40,8 @@ pub struct Config {
     pub level_ports: Vec<(Ladder, u16)>,
     /// A port for Redis clients on which the node presents itself as one server.
     pub standalone_port: Option<u16>,
+    /// A port on which it presents itself as a Redis Sentinel.
+    pub sentinel_port: Option<u16>,
     /// The port for HTTP.
     pub http_port: u16,
     /// The ladder of HTTP requests that name no level.
@@ -142,6 +147,8 @@ impl Config {
             resp_port: 7001,
             level_ports: Vec::new(),
             standalone_port: None,
+            sentinel_port: None,
+            advertise_sentinel: None,
             advertise_standalone: None,
             sentinel_names: vec!["mymaster".to_owned()],
             http_port: 7101,
@@ -202,11 +209,15 @@ impl Config {
         ]
     }
 
-    /// The address at which clients reach the standalone port, if there is one.
-    pub(crate) fn advertised_standalone(&self) -> Option<Address> {
+    /// The addresses at which clients reach the optional ports.
+    pub(crate) fn client_ports(&self) -> ClientPorts {
         let [_, resp, _] = self.advertised();
-        let port = self.standalone_port?;
-        Some(self.advertise_standalone.clone().unwrap_or(Address { port, ..resp }))
+        let address =
+            |port, given: &Option<Address>| given.clone().unwrap_or(Address { port, ..resp.clone() });
+        ClientPorts {
+            standalone: self.standalone_port.map(|port| address(port, &self.advertise_standalone)),
+            sentinel: self.sentinel_port.map(|port| address(port, &self.advertise_sentinel)),
+        }
     }
 
     /// Replicas of each shard if this node bootstraps a cluster.
@@ -280,15 +291,17 @@ impl Config {
             }
             taken.push(*port);
         }
-        if let Some(port) = self.standalone_port {
-            Address::new(host, port)
-                .check()
-                .map_err(|why| ServerError::new(format!("--standalone-port: {why}")))?;
+        for (option, port) in
+            [("--standalone-port", self.standalone_port), ("--sentinel-port", self.sentinel_port)]
+        {
+            let Some(port) = port else { continue };
+            Address::new(host, port).check().map_err(|why| ServerError::new(format!("{option}: {why}")))?;
             if taken.contains(&port) {
                 return reject(format!(
-                    "--standalone-port {port}: the port is already used by another option; choose a different port"
+                    "{option} {port}: the port is already used by another option; choose a different port"
                 ));
             }
+            taken.push(port);
         }
         if self.level_ports.len() > MAX_LEVEL_PORTS {
             return reject(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
@@ -321,6 +334,9 @@ impl Config {
         }
         if self.advertise_standalone.is_some() && self.standalone_port.is_none() {
             return reject("--advertise-standalone needs --standalone-port".to_owned());
+        }
+        if self.advertise_sentinel.is_some() && self.sentinel_port.is_none() {
+            return reject("--advertise-sentinel needs --sentinel-port".to_owned());
         }
         let is_word = |name: &String| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
         if self.sentinel_names.len() > MAX_SENTINEL_NAMES || !self.sentinel_names.iter().all(is_word) {

@@ -47,6 +47,7 @@ listen: 0.0.0.0
 ports:
   resp: 7001
   standalone: 7379
+  sentinel: 26379
   http: 7101
   peer: 7201
 

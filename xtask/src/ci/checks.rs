@@ -143,6 +143,7 @@ fn external_tests() -> Vec<Step> {
                 "python3 tests/differential/command_table.py",
                 "python3 tests/differential/config_values.py",
                 "python3 tests/differential/exact_replies.py",
+                "python3 tests/differential/topologies.py",
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
                 "python3 tests/differential/offline.py --seed 1 --windows 3",

@@ -61,6 +61,9 @@ pub(crate) struct Start {
     /// Redis clients and --standalone-port]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise_standalone: Option<Address>,
+    /// The same for the sentinel port
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) advertise_sentinel: Option<Address>,
     /// Master names that Sentinel clients may ask for
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', default_value = "mymaster")]
     pub(crate) sentinel_name: Vec<String>,
@@ -75,6 +78,9 @@ pub(crate) struct Start {
     /// writes keep their order across shards
     #[arg(long, value_name = "PORT")]
     pub(crate) standalone_port: Option<u16>,
+    /// Open a port on which the node is only a Redis Sentinel, for clients that check for one
+    #[arg(long, value_name = "PORT")]
+    pub(crate) sentinel_port: Option<u16>,
     /// Port for HTTP
     #[arg(long, value_name = "PORT", default_value_t = 7101)]
     pub(crate) http_port: u16,

@@ -44,11 +44,11 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
     }
 }
 
-/// Whether a node that can start can also open its standalone port.
-pub(super) fn is_standalone_port_free(node: &NodePlan) -> bool {
+/// Whether a node that can start can also open this optional port.
+pub(super) fn is_port_free(node: &NodePlan, port: u16) -> bool {
     let Some(host) = loopback(node) else { return true };
     let started = Instant::now();
-    while check_port((host, node.standalone_port()).into()).is_err() {
+    while check_port((host, port).into()).is_err() {
         if started.elapsed() >= GRACE_PERIOD || !node.data.exists() {
             return false;
         }

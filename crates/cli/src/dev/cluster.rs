@@ -88,9 +88,12 @@ impl Cluster {
         for mut node in cluster.plan.node_plans() {
             if let Err(why) = availability::wait_until_free(&node) {
                 cluster.left_out.push((node.id, why));
-            } else if node.standalone.is_some() && !availability::is_standalone_port_free(&node) {
-                // The user did not ask for this port, so it must not prevent the start.
-                node.standalone = None;
+            } else if cluster.plan.has_optional_ports {
+                // The user did not ask for these ports, so they must not prevent the start.
+                let [standalone, sentinel] =
+                    node.optional_ports().map(|(.., port)| availability::is_port_free(&node, port));
+                (node.standalone, node.sentinel) =
+                    (node.standalone.filter(|_| standalone), node.sentinel.filter(|_| sentinel));
             }
             cluster.nodes.push(Node { plan: node, process: None });
         }

@@ -37,6 +37,7 @@ struct NodeDescription {
     peer: String,
     data: PathBuf,
     standalone: Option<String>,
+    sentinel: Option<String>,
 }
 
 impl Description {
@@ -57,11 +58,17 @@ impl Description {
             ));
         }
         for planned in plan.node_plans() {
-            if self.nodes.iter().any(|node| node.id == planned.id && node.standalone.is_none()) {
+            let addresses = self
+                .nodes
+                .iter()
+                .filter(|node| node.id == planned.id)
+                .flat_map(|it| [&it.standalone, &it.sentinel]);
+            for (_, (name, _, port)) in
+                addresses.zip(planned.optional_ports()).filter(|(address, _)| address.is_none())
+            {
                 output::eprint(format_args!(
-                    "node {} has no standalone port: port {} is in use; free it and restart the cluster",
-                    planned.id,
-                    planned.standalone_port()
+                    "node {} has no {name} port: port {port} is in use; free it and restart the cluster",
+                    planned.id
                 ));
             }
         }
@@ -176,7 +183,7 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
         }
         plan.flags.extend([flag.into(), wanted.to_string().into()]);
     }
-    plan.has_standalone_ports = true;
+    plan.has_optional_ports = true;
     plan.verbose = arguments.verbose;
     Ok(plan)
 }
@@ -283,6 +290,7 @@ fn description(cluster: &Cluster, cluster_id: String) -> Description {
             peer: node.peer.clone(),
             data: node.data.clone(),
             standalone: node.standalone.clone(),
+            sentinel: node.sentinel.clone(),
         })
     });
     Description { cluster: cluster_id, nodes: nodes.collect() }

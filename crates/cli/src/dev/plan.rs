@@ -16,6 +16,8 @@ const PEER_OFFSET: u16 = 200;
 /// The distance from a node's RESP port to its standalone port, which is 7379 by default. It is not
 /// round, because a second cluster on the machine usually is a round distance away.
 const STANDALONE_OFFSET: u16 = 378;
+/// The same to its sentinel port.
+const SENTINEL_OFFSET: u16 = 448;
 
 /// The validity of the nodes' certificate, which each start renews.
 const CERTIFICATE_DAYS: u16 = 365;
@@ -43,8 +45,8 @@ pub struct Plan {
     pub regions: Regions,
     /// The first node's RESP port.
     pub port: u16,
-    /// Whether each node opens a standalone port, provided that the port is free.
-    pub has_standalone_ports: bool,
+    /// Whether each node opens a standalone and a sentinel port, provided that they are free.
+    pub has_optional_ports: bool,
     /// A host for each node. If there are none, all nodes are on this host's loopback.
     pub hosts: Vec<Host>,
     /// Further flags for each `quartet start`, such as `--shards 4`.
@@ -84,6 +86,8 @@ pub struct NodePlan {
     pub peer: String,
     /// `HOST:PORT` of the standalone port, if the node opens it.
     pub standalone: Option<String>,
+    /// The same of the sentinel port.
+    pub sentinel: Option<String>,
     /// Its data directory.
     pub data: PathBuf,
     /// Its log file.
@@ -103,7 +107,7 @@ impl Plan {
             nodes,
             regions: Regions::default(),
             port,
-            has_standalone_ports: false,
+            has_optional_ports: false,
             hosts: Vec::new(),
             flags: Vec::new(),
             environment: Vec::new(),
@@ -173,7 +177,8 @@ impl Plan {
             resp: at(ports[0]),
             http: at(ports[1]),
             peer: at(ports[2]),
-            standalone: self.has_standalone_ports.then(|| at(resp + STANDALONE_OFFSET)),
+            standalone: self.has_optional_ports.then(|| at(resp + STANDALONE_OFFSET)),
+            sentinel: self.has_optional_ports.then(|| at(resp + SENTINEL_OFFSET)),
             data: self.data.join(format!("node-{}", index + 1)),
             log: self.data.join(format!("node-{}.log", index + 1)),
             ports,
@@ -191,8 +196,8 @@ impl Plan {
         ] {
             arguments.extend([flag.into(), value.into()]);
         }
-        if node.standalone.is_some() {
-            arguments.extend(["--standalone-port".into(), node.standalone_port().to_string().into()]);
+        for (name, _, port) in node.optional_ports().into_iter().filter(|(_, is_open, _)| *is_open) {
+            arguments.extend([format!("--{name}-port").into(), port.to_string().into()]);
         }
         if self.nodes > 1 {
             let peers: Vec<String> = self.node_plans().into_iter().map(|node| node.peer).collect();
@@ -229,9 +234,12 @@ impl NodePlan {
         self.ports
     }
 
-    /// The number of its standalone port, whether or not it opens it.
-    pub(super) fn standalone_port(&self) -> u16 {
-        self.ports[0] + STANDALONE_OFFSET
+    /// The name of each optional port, whether it opens it, and its number.
+    pub(super) fn optional_ports(&self) -> [(&'static str, bool, u16); 2] {
+        [
+            ("standalone", self.standalone.is_some(), self.ports[0] + STANDALONE_OFFSET),
+            ("sentinel", self.sentinel.is_some(), self.ports[0] + SENTINEL_OFFSET),
+        ]
     }
 }
 

@@ -24,7 +24,7 @@ fn check(socket: &mut Socket) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_bitmap_of_512_mib_passes_through_shards_exports_and_backups() {
-    let cluster = TestCluster::start_with(3, |plan| plan.has_standalone_ports = true);
+    let cluster = TestCluster::start_with(3, |plan| plan.has_optional_ports = true);
     let mut socket = Socket::connect(cluster.node(1).standalone.as_deref().expect("the port is free"));
     assert_eq!(socket.call(&format!("SETBIT bits {LAST_BIT} 1")), Reply::Int(0));
     assert_eq!(socket.call(&format!("SETBIT@causal bits {} 1", LAST_BIT - 2)), Reply::Int(0));

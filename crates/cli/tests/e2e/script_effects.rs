@@ -9,7 +9,7 @@ const SOMETIMES_LEAVES: &str =
 
 fn cluster() -> TestCluster {
     TestCluster::start_with(3, |plan| {
-        plan.has_standalone_ports = true;
+        plan.has_optional_ports = true;
         plan.flags.extend(["--shards", "4", "--cores", "2"].map(Into::into));
     })
 }

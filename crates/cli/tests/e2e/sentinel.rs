@@ -7,7 +7,7 @@ use proto::reply::Reply;
 
 fn start() -> TestCluster {
     TestCluster::start_with(3, |plan| {
-        plan.has_standalone_ports = true;
+        plan.has_optional_ports = true;
         plan.flags.extend(["--shards", "2", "--sentinel-name", "jobs,cache"].map(Into::into));
     })
 }
@@ -112,7 +112,7 @@ fn a_node_without_the_majority_closes_only_plain_connections() {
 #[ignore = "ci: starts processes"]
 fn without_a_standalone_port_the_master_closes_those_of_its_main_port() {
     let mut cluster = TestCluster::start_with(3, |plan| {
-        plan.has_standalone_ports = false;
+        plan.has_optional_ports = false;
         plan.flags.extend(["--shards", "2"].map(Into::into));
     });
     let reply = Socket::connect(&cluster.node(1).resp).call("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster");

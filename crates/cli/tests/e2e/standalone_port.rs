@@ -22,7 +22,7 @@ fn text(reply: Reply) -> String {
 #[test]
 fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() {
     let mut cluster = TestCluster::start_with(1, |plan| {
-        plan.has_standalone_ports = true;
+        plan.has_optional_ports = true;
         plan.password = Some("sesame".to_owned());
         plan.environment.push(("QUARTET_REQUIREPASS".to_owned(), "sesame".to_owned()));
         plan.flags.extend(["--cores", "3", "--shards", "4"].map(Into::into));
@@ -70,7 +70,7 @@ fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() 
 #[ignore = "ci: starts processes"]
 fn a_pipelined_record_is_visible_with_its_announcement_and_on_the_standalone_port_with_any_write() {
     let mut cluster = TestCluster::start_with(3, |plan| {
-        plan.has_standalone_ports = true;
+        plan.has_optional_ports = true;
         plan.flags.extend(["--shards", "3"].map(Into::into));
     });
     cluster.leads_evenly();

@@ -50,8 +50,9 @@ mod tests {
             };
             let texts = [source(), source(), source()];
             let bytes = texts.each_ref().map(|text| text.view().slice(0..text.view().len()));
-            for operation in [BitOperation::And, BitOperation::Or, BitOperation::Xor, BitOperation::Not] {
-                let count = if operation == BitOperation::Not { 1 } else { 3 };
+            use BitOperation::*;
+            for operation in [And, Or, Xor, Not, Diff, Diff1, AndOr, One] {
+                let count = if operation == Not { 1 } else { 3 };
                 let expected = words::combine(operation, &bytes.each_ref().map(|bytes| &bytes[..])[..count]);
                 let result = combine(operation, &texts.each_ref().map(Text::view)[..count], true);
                 assert!(result.view().equals(&expected), "seed {seed}: {operation:?}");

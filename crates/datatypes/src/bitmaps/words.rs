@@ -60,8 +60,29 @@ pub(super) fn combine(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
             let others: Vec<&[u8]> = others.iter().map(|other| &other[..shortest]).collect();
             fold(&mut result, &first[..shortest], &others, |one, other| one & other);
         }
+        BitOperation::Diff => return compare(first, others, len, |first, any, _| first & !any),
+        BitOperation::Diff1 => return compare(first, others, len, |first, any, _| !first & any),
+        BitOperation::AndOr => return compare(first, others, len, |first, any, _| first & any),
+        BitOperation::One => {
+            return compare(first, others, len, |first, any, several| (first ^ any) & !several);
+        }
     }
     result.resize(len, if operation == BitOperation::Not { u8::MAX } else { 0 });
+    result
+}
+
+/// Applies `operator` to the bits of the first source, those in any other, and those in several.
+fn compare(first: &[u8], others: &[&[u8]], len: usize, operator: impl Fn(u8, u8, u8) -> u8) -> Vec<u8> {
+    let (mut result, mut any, mut several) = (first.to_vec(), vec![0; len], vec![0; len]);
+    for source in others {
+        for ((any, several), byte) in any.iter_mut().zip(&mut several).zip(*source) {
+            (*any, *several) = (*any | byte, *several | *any & byte);
+        }
+    }
+    result.resize(len, 0);
+    for ((byte, any), several) in result.iter_mut().zip(any).zip(several) {
+        *byte = operator(*byte, any, several);
+    }
     result
 }
 
@@ -81,26 +102,26 @@ fn fold(result: &mut Vec<u8>, first: &[u8], others: &[&[u8]], operator: impl Fn(
 mod tests {
     use super::*;
     use crate::random::SeededRandom;
+    use BitOperation::*;
 
-    /// BITOP by single bytes.
+    /// BITOP by single bits.
     fn model(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
-        let mut result = sources[0].to_vec();
-        result.resize(sources.iter().map(|source| source.len()).max().unwrap_or(0), 0);
-        if operation == BitOperation::Not {
-            result.iter_mut().for_each(|byte| *byte = !*byte);
-        }
-        for source in &sources[1..] {
-            let padded = source.iter().copied().chain(std::iter::repeat(0));
-            for (byte, other) in result.iter_mut().zip(padded) {
-                match operation {
-                    BitOperation::And => *byte &= other,
-                    BitOperation::Or => *byte |= other,
-                    BitOperation::Xor => *byte ^= other,
-                    BitOperation::Not => {}
-                }
+        let is_set = |at: usize, bit: u8| {
+            let has = |source: &&&[u8]| source.get(at).is_some_and(|byte| byte & bit != 0);
+            let (first, count) = (has(&&sources[0]), sources.iter().filter(has).count());
+            match operation {
+                And => count == sources.len(),
+                Or => count > 0,
+                Xor => count % 2 == 1,
+                Not => !first,
+                Diff => first && count == 1,
+                Diff1 => !first && count > 0,
+                AndOr => first && count > 1,
+                One => count == 1,
             }
-        }
-        result
+        };
+        let byte = |at| (0..8).map(|shift| 1 << shift).filter(|bit| is_set(at, *bit)).sum();
+        (0..sources.iter().map(|source| source.len()).max().unwrap_or(0)).map(byte).collect()
     }
 
     #[test]
@@ -114,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_of_any_lengths_are_combined_as_by_single_bytes() {
+    fn sources_of_any_lengths_are_combined_as_by_single_bits() {
         for seed in 0..500 {
             let mut random = SeededRandom::new(seed);
             let lens: Vec<usize> =
@@ -122,7 +143,7 @@ mod tests {
             let sources: Vec<Vec<u8>> =
                 lens.iter().map(|len| (0..*len).map(|_| random.below(256) as u8).collect()).collect();
             let sources: Vec<&[u8]> = sources.iter().map(Vec::as_slice).collect();
-            for operation in [BitOperation::And, BitOperation::Or, BitOperation::Xor, BitOperation::Not] {
+            for operation in [And, Or, Xor, Not, Diff, Diff1, AndOr, One] {
                 assert_eq!(combine(operation, &sources), model(operation, &sources), "seed {seed}");
             }
         }

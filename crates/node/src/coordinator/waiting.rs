@@ -460,7 +460,13 @@ fn protocol_not_enabled() -> Failure {
 
 /// Plans a request before it starts.
 fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
-    let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
+    let (mut gather, mut operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
+    if let Some(shards) = &body.shards {
+        operations.retain(|(group, _)| group.shard().is_some_and(|shard| shards.contains(&(shard.0 as u16))));
+        if operations.is_empty() && matches!(gather, Gather::Scan { .. }) {
+            gather = Gather::Concatenate;
+        }
+    }
     let only_reads = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
     let needs_all_keys = matches!(&body.command, Command::Across(across) if !across.reads_streams());
     // `atomic_reads` handles the reads that can be split.

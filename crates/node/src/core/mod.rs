@@ -256,7 +256,7 @@ impl Core {
                 self.subscribe(connection, subscription, is_on);
             }
             Input::PublishHere(publication) => {
-                self.subscriptions.deliver(&publication, &mut self.outbox, &mut self.out);
+                self.subscriptions.deliver(&publication, true, &mut self.outbox, &mut self.out);
             }
             Input::Frame { from, bytes } => self.frame(from, &bytes),
             Input::LinkUp { node } => self.link_up(node),

@@ -226,7 +226,7 @@ pub(super) fn declared_keys(program: &Program) -> Vec<Bytes> {
         match part {
             Part::Script(script) => keys.extend(script.keys.iter().map(|key| script.database.stored(key))),
             Part::Step(step) => keys.extend(keys_of_step(step).into_iter().flatten().cloned()),
-            Part::ListReads => {}
+            Part::ListReads | Part::ListCalls(_) => {}
         }
     }
     keys

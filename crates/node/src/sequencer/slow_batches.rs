@@ -36,7 +36,7 @@ impl SlowBatches {
         let script = costliest.and_then(|(index, _)| match &batch.requests[*index].request {
             CrossShardRequest::Program(program) => program.parts.iter().find_map(|part| match part {
                 Part::Script(script) => Some(shown(&script.source)),
-                Part::Step(_) | Part::ListReads => None,
+                Part::Step(_) | Part::ListReads | Part::ListCalls(_) => None,
             }),
             CrossShardRequest::Steps { .. } => None,
         });

@@ -48,7 +48,7 @@ impl WorkerBatch {
                     0
                 }
             }
-            WorkerMessage::Publish(publication)
+            WorkerMessage::Publish { publication, .. }
             | WorkerMessage::Broadcast(ToSubscribers::Publish(publication), _) => publication.message.len(),
             WorkerMessage::Changed(changes) => changes
                 .iter()
@@ -135,7 +135,7 @@ pub(crate) enum WorkerMessage {
     /// From the first worker: the route to a node has changed.
     Route(NodeId, RouteChange),
     /// From the first worker: a message for subscribers of the receiver.
-    Publish(Publication),
+    Publish { publication: Publication, is_local: bool },
     /// From the first worker: the reply to a `Broadcast`.
     BroadcastReply(Requester, Reply),
 }

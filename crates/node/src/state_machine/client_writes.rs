@@ -9,6 +9,7 @@ use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::outcome::{Certificate, Outcome};
+use proto::script_calls::ScriptCalls;
 use proto::stored_errors;
 use proto::tentative::Dots;
 use proto::two_phase::Prepare;
@@ -106,7 +107,12 @@ impl ShardMachine {
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
         if let (true, Some(client)) = (fresh, client) {
-            self.dedup.ids.remember(client, outcome.clone(), at);
+            // A retry calls nothing.
+            let mut stored = outcome.clone();
+            if let Outcome::Done { reply, .. } = &mut stored {
+                ScriptCalls::detach(reply);
+            }
+            self.dedup.ids.remember(client, stored, at);
         }
         self.dedup.applied(&position, outcome.clone());
         match action {

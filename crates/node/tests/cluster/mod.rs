@@ -379,7 +379,7 @@ impl Cluster {
                     Output::Event(event @ (Event::ClockChecked { .. } | Event::ClocksDisputed { .. })) => {
                         self.clock_events.push((at, event));
                     }
-                    Output::Push { to, message } => {
+                    Output::Push { to, message, .. } => {
                         self.pushed.extend(to.into_iter().map(|client| (at, client.0, message.clone())));
                     }
                     Output::Changed { changes } => {

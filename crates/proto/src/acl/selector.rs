@@ -309,7 +309,7 @@ impl Target {
             |name: &str| lookup(name.as_bytes()).is_some_and(|row| !row.subcommands().is_empty());
         match name.rsplit_once('|') {
             _ if is_known(name) => Ok(Target::Command(name.to_owned())),
-            _ if matches!(name.split('|').next(), Some("module" | "hotkeys" | "commandlog")) => {
+            _ if matches!(name.split('|').next(), Some("module" | "commandlog")) => {
                 Ok(Target::Command(name.to_owned()))
             }
             Some((command, _)) if allows && is_known(command) && command.contains('|') => {

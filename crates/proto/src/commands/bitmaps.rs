@@ -3,7 +3,6 @@
 use super::arguments::{is, read, syntax, write};
 use super::number::parse_i64;
 use super::sets::{read_of_keys, write_to_keys};
-use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::limits::MAX_STRING_BYTES;
@@ -33,8 +32,8 @@ pub(super) const ROWS: &[Row] = &[
         .keys(1, 1, 1, &["RO access"])
         .levels(Levels::All),
     Row::new("bitop", -4, &["write", "denyoom"], Family::Data(bitop))
-        .docs("bitmap", "2.6.0", "Stores the AND, OR, XOR or NOT of bitmaps.")
-        .syntax("(AND | OR | XOR | NOT) destkey key...")
+        .docs("bitmap", "2.6.0", "Combines bitmaps and stores the result.")
+        .syntax("(AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) destkey key...")
         .keys(2, -1, 1, &["OW update", "RO access"])
         .levels(Levels::Strong),
     Row::new("bitpos", -3, &["readonly"], Family::Data(bitpos))
@@ -137,13 +136,18 @@ fn bitop(_: &Row, argv: &[Bytes]) -> ParseResult {
         () if is(&argv[1], "OR") => BitOperation::Or,
         () if is(&argv[1], "XOR") => BitOperation::Xor,
         () if is(&argv[1], "NOT") => BitOperation::Not,
-        () if ["DIFF", "DIFF1", "ANDOR", "ONE"].iter().any(|name| is(&argv[1], name)) => {
-            return Err(not_supported("BITOP DIFF, DIFF1, ANDOR and ONE", "combine AND, OR, XOR and NOT"));
-        }
+        () if is(&argv[1], "DIFF") => BitOperation::Diff,
+        () if is(&argv[1], "DIFF1") => BitOperation::Diff1,
+        () if is(&argv[1], "ANDOR") => BitOperation::AndOr,
+        () if is(&argv[1], "ONE") => BitOperation::One,
         () => return Err(syntax()),
     };
     if operation == BitOperation::Not && argv.len() != 4 {
         return Err(Reply::error("ERR BITOP NOT must be called with a single source key."));
+    }
+    if matches!(operation, BitOperation::Diff | BitOperation::Diff1 | BitOperation::AndOr) && argv.len() < 5 {
+        let name = String::from_utf8_lossy(&argv[1]).to_ascii_uppercase();
+        return Err(Reply::error(format!("ERR BITOP {name} must be called with at least two source keys.")));
     }
     let combine = BitmapWrite::Combine { to: argv[2].clone(), keys: argv[3..].to_vec(), operation };
     write_to_keys(argv[2..].iter(), Write::Bitmap(combine))

@@ -115,6 +115,8 @@ pub enum ServerCommand {
     CommandDocs,
     /// `COMMAND GETKEYS`.
     CommandGetKeys,
+    /// `HOTKEYS START`, `STOP`, `GET` and `RESET`.
+    HotKeys,
     /// `COMMAND GETKEYSANDFLAGS`.
     CommandGetKeysAndFlags,
     /// `COMMAND INFO`.

@@ -80,6 +80,34 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("debug", -2, &["admin", "noscript", "loading", "stale"], Family::Server(ServerCommand::Debug))
         .docs("server", "1.0.0", "Reloads or stalls this node, if fault injection is enabled.")
         .syntax("(RELOAD | SLEEP seconds)"),
+    Row::new("hotkeys", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "server",
+        "8.6.0",
+        "Finds the busiest keys of the cluster.",
+    ),
+    Row::new("hotkeys|get", 2, &["admin", "noscript"], Family::Server(ServerCommand::HotKeys)).docs(
+        "server",
+        "8.6.0",
+        "Returns the busiest keys that the user may read.",
+    ),
+    Row::new("hotkeys|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "8.6.1", "Lists the subcommands.")
+        .acl(&[]),
+    Row::new("hotkeys|reset", 2, &["admin", "noscript"], Family::Server(ServerCommand::HotKeys)).docs(
+        "server",
+        "8.6.0",
+        "Discards the results.",
+    ),
+    Row::new("hotkeys|start", -2, &["admin", "noscript"], Family::Server(ServerCommand::HotKeys))
+        .docs("server", "8.6.0", "Starts to track keys on all nodes.")
+        .syntax(
+            "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS numslots slot...]",
+        ),
+    Row::new("hotkeys|stop", 2, &["admin", "noscript"], Family::Server(ServerCommand::HotKeys)).docs(
+        "server",
+        "8.6.0",
+        "Stops tracking and keeps the results.",
+    ),
     Row::new("info", -1, &["loading", "stale"], Family::Server(ServerCommand::Info))
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
         .syntax("[section...]")

@@ -191,8 +191,9 @@ mod tests {
 
     #[test]
     fn every_syntax_matches_its_arity() {
-        // Redis lets QUIT have arguments, and ignores them.
-        for row in table().iter().filter(|row| row.subcommands().is_empty() && row.name != "quit") {
+        // Redis lets QUIT have arguments, and ignores them. HOTKEYS START checks its own.
+        let is_lax = |name| matches!(name, "quit" | "hotkeys|start");
+        for row in table().iter().filter(|row| row.subcommands().is_empty() && !is_lax(row.name)) {
             let (least, open) = counted(&Argument::new(Kind::Block(arguments_of(row))));
             let words = row.name.split('|').count();
             let arity = i32::try_from(least + words).expect("small");

@@ -37,7 +37,6 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     ("config|rewrite", "edit the configuration file"),
     ("memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
-    ("hotkeys", "use MONITOR, or OBJECT FREQ under an LFU policy"),
     ("increx", "use INCRBY and EXPIRE in a transaction or script"),
     ("latency|graph", "use LATENCY HISTORY"),
     ("lolwut", "use INFO server"),

@@ -26,6 +26,14 @@ pub enum BitOperation {
     Or,
     Xor,
     Not,
+    /// In the first source, and in no other.
+    Diff,
+    /// In another source, and not in the first.
+    Diff1,
+    /// In the first source, and in another.
+    AndOr,
+    /// In exactly one source.
+    One,
 }
 
 /// The overflow behaviour of BITFIELD.
@@ -86,6 +94,12 @@ pub enum BitmapRead {
 }
 
 impl BitmapWrite {
+    /// Whether it needs `Versions::BIT_COMPARISONS`.
+    pub(crate) fn compares_sources(&self) -> bool {
+        use BitOperation::{AndOr, Diff, Diff1, One};
+        matches!(self, BitmapWrite::Combine { operation: Diff | Diff1 | AndOr | One, .. })
+    }
+
     /// Whether it writes at an offset that only a long string can have.
     pub fn needs_long_string(&self) -> bool {
         let is_far = |offset_bits: u64| offset_bits / 8 >= crate::limits::MAX_VALUE_BYTES as u64;

@@ -41,11 +41,12 @@ impl std::error::Error for DecodeError {}
 /// Decodes bytes that are one whole reply and nothing else. It copies the content, so the reply
 /// does not keep `bytes` in memory.
 pub fn decode_reply_exact(bytes: &[u8]) -> Result<Reply, DecodeError> {
-    let mut rest = bytes;
-    match ReplyDecoder::default().take(&mut rest)? {
-        Some(reply) if rest.is_empty() => Ok(reply),
-        _ => Err(DecodeError::Length),
-    }
+    // A script's reply with its report (`script_calls`). The limits apply to each of the two.
+    let pair = bytes.strip_prefix(b">2\r\n");
+    let mut rest = pair.unwrap_or(bytes);
+    let mut next = || ReplyDecoder::default().take(&mut rest)?.ok_or(DecodeError::Length);
+    let reply = if pair.is_some() { Reply::Push(vec![next()?, next()?]) } else { next()? };
+    if rest.is_empty() { Ok(reply) } else { Err(DecodeError::Length) }
 }
 
 /// Takes one whole reply from the front of the buffer. `None` means that more bytes are needed; the

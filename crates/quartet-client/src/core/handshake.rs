@@ -3,6 +3,7 @@
 use super::Failed;
 use bytes::Bytes;
 use proto::reply::Reply;
+use proto::versions::OWN_CLIENT_NAME;
 
 /// The error message for an address at which an HTTP server replies. This usually means that the
 /// node's HTTP port was given instead of its Redis protocol port.
@@ -22,7 +23,11 @@ pub fn greeting(password: Option<&str>) -> Vec<Bytes> {
 pub fn greeting_as(user: Option<&str>, password: Option<&str>) -> Vec<Bytes> {
     let login = ["HELLO", "3", "AUTH", user.unwrap_or("default"), password.unwrap_or("")];
     let count = if user.or(password).is_some() { login.len() } else { 2 };
-    login[..count].iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    login[..count]
+        .iter()
+        .chain(&["SETNAME", OWN_CLIENT_NAME])
+        .map(|word| Bytes::copy_from_slice(word.as_bytes()))
+        .collect()
 }
 
 /// Checks the reply to the handshake.

@@ -8,6 +8,7 @@
 //! while all workers are borrowed, and flushes the cores afterwards.
 //!
 //! * `policy`: which commands may be relayed. `turn`: the connection to the workers.
+//! * `fan_out`: commands that cover all members.
 //!
 //! Invariants:
 //!
@@ -15,11 +16,16 @@
 //! * A relayed command is never relayed again.
 //! * Every queue has a limit (`proto::limits`).
 
+mod fan_out;
 mod policy;
 mod turn;
 
+pub(crate) use policy::check_size;
+
 use crate::doctor::{CATCH_UP, Survey};
+use crate::frontends::resp::Gathered;
 use bytes::Bytes;
+use fan_out::FanOuts;
 use policy::{Caller, authorize};
 use proto::admin::AdminMessage;
 use proto::commands::Row;
@@ -41,6 +47,8 @@ static STATUS: [Bytes; 2] = [Bytes::from_static(b"QUARTET"), Bytes::from_static(
 pub(crate) enum Request {
     /// Run a command on a member.
     Relay { to: NodeId, client: String, words: Vec<Bytes> },
+    /// Run a command on all other members, and add their replies.
+    Everywhere { words: Vec<Bytes>, gathered: Gathered },
     /// Check the health of the cluster.
     Doctor,
 }
@@ -57,6 +65,7 @@ trait Host {
     fn me(&self) -> NodeId;
     /// Whether a member is reachable. `None` if the node is not a member.
     fn is_reachable(&self, node: NodeId) -> Option<bool>;
+    fn reachable_others(&self) -> Vec<NodeId>;
     /// Runs a command that the policy allows.
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply;
     fn send(&mut self, to: NodeId, message: AdminMessage);
@@ -87,6 +96,7 @@ pub(crate) struct Admin {
     next_number: u64,
     inbox: Vec<(NodeId, AdminMessage)>,
     pending: BTreeMap<u64, Pending>,
+    fan_outs: FanOuts,
     check: Option<Check>,
     /// They share the next check. The running one may have seen a state from before their request.
     waiting: Vec<Client>,
@@ -99,6 +109,7 @@ impl Admin {
             next_number: first_number,
             inbox: Vec::new(),
             pending: BTreeMap::new(),
+            fan_outs: FanOuts::default(),
             check: None,
             waiting: Vec::new(),
         }
@@ -114,6 +125,7 @@ impl Admin {
     /// Whether a message has arrived or a time limit has passed.
     pub(crate) fn wants_a_turn(&self, now: Mono) -> bool {
         !self.inbox.is_empty()
+            || self.fan_outs.is_overdue(now)
             || self.pending.values().any(|pending| now >= pending.until)
             || self.check.as_ref().is_some_and(|check| check.resumes.is_some_and(|at| now >= at))
     }
@@ -133,6 +145,7 @@ impl Admin {
                 Request::Relay { to, client: address, words } => {
                     self.relay(client, (to, address, words), host, now);
                 }
+                Request::Everywhere { words, gathered } => self.fan_outs.push(client, words, gathered),
                 Request::Doctor if self.waiting.len() < MAX_DOCTOR_REQUESTS => self.waiting.push(client),
                 Request::Doctor => {
                     let why = format!(
@@ -142,6 +155,7 @@ impl Admin {
                 }
             }
         }
+        self.fan_outs.advance(&mut self.next_number, host, now);
         self.advance_check(host, now);
     }
 
@@ -156,6 +170,8 @@ impl Admin {
             AdminMessage::Reply { number, reply } => {
                 if self.pending.get(&number).is_some_and(|pending| pending.to == from) {
                     self.finish(number, reply, host);
+                } else {
+                    self.fan_outs.receive(from, number, reply);
                 }
             }
         }

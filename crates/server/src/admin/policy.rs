@@ -25,6 +25,17 @@ const RELAYED: &[&str] = &[
     "slowlog|get",
 ];
 
+/// Only a node may send these, because it filters their replies for its client (`fan_out`).
+const FANNED_OUT: &[&str] = &[
+    "client|kill",
+    "client|list",
+    "client|unblock",
+    "hotkeys|get",
+    "hotkeys|reset",
+    "hotkeys|start",
+    "hotkeys|stop",
+];
+
 /// The sender of a relayed command.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller<'a> {
@@ -34,15 +45,23 @@ pub(super) struct Caller<'a> {
     pub client: &'a str,
 }
 
-/// The command's row in the table, or the error for the client.
-pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
+/// Rejects a command that is too long to be relayed.
+pub(crate) fn check_size(words: &[Bytes]) -> Result<(), Reply> {
     if words.iter().map(|word| word.len() + 1).sum::<usize>() > MAX_RELAYED_COMMAND_BYTES {
         return Err(Reply::error(format!(
             "ERR cannot relay the command: it exceeds {MAX_RELAYED_COMMAND_BYTES} bytes"
         )));
     }
+    Ok(())
+}
+
+/// The command's row in the table, or the error for the client.
+pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
+    check_size(words)?;
     let row = if words.is_empty() { None } else { Some(resolve(words)?) };
-    let Some(row) = row.filter(|row| RELAYED.contains(&row.name)) else {
+    let Some(row) = row.filter(|row| {
+        RELAYED.contains(&row.name) || caller.client.is_empty() && FANNED_OUT.contains(&row.name)
+    }) else {
         let names = RELAYED.join(", ").replace('|', " ").to_ascii_uppercase();
         return Err(Reply::error(format!("ERR this command cannot be relayed; only these can: {names}")));
     };

@@ -20,6 +20,10 @@ impl Host for Fake {
         (1..=4).contains(&node.0).then_some(node.0 != 4)
     }
 
+    fn reachable_others(&self) -> Vec<NodeId> {
+        vec![NodeId(2), NodeId(3)]
+    }
+
     fn run(&mut self, row: &'static Row, _: &[Bytes]) -> Reply {
         self.ran.push(row.name);
         Reply::bulk(Cluster::of(3).0[0].to_string())
@@ -190,4 +194,27 @@ fn a_lagging_replica_triggers_a_second_survey() {
         test.reply_with(later);
         assert_eq!(test.reports(), [kinds]);
     }
+}
+
+#[test]
+fn commands_for_all_members_wait_their_turn_and_leave_out_a_silent_one() {
+    let (mut test, words) = (Test::new(), words("CLIENT KILL TYPE normal"));
+    let row = proto::commands::resolve(&words).expect("a command");
+    for _ in 0..=proto::limits::MAX_FAN_OUTS {
+        test.ask(Request::Everywhere {
+            words: words.clone(),
+            gathered: Gathered::new(row, None, Reply::Int(1)),
+        });
+    }
+    let requests = test.requests();
+    assert_eq!(requests.len(), 2 * proto::limits::MAX_FAN_OUTS);
+    for (from, number) in [0, 0, 1, 2].map(|at| requests[at]) {
+        test.receive(from, AdminMessage::Reply { number, reply: Reply::Int(10) });
+    }
+    assert_eq!((test.requests().len(), std::mem::take(&mut test.host.replies)), (2, vec![Reply::Int(21)]));
+    test.wait(fan_out::TIMEOUT);
+    assert_eq!(test.host.replies[..2], [Reply::Int(11), Reply::Int(1)]);
+    test.host.replies.clear();
+    test.relay(2, "HOTKEYS GET");
+    test.fails_with("ERR this command cannot be relayed");
 }

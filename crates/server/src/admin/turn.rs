@@ -39,6 +39,16 @@ impl Host for NodeHost<'_, '_> {
         core.metadata().members.contains_key(&node).then(|| core.answers(node))
     }
 
+    fn reachable_others(&self) -> Vec<NodeId> {
+        let core = &self.workers[0].core;
+        core.metadata()
+            .members
+            .keys()
+            .copied()
+            .filter(|node| *node != core.node() && core.answers(*node))
+            .collect()
+    }
+
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply {
         Worker::run_relayed(self.workers, row, words, self.now)
     }

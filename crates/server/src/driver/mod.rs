@@ -294,7 +294,7 @@ impl Driver {
         for event in self.link_events.drain(..) {
             if matches!(event, LinkEvent::Up(_) | LinkEvent::Down(_)) {
                 security.set_protected_peers(links.protected_peers());
-                sentinel.learn(links.standalone_addresses());
+                sentinel.learn(links.client_ports());
             }
             match event {
                 LinkEvent::Up(node) => {
@@ -353,11 +353,11 @@ impl Driver {
         if std::mem::replace(&mut self.users_revision, users.revision) != users.revision {
             security.follow_users(users, self.worker.core.has_missed_revocation());
         }
+        calls.update_readiness(|| self.worker.core.has_caught_up() && !links.is_shut_out());
+        calls.turn(&mut self.worker.core, &mut self.worker.resp, now);
         if !is_settling {
             self.worker.read_clients(now, scratch);
         }
-        calls.update_readiness(|| self.worker.core.has_caught_up() && !links.is_shut_out());
-        calls.turn(&mut self.worker.core, now);
         self.worker.receive_messages(now);
         if now.mono >= self.worker.core.next_deadline() {
             self.worker.core.step(now, Input::Tick);

@@ -10,7 +10,7 @@ use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
-use crate::frontends::resp::{Listener, Negotiator, Port, Sentinel};
+use crate::frontends::resp::{Listener, Mode, Negotiator, Port, Sentinel};
 use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
 use crate::os::descriptors;
@@ -55,7 +55,7 @@ pub(crate) struct Runtime {
     /// id.
     pub bootstrap_versions: BTreeMap<u128, u8>,
     pub resp_listener: Option<TcpListener>,
-    /// The level ports and the standalone port.
+    /// The level ports, the standalone port and the sentinel port.
     pub more_listeners: Vec<Listener>,
     pub resp_address: SocketAddr,
     pub http: HttpThread,
@@ -87,10 +87,19 @@ impl Runtime {
         let mut more_std = Vec::new();
         for (ladder, port) in &config.level_ports {
             let consistency = Consistency { ladder: Some(*ladder), ..Consistency::default() };
-            more_std.push((Port { consistency, standalone: None }, bind(config, *port, "--level-port")?));
+            more_std.push((Port { consistency, mode: Mode::Cluster }, bind(config, *port, "--level-port")?));
         }
-        if let standalone @ Some(port) = config.standalone_port {
-            more_std.push((Port { standalone, ..Port::default() }, bind(config, port, "--standalone-port")?));
+        if let Some(port) = config.standalone_port {
+            more_std.push((
+                Port { mode: Mode::Standalone(port), ..Port::default() },
+                bind(config, port, "--standalone-port")?,
+            ));
+        }
+        if let Some(port) = config.sentinel_port {
+            more_std.push((
+                Port { mode: Mode::Sentinel(port), ..Port::default() },
+                bind(config, port, "--sentinel-port")?,
+            ));
         }
         let address = |listener: &std::net::TcpListener| listener.local_addr();
         let metrics = Arc::new(Metrics::new());

@@ -41,6 +41,7 @@ mod throttle;
 mod write_queue;
 
 pub(crate) use busy::BusyNotices;
+pub(crate) use handshake::ClientPorts;
 pub(crate) use opening::LinkSecurity;
 pub(crate) use throttle::Throttle;
 pub(crate) use write_queue::WriteQueue;
@@ -273,9 +274,9 @@ impl Links {
         self.linked_members().filter(|peer| peer.has_password).map(|peer| peer.node).collect()
     }
 
-    /// The linked members, each with the address of its standalone port.
-    pub(crate) fn standalone_addresses(&self) -> impl Iterator<Item = (NodeId, Option<Address>)> {
-        self.linked_members().map(|peer| (peer.node, peer.standalone.clone()))
+    /// The linked members, each with the addresses of its optional ports.
+    pub(crate) fn client_ports(&self) -> impl Iterator<Item = (NodeId, ClientPorts)> {
+        self.linked_members().map(|peer| (peer.node, peer.ports.clone()))
     }
 
     /// Keeps a link to each of these, and to no other.
@@ -483,7 +484,7 @@ impl Links {
             has_secret: self.security.secret.is_some(),
             speaks: Versions::OURS,
             has_password: self.security.has_password,
-            standalone: self.security.standalone.clone(),
+            ports: self.security.ports.clone(),
         }
     }
 

@@ -22,8 +22,7 @@ pub(crate) struct LinkSecurity {
     certificates: Arc<Certificates>,
     /// Whether the node was started with a client password.
     pub(super) has_password: bool,
-    /// The advertised address of its standalone port.
-    pub(super) standalone: Option<metadata::Address>,
+    pub(super) ports: super::ClientPorts,
 }
 
 impl LinkSecurity {
@@ -33,7 +32,7 @@ impl LinkSecurity {
             secret,
             certificates,
             has_password: config.password.is_some(),
-            standalone: config.advertised_standalone(),
+            ports: config.client_ports(),
         }
     }
 

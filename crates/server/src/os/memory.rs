@@ -29,13 +29,18 @@ pub(crate) fn allow_huge_pages(_allows: bool) -> bool {
 /// From `status`, which counts in kibibytes everywhere. `statm` counts pages, whose size differs
 /// from machine to machine.
 fn parsed(status: &str) -> Resident {
-    let bytes = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name));
-        let number = line.and_then(|line| line.split_whitespace().next());
-        number.and_then(|number| number.parse::<u64>().ok()).unwrap_or(0) * 1024
-    };
-    let now_bytes = bytes("VmRSS:");
-    Resident { now_bytes, peak_bytes: bytes("VmHWM:").max(now_bytes) }
+    let now_bytes = bytes_of("VmRSS:", status);
+    Resident { now_bytes, peak_bytes: bytes_of("VmHWM:", status).max(now_bytes) }
+}
+
+/// The memory of the machine; zero except on Linux.
+pub(crate) fn total_bytes() -> u64 {
+    bytes_of("MemTotal:", &std::fs::read_to_string("/proc/meminfo").unwrap_or_default())
+}
+
+fn bytes_of(name: &str, lines: &str) -> u64 {
+    let number = lines.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
+    number.and_then(|number| number.parse::<u64>().ok()).unwrap_or(0) * 1024
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ impl Worker {
         let (worker, others) = workers.split_first_mut().expect("a node has a core");
         let mut others: Vec<_> =
             others.iter_mut().map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
-        let reply = worker.resp.run_relayed(row, argv, &worker.core, &mut others, now);
+        let reply = worker.resp.run_relayed(row, argv, &mut worker.core, &mut others, now);
         worker.step_orders(now);
         reply
     }
@@ -146,10 +146,10 @@ impl Worker {
                 self.resp.complete(connection, request, outcome, achieved, now);
             }
             Output::Changed { changes } => self.resp.changed(&changes),
-            Output::Push { to, message } => {
+            Output::Push { to, message, is_local } => {
                 let now = self.clock.now();
                 self.resp.follow_users(&mut self.core, now);
-                self.resp.push_to_subscribers(to, &message, &mut self.core, now);
+                self.resp.push_to_subscribers(to, &message, is_local, &mut self.core, now);
             }
             Output::WorkerBatch { to, batch: mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),

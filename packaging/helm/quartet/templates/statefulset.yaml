@@ -140,6 +140,10 @@ spec:
                 fieldRef:
                   fieldPath: {{ quote . }}
             {{- end }}
+            {{- with .Values.ports.sentinel }}
+            - name: QUARTET_SENTINEL_PORT
+              value: {{ quote . }}
+            {{- end }}
             {{- with .Values.region }}
             - name: QUARTET_REGION
               value: {{ quote . }}

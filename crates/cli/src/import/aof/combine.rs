@@ -6,31 +6,7 @@ use crate::transfer::words;
 use proto::score::Score;
 use quartet_client::Bytes;
 use std::collections::BTreeMap;
-use storage::state::{Piece, ShardState, TextRef, Value};
-
-/// `BITOP DIFF|DIFF1|ANDOR|ONE target key…` as a command that stores the result. `None` for the
-/// other operations.
-pub(super) fn bits(arguments: &[Bytes], state: &ShardState) -> Option<Vec<Vec<Bytes>>> {
-    let [operation, target, keys @ ..] = arguments else { return None };
-    // The bits of the first key, those in any other key, and those in several other keys.
-    let combine: fn(u8, u8, u8) -> u8 = match &operation.to_ascii_lowercase()[..] {
-        b"diff" => |first, any, _| first & !any,
-        b"diff1" => |first, any, _| !first & any,
-        b"andor" => |first, any, _| first & any,
-        b"one" => |first, any, several| (first ^ any) & !several,
-        _ => return None,
-    };
-    let text = |key: &Bytes| state.get(key).map_or(Some(TextRef::EMPTY), |item| item.value.text());
-    let sources: Vec<_> = keys.iter().map(|key| text(key)?.up_to(usize::MAX)).collect::<Option<_>>()?;
-    let byte = |at: usize| {
-        let mut bytes = sources.iter().map(|source| source.get(at).copied().unwrap_or(0));
-        let first = bytes.next().unwrap_or(0);
-        let (any, several) = bytes.fold((0, 0), |(any, several), byte| (any | byte, several | any & byte));
-        combine(first, any, several)
-    };
-    let result: Vec<u8> = (0..sources.iter().map(|source| source.len()).max()?).map(byte).collect();
-    Some(vec![if result.is_empty() { words(&[b"DEL", target]) } else { words(&[b"SET", target, &result]) }])
-}
+use storage::state::{Piece, ShardState, Value};
 
 /// ZUNIONSTORE or ZINTERSTORE with `AGGREGATE COUNT` as commands that store the result: a member's
 /// score is the sum of the weights of the keys that have it. `None` for the other aggregates.

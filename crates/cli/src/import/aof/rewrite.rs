@@ -26,7 +26,6 @@ pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec
             let set = |pair: &[Bytes]| [&words(&[b"SET"])[..], pair, &options[..]].concat();
             Some(pairs.chunks_exact(2).map(set).collect())
         }
-        [name, rest @ ..] if is(name, "bitop") => combine::bits(rest, state),
         [name, rest @ ..] if is(name, "zunionstore") => combine::counts(rest, false, state),
         [name, rest @ ..] if is(name, "zinterstore") => combine::counts(rest, true, state),
         _ => None,

@@ -99,8 +99,8 @@ impl Core {
                     self.install_metadata(index, *state, is_late)
                 }
                 WorkerMessage::Route(node, change) => self.route_changed(node, change),
-                WorkerMessage::Publish(publication) => {
-                    self.subscriptions.deliver(&publication, &mut self.outbox, &mut self.out);
+                WorkerMessage::Publish { publication, is_local } => {
+                    self.subscriptions.deliver(&publication, is_local, &mut self.outbox, &mut self.out);
                 }
                 WorkerMessage::BroadcastReply(requester, reply) => self.reply_to_requester(requester, reply),
             }

@@ -8,11 +8,12 @@ use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::number::parse_i64;
-use proto::commands::{Family, lookup, parse_in, resolve};
+use proto::commands::{Family, Row, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::ops::Step;
 use proto::reply::Reply;
-use proto::script::{Budget, Data, Exceeded, Script};
+use proto::script::{Budget, Data, Exceeded, NODE_COMMAND, Script};
+use proto::script_calls::Ending;
 use proto::subscribers::ToSubscribers;
 use proto::versions::UPGRADE_INCOMPLETE;
 
@@ -42,8 +43,8 @@ impl<'a, 'b> ScriptData<'a, 'b> {
     }
 
     /// Executes a command that the script's user may run.
-    fn execute(&mut self, argv: &[Bytes]) -> Reply {
-        if let Some(reply) = self.own(argv) {
+    fn execute(&mut self, row: &Row, argv: &[Bytes]) -> Reply {
+        if let Some(reply) = self.own(row, argv) {
             return reply;
         }
         match parse_in(self.database, argv) {
@@ -119,14 +120,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
     }
 
     /// Executes a command that has no parser. Returns `None` for a data command.
-    fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
-        let row = match resolve(argv) {
-            Ok(row) => row,
-            Err(rejection) if lookup(&argv[0]).is_none() => {
-                return Some(with_alternative("ERR Unknown Redis command called from script", &rejection));
-            }
-            Err(rejection) => return Some(to_script_error(rejection)),
-        };
+    fn own(&mut self, row: &Row, argv: &[Bytes]) -> Option<Reply> {
         match (row.name, argv) {
             ("select", [_, number]) => Some(match parse_i64(number).map(Database::selected) {
                 Some(Some(database)) => {
@@ -173,15 +167,28 @@ fn with_alternative(error: &'static str, rejection: &Reply) -> Reply {
 
 impl Data for ScriptData<'_, '_> {
     fn call(&mut self, argv: &[Bytes]) -> Reply {
-        let Some(rights) = &self.script.rights else { return self.execute(argv) };
-        // `execute` rejects a command that does not resolve.
-        let Ok(row) = resolve(argv) else { return self.execute(argv) };
-        if let Err(denial) = rights.check(row, argv, self.database) {
-            return denial.script_reply(rights.user());
-        }
-        let mut reply = self.execute(argv);
-        if row.lists_keys() {
-            rights.hide_keys(row, self.database, &mut reply);
+        let row = match resolve(argv) {
+            Ok(row) => row,
+            Err(rejection) if lookup(&argv[0]).is_none() => {
+                return with_alternative("ERR Unknown Redis command called from script", &rejection);
+            }
+            Err(rejection) => return to_script_error(rejection),
+        };
+        let (rights, database) = (self.script.rights.as_deref(), self.database);
+        let denial = rights.and_then(|it| Some(it.check(row, argv, database).err()?.script_reply(it.user())));
+        let is_denied = denial.is_some();
+        let mut reply = denial.unwrap_or_else(|| self.execute(row, argv));
+        rights.into_iter().for_each(|rights| rights.hide_keys(row, database, &mut reply));
+        // The node's own scripts maintain the stored ones.
+        if let Some(recorder) = self.run.recorder.as_mut().filter(|_| database != Database::SCRIPTS) {
+            match &reply {
+                Reply::Error(text) if is_denied || text == READ_ONLY || text == NOT_ALLOWED => {
+                    recorder.call((row.name, argv, database), Ending::Rejected, &reply);
+                }
+                // The driver serves this command.
+                Reply::Error(text) if text.ends_with(NODE_COMMAND) => {}
+                _ => recorder.call((row.name, argv, database), Ending::of(&reply), &reply),
+            }
         }
         reply
     }

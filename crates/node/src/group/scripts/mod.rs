@@ -38,6 +38,7 @@ use proto::log_entry::EntryAction;
 use proto::ops::{KeyWrite, ScriptResult, Step, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
+use proto::script_calls::Recorder;
 use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -235,6 +236,7 @@ impl Sandbox {
             grown_bytes: 0,
             first_write_grows: None,
             looked_at: BTreeSet::new(),
+            recorder: program.lists_calls().map(Recorder::new),
             read_keys: program.lists_reads().then(BTreeSet::new),
         };
         run.limit_unconfirmed_work();
@@ -242,6 +244,7 @@ impl Sandbox {
         let replies: Result<Vec<Reply>, Reply> = program
             .parts
             .iter()
+            .filter(|part| !matches!(part, Part::ListCalls(_)))
             .map(|part| {
                 let reply = match (part, &mut *interpreter) {
                     (Part::Step(step), _) => {
@@ -254,8 +257,10 @@ impl Sandbox {
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
                         run.work = work;
+                        run.recorder.iter_mut().for_each(|recorder| recorder.end_script(&reply));
                         reply
                     }
+                    (Part::ListCalls(_), _) => unreachable!("it has no reply"),
                     (Part::ListReads, _) => {
                         Reply::Array(run.read_keys.take().into_iter().flatten().map(Reply::Bulk).collect())
                     }
@@ -279,7 +284,11 @@ impl Sandbox {
         let (steps, script) = match replies {
             Ok(mut replies) => {
                 let only = if program.is_transaction || program.lists_reads() { None } else { replies.pop() };
-                let reply = only.unwrap_or(Reply::Array(replies));
+                let mut reply = only.unwrap_or(Reply::Array(replies));
+                if let Some(recorder) = run.recorder {
+                    run.sandbox.bytes += recorder.listed_bytes();
+                    reply = recorder.attach(reply);
+                }
                 (steps, ScriptResult { reply, looked_at })
             }
             Err(rejection) => {
@@ -345,6 +354,7 @@ struct Run<'a> {
     looked_at: BTreeSet<Bytes>,
     /// The keys of its reads, if it lists them.
     read_keys: Option<BTreeSet<Bytes>>,
+    recorder: Option<Recorder>,
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Logs HTTP requests in, by Basic authentication or by the connection's certificate, and checks
+//! Logs HTTP requests in, by a password or by the connection's certificate, and checks
 //! each route as the Redis command that it stands for.
 //!
 //! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
@@ -8,7 +8,7 @@
 use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
-use super::{AppState, dashboard, inspection, listing, logout, query};
+use super::{AppState, commands, dashboard, inspection, listing, logout, query};
 use crate::frontends::cluster_changes::{Accepted, Rejected};
 use crate::security::audit::{Event, Record};
 use crate::security::tls::ClientCertificate;
@@ -65,8 +65,8 @@ pub(super) struct Caller {
     pub app: AppState,
     pub account: Arc<Account>,
     pub login: Login,
-    certificate: ClientCertificate,
-    remote: SocketAddr,
+    pub certificate: ClientCertificate,
+    pub remote: SocketAddr,
 }
 
 /// Rejects plaintext requests on a port that requires TLS, except those of probes.
@@ -102,9 +102,13 @@ pub(super) async fn authorize(
         is_provisional: users.phase() == UsersPhase::Starting,
         generation: users.generation(),
     };
+    let has_commands = commands::has_path(request.uri().path());
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
     let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::LOGGED_OUT);
+    // On other routes, a proxy's own token must not replace the login by certificate.
+    let takes_token = has_commands || client.certificate.names().is_empty();
+    let credentials = credentials.or_else(|| bearer_token(request.headers()).filter(|_| takes_token));
     let (account, login) = match log_in(&app.security, &client, credentials).await {
         Ok(Some(found)) => found,
         Ok(None) | Err(LoginError::Locked) if app.security.users.is_locked() => {
@@ -125,7 +129,8 @@ pub(super) async fn authorize(
         Caller { app, account, login, certificate: client.certificate.clone(), remote: client.remote };
     let checked = match (row, &command) {
         (Some(row), Some((words, database))) => caller.check(row, words, *database),
-        _ if caller.account.is_unrestricted => Ok(()),
+        // The Redis frontend checks each command.
+        _ if has_commands || caller.account.is_unrestricted => Ok(()),
         _ => Err(forbidden(&Denial::Command(request.uri().path().to_owned()), caller.account.user.name())),
     };
     if let Err(problem) = checked {
@@ -219,6 +224,15 @@ pub(super) fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
     Some((user.to_vec(), decoded[colon + 1..].to_vec()))
 }
 
+/// The same of a bearer token: `USER:PASSWORD`, or the password of the default user.
+fn bearer_token(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (scheme, token) =
+        std::str::from_utf8(headers.get(header::AUTHORIZATION)?.as_bytes()).ok()?.split_once(' ')?;
+    let (user, password) = token.trim().split_once(':').unwrap_or(("", token.trim()));
+    let user = if user.is_empty() { DEFAULT_USER } else { user };
+    scheme.eq_ignore_ascii_case("bearer").then(|| (user.into(), password.into()))
+}
+
 /// The command that a request stands for, and its database.
 fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
     let words = |line: &'static str| line.split(' ').map(Bytes::from).collect::<Vec<_>>();
@@ -263,7 +277,7 @@ fn describe(remote: SocketAddr) -> String {
 }
 
 pub(super) fn unauthorized() -> Response {
-    let why = "the user or password is missing or wrong; use HTTP Basic authentication, with the user `default` for the password of --requirepass-file";
+    let why = "the user or password is missing or wrong; use HTTP Basic authentication or the bearer token USER:PASSWORD, with the user `default` for the password of --requirepass-file";
     let challenge = HeaderValue::from_static("Basic realm=\"quartet\", charset=\"UTF-8\"");
     ([(header::WWW_AUTHENTICATE, challenge)], Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", why))
         .into_response()

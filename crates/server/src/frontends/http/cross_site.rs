@@ -1,4 +1,4 @@
-//! Protects the admin routes from cross-site request forgery (CSRF).
+//! Protects the admin routes and `/redis` from cross-site request forgery (CSRF).
 //!
 //! A web page can make a browser POST to a node, even to one that only the browser's machine can
 //! reach, and with a password that the browser has stored. But the page cannot suppress the headers

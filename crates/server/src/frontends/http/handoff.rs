@@ -7,7 +7,9 @@ use crate::faults::{
     FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults,
 };
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
-use crate::frontends::resp::{class_of, cluster_name, foreign_connection, members};
+use crate::frontends::resp::{
+    ExchangeRequest, ExchangeResult, RespFrontend, class_of, cluster_name, foreign_connection, members,
+};
 use crate::process_status::ProcessStatus;
 use crate::security::Security;
 use crate::security::users::{LOCKED, UsersPhase};
@@ -41,6 +43,7 @@ pub(crate) type Completion = (Outcome, Achieved);
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 enum Call {
     Data { name: &'static str, request: Request, responder: oneshot::Sender<Completion> },
+    Commands { request: ExchangeRequest, responder: oneshot::Sender<ExchangeResult> },
     Status { responder: oneshot::Sender<Option<String>> },
     Ready { scope: Scope, responder: oneshot::Sender<Result<&'static str, String>> },
     Metrics { responder: oneshot::Sender<String> },
@@ -86,6 +89,7 @@ pub(crate) enum Scope {
     Node,
 }
 
+const USERS_CHANGED: &str = "this node has just learned that the users have changed; retry";
 const STOPPING: &str = "the node is stopping";
 
 /// A warning only: a node is ready even while its clock is wrong.
@@ -196,6 +200,14 @@ impl Handoff {
         responder.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; retry on another node"))
     }
 
+    /// Hands commands to the Redis frontend.
+    pub(super) async fn commands(&self, request: ExchangeRequest) -> ExchangeResult {
+        let result = self.call(|responder| Call::Commands { request, responder }).await;
+        result.unwrap_or_else(|| {
+            Err(Failure::new(ErrorKind::Unknown, "the node has stopped; the commands may have run"))
+        })
+    }
+
     /// The node's status as JSON; `None` while it has none.
     pub(crate) async fn status(&self) -> Option<String> {
         self.call(|responder| Call::Status { responder }).await.flatten()
@@ -250,7 +262,7 @@ impl Calls {
     }
 
     /// Handles all pending calls, and submits the data requests to the core.
-    pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
+    pub(crate) fn turn(&mut self, core: &mut Core, resp: &mut RespFrontend, now: Now) {
         while let Ok((call, login)) = self.calls.try_recv() {
             let users = &self.security.users;
             if login.is_provisional && (users.phase() != UsersPhase::Loaded || users.table().stores_any()) {
@@ -263,9 +275,13 @@ impl Calls {
                     if users.has_missed_revocation_since(login.generation)
                         && request.may_write_strongly() =>
                 {
-                    self.reject(call, "this node has just learned that the users have changed; retry")
+                    self.reject(call, USERS_CHANGED)
                 }
                 Call::Data { name, request, responder } => self.submit(name, request, responder, core, now),
+                Call::Commands { .. } if users.has_missed_revocation_since(login.generation) => {
+                    self.reject(call, USERS_CHANGED)
+                }
+                Call::Commands { request, responder } => resp.begin_exchange(request, responder, core, now),
                 Call::MemberIds { responder } => {
                     let ids = core.metadata().members.keys().copied().collect();
                     drop(responder.send(Members { ids, allows_faults: self.faults.allowed }));
@@ -390,6 +406,9 @@ impl Calls {
         match call {
             Call::Data { responder, .. } => {
                 drop(responder.send(failed(ErrorKind::NoQuorum, why)));
+            }
+            Call::Commands { responder, .. } => {
+                drop(responder.send(Err(Failure::new(ErrorKind::NoQuorum, why))))
             }
             Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
             // Dropping the sender means "not ready".

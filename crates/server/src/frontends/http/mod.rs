@@ -1,5 +1,5 @@
-//! The HTTP frontend: `/kvs/{key}`, `/conflicts/{key}`, probes, metrics, administration, the
-//! dashboard and the OpenAPI document.
+//! The HTTP frontend: `/kvs/{key}`, `/redis`, `/conflicts/{key}`, probes, metrics, administration,
+//! the dashboard and the OpenAPI document.
 //!
 //! It runs on `tokio` in its own thread, because it is not performance-critical, and passes
 //! requests to the core over a channel (`handoff`).
@@ -13,11 +13,13 @@
 //!   `playground`, `doctor`, `inspection`, `whoami`, `dashboard`, `logout`, and `admin` for
 //!   probes, status and metrics. `watch` responds with an `event_stream`, and `listing` can add
 //!   `key_details`.
+//! * `commands`: any command, through the Redis frontend.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
 mod access;
 mod admin;
+mod commands;
 mod conflict_file;
 mod conflicts;
 mod cross_site;
@@ -101,6 +103,8 @@ struct AppState {
     is_local: bool,
     /// In KiB, so that it counts in 32 bits.
     bodies: Arc<Semaphore>,
+    /// The same for large responses to commands.
+    responses: Arc<Semaphore>,
     streams: Arc<EventStreams>,
     conflicts: Arc<ConflictQueue>,
     /// One request at a time reads the conflict file, which bounds their memory and threads.
@@ -119,11 +123,15 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         watchdog,
         is_local,
         bodies,
+        responses: Arc::new(Semaphore::new(proto::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
         streams,
         conflicts,
         conflict_readers,
     };
-    let admin = Router::new()
+    let same_site = Router::new()
+        .route("/redis", post(commands::run))
+        .route("/redis/", post(commands::run))
+        .route("/redis/{*rest}", post(commands::run))
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
         .route("/admin/conflicts", get(conflict_file::list))
@@ -144,7 +152,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/conflicts/", get(conflicts::get))
         .route("/watch", get(watch::watch))
         .route("/whoami", get(whoami::whoami))
-        .merge(admin)
+        .merge(same_site)
         .route("/", get(dashboard::file))
         .route("/dashboard/{file}", get(dashboard::file))
         .route("/metrics", get(admin::metrics))
@@ -224,6 +232,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
         let _ = options.without_expiry();
         assert_eq!(options::Options::read(&headers, &uri).ok(), Some(options));
     }
+    commands::read_all(&uri, body);
     faults::read_all(body);
 }
 

@@ -17,7 +17,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
     info(title = "Quartet", description = "A distributed key-value store. Each request can choose its consistency level: linearizable (the default), sequential, causal or eventual."),
     paths(kvs::get, kvs::put, kvs::delete, listing::list, watch::watch, conflicts::get, conflict_file::list, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, playground::run, whoami::whoami, inspection::nodes, inspection::activity, inspection::slow_log, inspection::replicas, members::members, members::order_member, settings::settings, settings::change_settings, document),
     components(schemas(problem::Problem, conflicts::Conflict, conflicts::SupersededBy)),
-    security((), ("password" = [])),
+    security((), ("password" = []), ("token" = [])),
     modifiers(&Password, &ResponseHeaders)
 )]
 pub(super) struct Document;
@@ -29,6 +29,7 @@ impl utoipa::Modify for Password {
         if let Some(components) = document.components.as_mut() {
             components
                 .add_security_scheme("password", SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)));
+            components.add_security_scheme("token", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
         }
     }
 }
@@ -85,6 +86,7 @@ pub(super) async fn document() -> Json<serde_json::Value> {
 /// The document as it is served.
 pub(super) fn as_json() -> serde_json::Value {
     let mut document = serde_json::to_value(Document::openapi()).expect("texts and numbers are valid JSON");
+    super::commands::document::describe(&mut document);
     links::describe(&mut document);
     document
 }

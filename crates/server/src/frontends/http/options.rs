@@ -151,6 +151,8 @@ impl Options {
             wants_token: true,
             touches: true,
             lists_reads: false,
+            lists_calls: None,
+            shards: None,
             deadline_ms: self.deadline_ms,
             level_chosen: self.ladder.is_some(),
             acks: self.acks,
@@ -169,6 +171,17 @@ impl Options {
                 "Idempotency-Key applies only to PUT and DELETE",
             )),
         }
+    }
+
+    /// Rejects options that apply only to `/kvs`.
+    pub(super) fn for_commands(&self) -> Result<(), Problem> {
+        if self.preconditions != Preconditions::read(None, None)? {
+            return Err(Problem::bad_request(
+                "unknown_parameter",
+                "If-Match and If-None-Match apply only to /kvs",
+            ));
+        }
+        self.without_expiry()
     }
 
     /// Rejects options that apply only to PUT.

@@ -26,6 +26,8 @@ pub(super) struct Problem {
     pub title: &'static str,
     /// What happened and what to do.
     pub detail: String,
+    /// The same text, where Upstash's clients expect it.
+    pub error: String,
     /// True if the outcome is unknown: the write may have been applied, or may be applied later.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub maybe_applied: bool,
@@ -44,7 +46,8 @@ impl Problem {
     /// A problem for which nothing was applied.
     pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
         let title = status.canonical_reason().unwrap_or("Error");
-        Problem { status, code, title, detail: detail.into(), maybe_applied: false }
+        let detail: String = detail.into();
+        Problem { status, code, title, error: detail.clone(), detail, maybe_applied: false }
     }
 
     /// An invalid request.

@@ -6,8 +6,8 @@ use super::access::audit::Audited;
 use super::access::exec_aborted;
 use super::commands::transactions::Queued;
 use super::commands::{
-    acl, cluster, cluster_settings, connection_commands, debug, pubsub, server_commands, standalone,
-    with_multi,
+    acl, cluster, cluster_settings, cluster_wide, connection_commands, debug, monitor, node_scope, pubsub,
+    sentinel, server_commands, standalone, with_multi,
 };
 use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::{Pending, ReplyTransform};
@@ -15,6 +15,7 @@ use super::connection::rejected::Setting;
 use super::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode};
 use super::connection::{rejected, replies};
 use super::state::context::Context;
+use super::state::hot_keys::HotKeys;
 use super::{RespFrontend, STOPPING, admission, class_of, row_number};
 use bytes::Bytes;
 use node::core::Core;
@@ -25,8 +26,10 @@ use proto::commands::{
     AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ScriptCommand, ServerCommand,
     StoredCall, lookup, parse_request_in, resolve, table,
 };
+use proto::database::Database;
 use proto::ids::RequestId;
 use proto::reply::Reply;
+use proto::script_calls::{Detail, Ending};
 use proto::time::Now;
 use proto::watch::WatchRequest;
 use std::time::{Duration, Instant};
@@ -86,7 +89,9 @@ impl RespFrontend {
                 Dispatch::Reply(Reply::error(STOPPING))
             }
             _ if self.drains_until.is_some() => Dispatch::ReplyAndClose(Reply::error(STOPPING)),
-            Err(_) if rejected::is_http(&head.argv) => return self.reject_http(connection, now.mono),
+            Err(_) if rejected::is_http(&head.argv) && !connection.is_exchange() => {
+                return self.reject_http(connection, now.mono);
+            }
             Err(rejection) => Dispatch::Reply(self.reject_unresolved(connection, &head.argv, rejection)),
             Ok(row) => {
                 let (row, is_silent) = (row_number(row), is_silent(connection));
@@ -121,7 +126,7 @@ impl RespFrontend {
     #[cold]
     fn reject_unresolved(&mut self, connection: &mut Connection, argv: &[Bytes], rejection: Reply) -> Reply {
         if let Some(row) = lookup(&argv[0]).filter(|row| row.subcommands().is_empty()) {
-            self.shared.command_stats.rejected(row_number(row));
+            self.shared.command_stats.count(row_number(row), Ending::Rejected, 1);
         }
         if argv[0].eq_ignore_ascii_case(b"EXEC") {
             connection.session_mut().transaction = Default::default();
@@ -143,11 +148,17 @@ impl RespFrontend {
     ) -> Dispatch {
         let (row, unmet) = (&table()[meta.row], connection.begin_command(meta.row, now.mono));
         if let Some(rejection) = self.authorize(connection, row, &head.argv, now).or(unmet) {
-            self.shared.command_stats.rejected(meta.row);
+            self.shared.command_stats.count(meta.row, Ending::Rejected, 1);
             connection.session_mut().transaction.abort();
-            return Dispatch::Reply(rejection);
+            // The commands of an exchange must not run outside of their transaction.
+            let is_last = connection.is_exchange() && row.name == "multi";
+            return if is_last { Dispatch::ReplyAndClose(rejection) } else { Dispatch::Reply(rejection) };
         }
-        let line = self.monitor_line(connection, row, &head.argv);
+        let (database, request) = (connection.session().database, connection.pipeline().next_request());
+        let line = self
+            .is_monitored()
+            .then(|| monitor::client_line(connection, (row, &head.argv, database)))
+            .flatten();
         // Other commands of the frontend are too short to be worth a clock reading.
         let began = matches!(row.family, Family::Server(ServerCommand::Debug)).then(Instant::now);
         let words = (began.is_some() || self.shared.slow_log.keeps_all()).then(|| head.argv.clone());
@@ -159,30 +170,28 @@ impl RespFrontend {
             .map(|began| began.elapsed())
             .inspect(|took| self.shared.latency.record(*took))
             .unwrap_or_default();
-        if let Some(line) = queued {
-            connection.session_mut().transaction.keep_line(line);
+        // It is recorded when it runs.
+        if queued.is_some_and(|line| connection.session_mut().transaction.keep_line(line)) {
+            return dispatch;
         }
         if let Some(audited) = audited {
             self.audit_dispatched(connection, audited, &dispatch);
         }
-        if let Some(line) = line.filter(|_| connection.head().is_none()) {
-            self.send_to_monitors(line, core, now);
+        if let Some(line) = line {
+            self.show(connection, row, request, line);
+            self.send_to_monitors(core, now);
         }
         if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
             self.shared.slow_log.record(connection, row, &words, took);
         }
         // A command that the core runs is counted when it completes.
-        let has_failed = match &dispatch {
+        let ending = match &dispatch {
             Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => {
-                Some(reply.is_error())
+                Some(Ending::of(reply))
             }
-            Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(false),
+            Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(Ending::Succeeded),
         };
-        if matches!(dispatch, Dispatch::Reply(Reply::Simple("QUEUED"))) {
-            self.shared.command_stats.queued(meta.row);
-        } else if let Some(has_failed) = has_failed {
-            self.shared.command_stats.executed(meta.row, took, has_failed);
-        }
+        ending.into_iter().for_each(|ending| self.shared.command_stats.count_timed(meta.row, ending, took));
         dispatch
     }
 
@@ -200,6 +209,11 @@ impl RespFrontend {
             // EXEC must not apply the other commands without this one.
             connection.session_mut().transaction.abort();
             return Dispatch::Reply(rejection.clone());
+        }
+        if connection.peer().port.is_sentinel()
+            && let Some(rejection) = sentinel::rejection(row)
+        {
+            return Dispatch::Reply(rejection);
         }
         // WITH is not allowed in a transaction, so its script is not looked up.
         let is_wrapper_in_multi =
@@ -263,6 +277,9 @@ impl RespFrontend {
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
                 self.change_users(connection, command, argv, meta, core, now)
             }
+            _ if cluster_wide::is_cluster_wide(connection.peer().port, row) => {
+                self.run_everywhere(connection, argv, meta, core, others, now)
+            }
             Family::Acl(_) | Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
                 self.run_local(connection, row, argv, core, others, now)
             }
@@ -287,7 +304,10 @@ impl RespFrontend {
                 return Dispatch::Reply(acl::run(connection, command, row, argv, &self.shared.security));
             }
             Family::Connection(ConnectionCommand::ClientKill) => {
-                return self.client_kill(connection, argv, core, others, now);
+                return self.client_kill(Some(connection), argv, core, others, now);
+            }
+            Family::Server(ServerCommand::HotKeys) => {
+                return Dispatch::Reply(self.hot_keys(argv, others, now));
             }
             Family::Connection(ConnectionCommand::ClientUnblock) => {
                 return self.client_unblock(argv, core, others, now);
@@ -320,6 +340,12 @@ impl RespFrontend {
         }
     }
 
+    /// This node's part of HOTKEYS.
+    pub(super) fn hot_keys(&mut self, argv: &[Bytes], others: &mut [Sibling<'_>], now: Now) -> Reply {
+        let others = others.iter_mut().map(|other| &mut other.frontend.shared.hot_keys);
+        HotKeys::run(others.chain([&mut self.shared.hot_keys]).collect(), argv, now)
+    }
+
     /// Parses and submits a command on keys.
     pub(super) fn data_command(
         &mut self,
@@ -332,7 +358,7 @@ impl RespFrontend {
         let mut parsed = match parse_request_in(connection.session().database, argv) {
             Ok(parsed) => parsed,
             Err(rejection) => {
-                self.count(meta.row, OutcomeClass::Error, Duration::ZERO);
+                self.tally_of(connection).count(table()[meta.row].name, OutcomeClass::Error, Duration::ZERO);
                 return Dispatch::Reply(rejection);
             }
         };
@@ -340,6 +366,7 @@ impl RespFrontend {
             connection.restrict_watch(&mut watch, &table()[meta.row], argv);
             parsed.request.command = Command::Changes(watch);
         }
+        connection.fill(&mut parsed.request, now.mono);
         let awaited = match &parsed.request.command {
             Command::Watch { .. } if connection.session().transaction.is_open() => {
                 return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
@@ -372,12 +399,11 @@ impl RespFrontend {
             }
             _ => None,
         };
-        connection.fill(&mut parsed.request, now.mono);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];
         let transform = match parsed.request.command {
             Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
-            _ => connection.hiding_keys(row),
+            _ => connection.hiding_keys(row, node_scope::limit(&mut parsed.request, connection, core)),
         };
         match self.submit(connection, parsed, meta, transform, core, now) {
             Ok(request) => {
@@ -440,7 +466,7 @@ impl RespFrontend {
             account.sign(&mut parsed.request);
         }
         parsed.request.command.revise(core.routing().protocol());
-        parsed.request.orders_writes = connection.peer().port.standalone.is_some();
+        parsed.request.orders_writes = connection.peer().port.is_standalone();
         parsed.request.touches = match table()[meta.row].name {
             "touch" => true,
             "exists" => false,
@@ -451,8 +477,9 @@ impl RespFrontend {
         match admission::after_waiting(parsed.request.deadline_ms, waited) {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
             Err(failure) => {
-                self.count(meta.row, class_of(failure.kind), now.mono - meta.arrived);
-                self.tally.failed(parsed.request.ladder.strongest(), failure.kind);
+                let tally = self.tally_of(connection);
+                tally.count(table()[meta.row].name, class_of(failure.kind), now.mono - meta.arrived);
+                tally.failed(parsed.request.ladder.strongest(), failure.kind);
                 return Err(replies::error_reply(&failure, shape.level_chosen));
             }
         }
@@ -461,6 +488,12 @@ impl RespFrontend {
         (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
         pending.has_small_reply = parsed.request.command.has_small_reply();
         pending.level = parsed.request.ladder.strongest();
+        pending.database = connection.session().database;
+        if has_client_script(&parsed.request.command) {
+            parsed.request.lists_calls =
+                Some(if self.is_monitored() { Detail::Arguments } else { Detail::Counts });
+            pending.inner = Some(Box::default());
+        }
         let request = connection.pipeline_mut().push(pending);
         if !self.shared.client_caches.is_empty() {
             parsed.request.lists_reads =
@@ -468,6 +501,15 @@ impl RespFrontend {
         }
         core.step(now, Input::Request { connection: connection.id(), request, body: parsed.request });
         Ok(request)
+    }
+}
+
+/// The node's own scripts maintain the stored ones.
+fn has_client_script(command: &Command) -> bool {
+    match command {
+        Command::Script(script) => script.database != Database::SCRIPTS,
+        Command::Transaction { commands, .. } => commands.iter().any(has_client_script),
+        _ => false,
     }
 }
 
@@ -487,7 +529,7 @@ impl Connection {
 
     /// Queues a command for EXEC.
     pub(super) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
-        let transaction = &mut self.session_mut().transaction;
+        let (port, transaction) = (self.peer().port, &mut self.session_mut().transaction);
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
                 Ok(ParsedRequest { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
@@ -501,6 +543,7 @@ impl Connection {
                 Ok(ParsedRequest { request, .. }) => Queued::Data(request.command),
                 Err(rejection) => Queued::Known(rejection),
             },
+            _ if cluster_wide::is_cluster_wide(port, row) => Queued::Deferred(row, argv.to_vec()),
             _ => Queued::Own(row, argv.to_vec()),
         };
         transaction.queue(queued, argv)

@@ -7,8 +7,8 @@
 //! A connection stays open if it can use the node in a partition, or knows its errors: it has a
 //! weaker default level, has named a level or a session, or belongs to an operator.
 
-use super::RespFrontend;
 use super::connection::{Connection, ConnectionEnd};
+use super::{Mode, RespFrontend};
 use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::{Family, Row};
@@ -31,18 +31,20 @@ pub(crate) enum Usage {
     Unused,
     /// Like a Redis server, since this time.
     Plain(Mono),
-    /// It has named a level, a ladder or a session, or has sent a `QUARTET` command.
+    /// It has named a level or a ladder, or has sent a `QUARTET` command or `SESSION TOKEN`.
     Named,
+    /// It has resumed a session.
+    Session,
 }
 
 impl Usage {
     /// Records a request, before the connection's defaults are filled in.
     #[inline]
     pub(super) fn record(&mut self, request: &Request, now: Mono) {
-        if request.level_chosen
-            || matches!(request.command, Command::SessionToken | Command::SessionResume { .. })
-        {
-            *self = Usage::Named;
+        if matches!(request.command, Command::SessionResume { .. }) {
+            *self = Usage::Session;
+        } else if request.level_chosen || matches!(request.command, Command::SessionToken) {
+            self.name();
         }
         self.begin(now);
     }
@@ -51,6 +53,13 @@ impl Usage {
     #[inline]
     pub(super) fn record_command(&mut self, row: &Row) {
         if matches!(row.family, Family::Server(_) | Family::Acl(_)) && row.name.starts_with("quartet|") {
+            self.name();
+        }
+    }
+
+    /// Records that its client knows Quartet.
+    pub(super) fn name(&mut self) {
+        if *self != Usage::Session {
             *self = Usage::Named;
         }
     }
@@ -75,9 +84,10 @@ pub(super) struct Failover {
 
 impl Failover {
     fn must_close(&self, connection: &Connection, now: Mono) -> bool {
-        let is_advertised = match connection.peer().port.standalone {
-            Some(_) => true,
-            None => {
+        let is_advertised = match connection.peer().port.mode {
+            Mode::Standalone(_) => true,
+            Mode::Sentinel(_) => false,
+            Mode::Cluster => {
                 connection.peer().port.consistency.ladder.is_none()
                     && self.last_master.is_some_and(|last| connection.opened() <= last + STALE_MASTER)
             }
@@ -88,7 +98,7 @@ impl Failover {
         let is_due = match connection.usage() {
             Usage::Unused => is_old && now - connection.opened() >= FIRST_REQUEST,
             Usage::Plain(since) => is_old || now - since >= FIRST_COMMANDS,
-            Usage::Named => false,
+            Usage::Named | Usage::Session => false,
         };
         is_advertised && is_due && !is_weaker && !connection.is_closing() && !follows_master(connection)
     }

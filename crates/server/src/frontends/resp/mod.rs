@@ -5,6 +5,7 @@
 //! * `access`: logins, permissions and audit records.
 //! * `connection`: one client's state, buffers, session and commands in flight.
 //! * `execution`: dispatches one command.
+//! * `calls`: records completed commands. `exchange`: runs those of an HTTP request.
 //! * `failover`: sends plain clients away from a node without the majority.
 //! * `commands`: the commands that the frontend handles or translates itself.
 //! * `state`: settings, counters and other state that a worker's connections share.
@@ -21,8 +22,10 @@
 
 mod access;
 mod admission;
+mod calls;
 mod commands;
 mod connection;
+mod exchange;
 mod execution;
 mod failover;
 mod siblings;
@@ -31,15 +34,17 @@ mod state;
 mod tests;
 
 pub(crate) use admission::early_clients::EarlyClients;
-pub(crate) use admission::listeners::{Listener, Port};
+pub(crate) use admission::listeners::{Listener, Mode, Port};
 pub(crate) use admission::negotiation::Negotiator;
 pub(crate) use commands::cluster_settings::cluster_name;
+pub(crate) use commands::cluster_wide::Gathered;
 pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;
 pub(crate) use commands::sentinel::{MasterWatch, Sentinel};
 pub(crate) use connection::buffers::Buffers;
 pub(crate) use connection::replies::{class_of, error_reply};
+pub(crate) use exchange::{ExchangeRequest, ExchangeResult, Replies};
 pub(crate) use siblings::{Sibling, SiblingMessage};
 pub(crate) use state::context::{Common, Shared};
 pub(crate) use state::script_diagnostics::WithDiagnostics;
@@ -57,7 +62,6 @@ use commands::cluster_settings::PendingSetting;
 use commands::user_changes::PendingUserChange;
 use connection::broadcast::Broadcasts;
 use connection::corking::Corks;
-use connection::pipeline::Popped;
 use connection::timeouts::Timeout;
 use connection::transport::Transport;
 use connection::{Connection, ConnectionEnd, Queue, SMALL_BYTES, Share};
@@ -65,17 +69,16 @@ use mio::Registry;
 use node::core::Core;
 use node::io::Input;
 use node::siblings::Layout;
-use observe::metrics::OutcomeClass;
 use observe::tally::Tally;
-use proto::commands::{Family, Row, inner_command, resolve, table};
+use proto::commands::{Row, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
-use proto::level::Level;
 use proto::limits::{
     MAX_CONNECTION_UNREAD_BYTES, MAX_CONNECTIONS, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
     MAX_NODE_REQUEST_BYTES,
 };
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
+use proto::script_calls::ScriptCalls;
 use proto::time::{Mono, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -86,7 +89,8 @@ use std::time::Duration;
 /// The low bits of a connection ID are its index in `connections`; the high bits count all
 /// connections ever accepted.
 const INDEX_BITS: u32 = 14;
-const _: () = assert!(MAX_CONNECTIONS + MAX_LINGERING < (1 << INDEX_BITS) - 1);
+const _: () =
+    assert!(MAX_CONNECTIONS + MAX_LINGERING + proto::limits::MAX_HTTP_EXCHANGES < (1 << INDEX_BITS) - 1);
 /// How long a stopping node still replies to new commands, with `STOPPING`.
 const DRAIN_GRACE: Duration = Duration::from_millis(200);
 const STOPPING: &str = "TRYAGAIN this node is stopping; nothing was applied; retry on another node";
@@ -100,6 +104,12 @@ pub(crate) fn foreign_connection(n: u64) -> ConnectionId {
 /// The index of a connection in `connections`.
 fn index_of(connection: ConnectionId) -> usize {
     (connection.0 & ((1 << INDEX_BITS) - 1)) as usize
+}
+
+/// The ID that clients see for the connection with this number. It is unique in the cluster, and
+/// below 2^53, so that JavaScript does not round it.
+fn client_id(node: NodeId, number: u64) -> u64 {
+    (number << 16 | node.0 & 0xffff) & ((1 << 53) - 1)
 }
 
 /// Whether [`foreign_connection`] made this id.
@@ -122,6 +132,7 @@ pub(crate) struct RespFrontend {
     transports: Vec<Option<Box<dyn Transport>>>,
     free: Vec<usize>,
     accepted_count: u64,
+    exchange_count: u64,
     /// Connections that had nothing in flight and may have input.
     idle_queue: VecDeque<ConnectionRef>,
     /// Other connections that may have input or a command to start.
@@ -140,6 +151,8 @@ pub(crate) struct RespFrontend {
     last_sweep: Mono,
     failover: failover::Failover,
     tally: Tally,
+    /// The same for exchanges.
+    http_tally: Tally,
     me: NodeId,
     layout: Layout,
     /// Outgoing messages for the frontends of other workers.
@@ -168,6 +181,8 @@ pub(crate) struct RespFrontend {
     rolled_back: Vec<commands::rollback::RolledBack>,
     /// MONITOR clients.
     monitors: Vec<ConnectionId>,
+    /// Their lines, until the end of the command or of the flush.
+    monitor_lines: Vec<String>,
     /// Rate-limits log lines about rejected clients.
     throttle: Throttle,
     /// Fault commands that arrived since the last turn.
@@ -196,6 +211,7 @@ impl RespFrontend {
             transports: Vec::new(),
             free: Vec::new(),
             accepted_count: 0,
+            exchange_count: 0,
             idle_queue: VecDeque::new(),
             ready_queue: VecDeque::new(),
             admission_queue: VecDeque::new(),
@@ -209,6 +225,7 @@ impl RespFrontend {
             last_sweep: Mono::default(),
             failover: Default::default(),
             tally: Tally::default(),
+            http_tally: Tally::default(),
             me: core.node(),
             layout: core.layout(),
             outgoing: Vec::new(),
@@ -224,6 +241,7 @@ impl RespFrontend {
             held_messages: BTreeMap::new(),
             rolled_back: Vec::new(),
             monitors: Vec::new(),
+            monitor_lines: Vec::new(),
             throttle: Throttle::default(),
             fault_commands: Vec::new(),
             admin_requests: Vec::new(),
@@ -276,10 +294,12 @@ impl RespFrontend {
         &mut self,
         connection: ConnectionId,
         request: RequestId,
-        outcome: Outcome,
+        mut outcome: Outcome,
         achieved: Achieved,
         now: Mono,
     ) {
+        let scripted =
+            if let Outcome::Done { reply, .. } = &mut outcome { ScriptCalls::detach(reply) } else { None };
         if achieved.is_batched && matches!(outcome, Outcome::Done { .. }) {
             self.admission.record_batched();
         }
@@ -298,9 +318,15 @@ impl RespFrontend {
         if !self.shared.client_caches.is_empty() {
             self.shared.client_caches.completed(connection, request, &outcome, &achieved);
         }
+        if scripted.is_some()
+            && let Some(calls) = found.pipeline_mut().inner_calls(request)
+        {
+            calls.scripted = scripted;
+        }
         let aborted = found.aborted_exec(request, &outcome);
         let outcome = found.arrived(request, outcome, &mut self.shared.scripts);
-        if found.complete(request, outcome, achieved, now) && found.enter(Queue::Flush) {
+        found.complete(request, outcome, achieved, now);
+        if found.enter(Queue::Flush) {
             self.dirty.push(at);
         }
         if let Some(exec) = aborted
@@ -329,6 +355,7 @@ impl RespFrontend {
         if self.dirty.is_empty() {
             self.dirty = dirty; // keeps its capacity
         }
+        self.send_to_monitors(core, now);
         self.count_broadcasts();
         if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
             self.close_slowest_readers(core, &mut [], now);
@@ -367,57 +394,14 @@ impl RespFrontend {
             .all(|connection| connection.lingering_since().is_some() && !connection.is_readable())
     }
 
-    fn count(&mut self, number: usize, class: OutcomeClass, took: Duration) {
-        self.tally.count(table()[number].name, class, took);
+    fn tally_of(&mut self, connection: &Connection) -> &mut Tally {
+        if connection.is_exchange() { &mut self.http_tally } else { &mut self.tally }
     }
 
-    /// Adds this frontend's tally to the metrics.
+    /// Adds this frontend's tallies to the metrics.
     pub(crate) fn add_to_metrics(&mut self) {
         self.shared.metrics.add("resp", &std::mem::take(&mut self.tally));
-    }
-
-    /// Counts a reply by the consistency level that it achieved. Commands that take no level are
-    /// not counted.
-    fn count_level(&mut self, number: usize, level: Option<Level>) {
-        let row = &table()[number];
-        if let Some(level) = level.filter(|_| row.takes_level() || matches!(row.family, Family::Wrapper)) {
-            self.shared.counts.answers_by_level[level as usize] += 1;
-            self.tally.answered(level);
-        }
-    }
-
-    /// Moves the next reply into the connection's buffer. Returns false if it is not ready.
-    fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
-        let Some(left) = connection.buffer_reply() else { return false };
-        match left {
-            Popped::Answered { row, words, started, begun, answered, class, level, served_by, failure } => {
-                let took = now.mono - started;
-                let counted = match table()[row].family {
-                    Family::Wrapper => {
-                        inner_command(&words).and_then(|inner| resolve(inner).ok()).map_or(row, row_number)
-                    }
-                    _ => row,
-                };
-                self.count(counted, class, took);
-                let busy = if words.is_empty() { Duration::ZERO } else { answered - begun };
-                self.shared.command_stats.executed(counted, busy, class != OutcomeClass::Ok);
-                failure.into_iter().for_each(|(level, kind)| self.tally.failed(level, kind));
-                self.shared.slow_log.record(connection, &table()[row], &words, answered - begun);
-                // The arguments of blocking commands are not kept.
-                if !words.is_empty() {
-                    self.shared.latency.record(answered - begun);
-                    level.into_iter().for_each(|level| self.tally.served(level, took));
-                }
-                if let Some(level) = level {
-                    // Excludes queueing time, which reflects the offered load and not the command's
-                    // cost.
-                    self.admission.record(row, level, served_by, now.mono - begun);
-                }
-                self.count_level(row, level);
-            }
-            Popped::Local => {}
-        }
-        true
+        self.shared.metrics.add("http", &std::mem::take(&mut self.http_tally));
     }
 
     fn write(&mut self, connection: &mut Connection, now: Now) {
@@ -443,8 +427,12 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) {
-        let transport = self.transports[at].as_deref_mut();
-        if result.is_err() || transport.is_some_and(|transport| connection.finish(transport, now.mono)) {
+        let is_over = result.is_err()
+            || match &mut self.transports[at] {
+                Some(transport) => connection.finish(&mut **transport, now.mono),
+                None => connection.finish_exchange(),
+            };
+        if is_over {
             return self.remove(at, *connection, core, now);
         }
         self.account(connection.recount());
@@ -482,7 +470,7 @@ impl RespFrontend {
 
     /// Releases everything that a connection has held.
     #[cold]
-    fn remove(&mut self, at: usize, connection: Connection, core: &mut Core, now: Now) {
+    fn remove(&mut self, at: usize, mut connection: Connection, core: &mut Core, now: Now) {
         self.account((Share::default(), connection.accounted()));
         self.privileged.take_if(|privileged| *privileged == at);
         self.free.push(at);
@@ -490,10 +478,14 @@ impl RespFrontend {
             self.open.fetch_sub(1, Ordering::Relaxed);
             self.shared.metrics.connected_clients.dec();
             self.shared.metrics.security.plaintext_clients.dec_by(transport.is_plaintext().into());
+        } else {
+            self.shared.metrics.http_exchanges.dec();
         }
+        self.shared.counts.error_replies += connection.report_errors(&mut self.shared.command_stats.errors);
         self.audit_closed(connection.id());
         self.stop_tracking(connection.id());
         core.step(now, Input::ConnectionClosed { connection: connection.id() });
+        connection.end_exchange();
     }
 
     fn disconnect(&mut self, at: usize, core: &mut Core, now: Now, why: &str) {
@@ -507,6 +499,7 @@ impl RespFrontend {
     fn sweep(&mut self, core: &mut Core, now: Now) {
         self.listeners.retry_all();
         self.forget_monitors();
+        self.shared.hot_keys.poll(now.mono);
         // This finds the paused clients that have disconnected.
         self.retry_paused(core, now);
         let shared = &mut self.shared;

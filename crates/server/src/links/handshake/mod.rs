@@ -81,14 +81,21 @@ pub(crate) struct Hello {
     /// others, and earlier releases neither send nor read them.
     #[serde(skip)]
     pub has_password: bool,
-    /// Where clients reach its standalone port.
+    /// Where clients reach its optional ports.
     #[serde(skip)]
+    pub ports: ClientPorts,
+}
+
+/// The advertised addresses of a node's optional ports.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClientPorts {
     pub standalone: Option<Address>,
+    pub sentinel: Option<Address>,
 }
 
 impl Hello {
     fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(&(self, self.has_password, &self.standalone))
+        postcard::to_stdvec(&(self, self.has_password, &self.ports.standalone, &self.ports.sentinel))
             .expect("writing to memory cannot fail")
     }
 }
@@ -300,8 +307,9 @@ impl Handshake {
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
         let (theirs, rest): (Hello, _) = decode(&payload)?;
-        let (has_password, standalone) = postcard::from_bytes(rest).unwrap_or_default();
-        let theirs = Hello { has_password, standalone, ..theirs };
+        let ((has_password, standalone), rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let ports = ClientPorts { standalone, sentinel: postcard::from_bytes(rest).unwrap_or_default() };
+        let theirs = Hello { has_password, ports, ..theirs };
         let is_supported = Versions::OURS.overlaps(theirs.speaks);
         let is_too_old = theirs.speaks.newest < Versions::OURS.oldest;
         if !(is_supported || is_too_old && self.role == Role::Accepter) {
@@ -471,7 +479,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 has_secret: secret.is_some(),
                 speaks: Versions::OURS,
                 has_password: false,
-                standalone: None,
+                ports: ClientPorts::default(),
             };
             let has_secret = secret.is_some();
             let mut out = BytesMut::new();

@@ -15,7 +15,7 @@ fn hello(node: u64, secret: bool) -> Hello {
         has_secret: secret,
         speaks: Versions::OURS,
         has_password: node == 1,
-        standalone: None,
+        ports: Default::default(),
     }
 }
 

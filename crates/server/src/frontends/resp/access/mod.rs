@@ -56,18 +56,14 @@ impl Connection {
         }
     }
 
-    /// Hides the keys that its user may not read from the reply to this command.
+    /// Hides the keys that its user may not read from the reply to this command, after `first`.
     #[inline]
-    pub(super) fn hiding_keys(&self, row: &'static Row) -> ReplyTransform {
+    pub(super) fn hiding_keys(&self, row: &'static Row, first: ReplyTransform) -> ReplyTransform {
         let Some(rights) = self.restrictions().filter(|_| row.lists_keys()) else {
-            return ReplyTransform::Unchanged;
+            return first;
         };
         let listings = vec![(None, row, self.session().database)];
-        ReplyTransform::HideKeys(Box::new(HiddenKeys {
-            rights: rights.clone(),
-            listings,
-            first: ReplyTransform::Unchanged,
-        }))
+        ReplyTransform::HideKeys(Box::new(HiddenKeys { rights: rights.clone(), listings, first }))
     }
 }
 

@@ -7,7 +7,7 @@
 use super::negotiation::NewClient;
 use crate::frontends::resp::connection::transport::Transport;
 use crate::frontends::resp::connection::{Connection, Peer, Queue};
-use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
+use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage, client_id};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use proto::ids::ConnectionId;
@@ -116,7 +116,11 @@ impl RespFrontend {
         self.shared.metrics.connected_clients.inc();
         self.shared.metrics.security.plaintext_clients.inc_by(transport.is_plaintext().into());
         self.transports[at] = Some(transport);
-        let mut connection = Connection::new(ConnectionId(number << INDEX_BITS | at as u64), peer, now);
+        let mut connection = Connection::new(
+            ConnectionId(number << INDEX_BITS | at as u64),
+            Peer { id: client_id(self.me, number), ..peer },
+            now,
+        );
         if let Some(rejection) = rejection {
             connection.reply(Reply::error(rejection), now);
             connection.close();

@@ -1,5 +1,5 @@
-//! The listening sockets for Redis clients: the node's main port, one for each `--level-port`, and
-//! the `--standalone-port` (`commands::standalone`).
+//! The listening sockets for Redis clients: the node's main port, one for each `--level-port`, the
+//! `--standalone-port` (`commands::standalone`) and the `--sentinel-port` (`commands::sentinel`).
 //!
 //! Level ports serve clients that cannot choose a level, such as a cache library or a dashboard.
 //! Their connections start as if `CONSISTENCY` had been sent. The slot map lists only the main
@@ -16,14 +16,39 @@ use std::net::SocketAddr;
 pub(crate) struct Port {
     /// The settings that its connections start with, and that RESET restores.
     pub consistency: Consistency,
-    /// Its number, if it is the standalone port.
-    pub standalone: Option<u16>,
+    pub mode: Mode,
+}
+
+/// What the node presents itself as. The numbers are those of the ports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    #[default]
+    Cluster,
+    Standalone(u16),
+    Sentinel(u16),
 }
 
 impl Port {
     /// The mode that INFO and HELLO report.
-    pub(crate) fn mode(&self) -> &'static str {
-        if self.standalone.is_some() { "standalone" } else { "cluster" }
+    pub(crate) fn mode_name(&self) -> &'static str {
+        match self.mode {
+            Mode::Cluster => "cluster",
+            Mode::Standalone(_) => "standalone",
+            Mode::Sentinel(_) => "sentinel",
+        }
+    }
+
+    /// The number that it reports in place of the main port's.
+    pub(crate) fn own_number(&self) -> Option<u16> {
+        if let Mode::Standalone(number) | Mode::Sentinel(number) = self.mode { Some(number) } else { None }
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        matches!(self.mode, Mode::Standalone(_))
+    }
+
+    pub(crate) fn is_sentinel(&self) -> bool {
+        matches!(self.mode, Mode::Sentinel(_))
     }
 }
 

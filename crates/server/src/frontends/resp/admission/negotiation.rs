@@ -30,7 +30,7 @@ pub(crate) struct NewClient {
 impl NewClient {
     pub(crate) fn peer(&self) -> Peer {
         let (local, certificate) = (self.socket.tcp().local_addr().ok(), self.certificate.clone());
-        Peer { remote: self.remote, local, port: self.port, certificate }
+        Peer { id: 0, remote: self.remote, local, port: self.port, certificate }
     }
 
     /// A client without TLS.

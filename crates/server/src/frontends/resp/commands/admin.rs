@@ -1,7 +1,7 @@
 //! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
 //! nodes have responded (`crate::admin`). Also runs the commands that other nodes relay here.
 
-use super::server_commands;
+use super::{connection_commands, server_commands};
 use crate::admin::{Client, Request};
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
@@ -9,7 +9,7 @@ use crate::frontends::resp::state::context::Context;
 use crate::frontends::resp::{Port, RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
-use proto::commands::Row;
+use proto::commands::{ConnectionCommand, Family, Row, ServerCommand};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
@@ -64,10 +64,23 @@ impl RespFrontend {
         &mut self,
         row: &Row,
         argv: &[Bytes],
-        core: &Core,
+        core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Reply {
+        let dispatch = match row.family {
+            Family::Connection(ConnectionCommand::ClientKill) => {
+                self.client_kill(None, argv, core, others, now)
+            }
+            Family::Connection(ConnectionCommand::ClientUnblock) => {
+                self.client_unblock(argv, core, others, now)
+            }
+            Family::Server(ServerCommand::HotKeys) => Dispatch::Reply(self.hot_keys(argv, others, now)),
+            _ => Dispatch::NoReply,
+        };
+        if let Dispatch::Reply(reply) = dispatch {
+            return reply;
+        }
         others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
         let mut context = Context {
             now,
@@ -77,7 +90,12 @@ impl RespFrontend {
             siblings: others,
             shared: &mut self.shared,
         };
-        let reply = server_commands::run(row, argv, &mut context);
+        let reply = match row.family {
+            Family::Connection(ConnectionCommand::ClientList) => {
+                connection_commands::client_list(None, argv, &context)
+            }
+            _ => server_commands::run(row, argv, &mut context),
+        };
         others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
         reply
     }

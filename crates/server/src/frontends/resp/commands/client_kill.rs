@@ -11,6 +11,8 @@ use proto::commands::number::{parse_i64, parse_u64};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
+pub(super) const NO_SUCH_CLIENT: &str = "ERR No such client";
+
 /// The filters of CLIENT KILL. An absent filter matches every client.
 #[derive(Debug, Default)]
 struct KillFilter {
@@ -76,7 +78,8 @@ impl KillFilter {
             filter.as_ref().is_none_or(|filter| filter.as_ref() == found.as_bytes())
         };
         !self.matches_none
-            && self.id.is_none_or(|id| client.id().0 == id)
+            && client.is_listed()
+            && self.id.is_none_or(|id| client.peer().id == id)
             && is(&self.address, &client.peer().remote.to_string())
             && is(&self.user, client.user())
             && is(&self.local, &client.local_address())
@@ -86,10 +89,10 @@ impl KillFilter {
 }
 
 impl RespFrontend {
-    /// CLIENT KILL. The caller's own connection is closed after the reply.
+    /// CLIENT KILL. The caller's own connection, if it is at this node, is closed after the reply.
     pub(crate) fn client_kill(
         &mut self,
-        connection: &Connection,
+        connection: Option<&Connection>,
         argv: &[Bytes],
         core: &mut Core,
         others: &mut [Sibling<'_>],
@@ -106,12 +109,12 @@ impl RespFrontend {
             Ok(filter) => filter,
             Err(rejection) => return Dispatch::Reply(rejection),
         };
-        let is_itself = !filter.skips_self && filter.is_match(connection, now.mono);
+        let is_itself = !filter.skips_self && connection.is_some_and(|it| filter.is_match(it, now.mono));
         let elsewhere: usize =
             others.iter_mut().map(|other| other.frontend.kill(&filter, other.core, now)).sum();
         let count = self.kill(&filter, core, now) + elsewhere + usize::from(is_itself);
         let reply = match (is_old_form, count) {
-            (true, 0) => Reply::error("ERR No such client"),
+            (true, 0) => Reply::error(NO_SUCH_CLIENT),
             (true, _) => Reply::OK,
             (false, count) => Reply::Int(count as i64),
         };
@@ -122,7 +125,7 @@ impl RespFrontend {
     fn kill(&mut self, filter: &KillFilter, core: &mut Core, now: Now) -> usize {
         let is_match = |at: &usize| {
             let other = self.connections[*at].as_deref();
-            other.is_some_and(|other| other.lingering_since().is_none() && filter.is_match(other, now.mono))
+            other.is_some_and(|other| filter.is_match(other, now.mono))
         };
         let matching: Vec<usize> = (0..self.connections.len()).filter(is_match).collect();
         matching.iter().for_each(|at| self.disconnect(*at, core, now, "another client sent CLIENT KILL"));
@@ -154,7 +157,7 @@ impl RespFrontend {
     }
 
     fn unblock(&self, id: u64, with_error: bool, core: &mut Core, now: Now) -> bool {
-        let waits = |other: &&Connection| other.id().0 == id && other.is_blocked();
+        let waits = |other: &&Connection| other.peer().id == id && other.is_blocked();
         let waiting =
             self.connections.iter().flatten().map(|other| &**other).find(waits).map(|other| other.id());
         if let Some(connection) = waiting {

@@ -1,9 +1,10 @@
-//! CONFIG for the settings that apply to the whole cluster: its name, keyspace notifications and
-//! eviction.
+//! CONFIG for the settings that apply to the whole cluster: its name, keyspace notifications,
+//! eviction and `node_scope`.
 //!
 //! They are stored in the cluster metadata, and those of one command change in one step. The client
 //! gets its reply once every reachable node has them.
 
+use super::node_scope;
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::{Awaited, Connection};
@@ -31,7 +32,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const CLUSTER_NAME: &str = "cluster-name";
 
 /// The settings, with their defaults. The metadata stores only other values.
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 7] = [
+    (node_scope::SETTING, "no"),
     (CLUSTER_NAME, ""),
     (eviction::MAXMEMORY, "0"),
     (eviction::DATABASES, ""),
@@ -116,6 +118,11 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
     for [name, value] in pairs {
         let Some(name) = setting_named(name) else { continue };
         let value = match name {
+            node_scope::SETTING => match &value.to_ascii_lowercase()[..] {
+                b"yes" => Ok("yes".to_owned()),
+                b"no" => Ok(String::new()),
+                _ => Err("argument must be 'yes' or 'no'".to_owned()),
+            },
             CLUSTER_NAME => parse_cluster_name(value),
             key_events::SETTING => KeyEvents::parse(value)
                 .map(|events| events.to_string())

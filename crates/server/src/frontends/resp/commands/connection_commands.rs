@@ -7,7 +7,6 @@ use super::pubsub;
 use crate::frontends::resp::access::login::authenticate;
 use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
-use crate::frontends::resp::failover::Usage;
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
@@ -53,7 +52,7 @@ pub(crate) fn run(
         ConnectionCommand::Asking | ConnectionCommand::ReadOnly | ConnectionCommand::ReadWrite => Reply::OK,
         ConnectionCommand::Consistency => consistency(connection, &argv[1..]),
         ConnectionCommand::Help => help(row.container().unwrap_or(row.name)),
-        ConnectionCommand::ClientId => Reply::Int(i64::try_from(connection.id().0).unwrap_or(i64::MAX)),
+        ConnectionCommand::ClientId => Reply::Int(connection.peer().id as i64),
         ConnectionCommand::ClientGetName => {
             if connection.session().name.is_empty() {
                 Reply::Nil
@@ -64,7 +63,7 @@ pub(crate) fn run(
         ConnectionCommand::ClientSetName => set_name(connection, &argv[2]),
         ConnectionCommand::ClientSetInfo => set_info(connection, &argv[2], &argv[3]),
         ConnectionCommand::ClientInfo => Reply::Verbatim("txt", connection.describe(context.now.mono) + "\n"),
-        ConnectionCommand::ClientList => client_list(connection, argv, context),
+        ConnectionCommand::ClientList => client_list(Some(connection), argv, context),
         // Clients are never evicted to free memory for data.
         ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
         ConnectionCommand::ClientNoTouch => switch(&mut connection.session_mut().is_no_touch, &argv[2]),
@@ -100,7 +99,7 @@ fn consistency(connection: &mut Connection, arguments: &[Bytes]) -> Reply {
     match Consistency::parse(arguments) {
         Ok(consistency) => {
             connection.session_mut().consistency = consistency;
-            *connection.usage_mut() = Usage::Named;
+            connection.usage_mut().name();
             Reply::OK
         }
         Err(rejection) => rejection,
@@ -193,15 +192,16 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
     }
     let proto = if connection.session().version == Version::Resp3 { 3 } else { 2 };
     let pair = |name: &'static str, value| (Reply::bulk(name), value);
-    Reply::Map(vec![
+    let mut fields = vec![
         pair("server", Reply::bulk("redis")),
         pair("version", Reply::bulk(REDIS_VERSION)),
         pair("proto", Reply::Int(proto)),
-        pair("id", Reply::Int(i64::try_from(connection.id().0).unwrap_or(i64::MAX))),
-        pair("mode", Reply::bulk(connection.peer().port.mode())),
-        pair("role", Reply::bulk("master")),
-        pair("modules", Reply::Array(Vec::new())),
-    ])
+        pair("id", Reply::Int(connection.peer().id as i64)),
+        pair("mode", Reply::bulk(connection.peer().port.mode_name())),
+    ];
+    fields.extend((!connection.peer().port.is_sentinel()).then(|| pair("role", Reply::bulk("master"))));
+    fields.push(pair("modules", Reply::Array(Vec::new())));
+    Reply::Map(fields)
 }
 
 /// Names must be printable and free of spaces, because CLIENT LIST separates fields by spaces.
@@ -238,7 +238,8 @@ fn set_info(connection: &mut Connection, what: &Bytes, value: &Bytes) -> Reply {
     Reply::OK
 }
 
-fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
+/// CLIENT LIST of this node. `connection` is the caller's, if that is here.
+pub(super) fn client_list(connection: Option<&Connection>, argv: &[Bytes], context: &Context<'_>) -> Reply {
     let now = context.now.mono;
     let mut wanted: Option<Vec<u64>> = None;
     let mut wants_subscribers = None;
@@ -262,8 +263,8 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
         _ => return Reply::error("ERR syntax error"),
     }
     let mut text = String::new();
-    for client in context.others().filter(|other| other.lingering_since().is_none()).chain([connection]) {
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id().0))
+    for client in context.others().chain(connection).filter(|client| client.is_listed()) {
+        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.peer().id))
             && wants_subscribers.is_none_or(|wanted| wanted != client.session().subscriptions.is_empty())
         {
             text.push_str(&client.describe(now));

@@ -5,8 +5,9 @@
 //! EXEC stays at the head of its connection meanwhile. The requests that it makes have no replies
 //! of their own; their results become elements of its reply.
 
-use super::cluster_settings;
+use super::{cluster_settings, cluster_wide};
 use crate::frontends::resp::access::audit::Audited;
+use crate::frontends::resp::calls::InnerCalls;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use crate::frontends::resp::connection::replies::error_reply;
@@ -38,6 +39,7 @@ pub(crate) struct DeferredExec {
     pub(super) reply: Reply,
     /// Confirmations of subscriptions that follow the reply.
     pub(super) confirmations: Vec<Reply>,
+    pub(super) calls: InnerCalls,
 }
 
 /// Why a transaction may not commit.
@@ -156,6 +158,7 @@ impl RespFrontend {
             audited.into_iter().for_each(|audited| self.audit_dispatched(connection, audited, &dispatch));
             if let Some(request) = connection.awaited_request() {
                 connection.await_reply(request, Awaited::Exec(Some(at)));
+                exec.calls.queued.get_mut(at).into_iter().for_each(|line| line.is_counted = true);
                 return connection.defer(exec);
             }
             exec.set(at, connection.reply_in_exec(dispatch));
@@ -163,7 +166,8 @@ impl RespFrontend {
         if connection.session().replies == ReplyMode::SkipNext && exec.meta.is_silent {
             connection.session_mut().replies = ReplyMode::On;
         }
-        let DeferredExec { meta, reply, confirmations, .. } = *exec;
+        let DeferredExec { meta, reply, confirmations, calls, .. } = *exec;
+        self.record_inner(connection, calls, &reply);
         let reply = if reply.weight_bytes() > MAX_NODE_REPLY_BYTES {
             Reply::too_large(MAX_NODE_REPLY_BYTES)
         } else {
@@ -195,6 +199,9 @@ impl RespFrontend {
             }
             Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
                 self.set_cluster_settings(connection, argv, meta, core, now)
+            }
+            _ if cluster_wide::is_cluster_wide(connection.peer().port, row) => {
+                self.run_everywhere(connection, argv, meta, core, others, now)
             }
             _ => self.run_queued(connection, (row, argv), &mut exec.confirmations, core, others, now),
         }

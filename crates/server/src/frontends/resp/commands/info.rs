@@ -40,6 +40,7 @@ const SECTIONS: [&str; 14] = [
     "quartet",
     "keyspace",
 ];
+const SENTINEL_SECTIONS: [&str; 5] = ["server", "clients", "stats", "cpu", "sentinel"];
 /// The counters of denials, each with its reason in `ACL LOG`.
 const DENIALS: [(&str, &str); 4] = [
     ("acl_access_denied_auth", "auth"),
@@ -59,7 +60,7 @@ pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
     let status = context.node().status(context.now);
     let figures = context.node().info_stats(context.now);
     let mut out = String::new();
-    for section in SECTIONS {
+    for &section in if context.port.is_sentinel() { &SENTINEL_SECTIONS[..] } else { &SECTIONS } {
         if all || has(section) || usual && !LONG_SECTIONS.contains(&section) {
             if !out.is_empty() {
                 out.push_str("\r\n");
@@ -71,7 +72,11 @@ pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
             for (name, value) in fields(section, &status, &figures, context) {
                 let _ = write!(out, "{name}:{value}\r\n");
             }
-            out.extend(context.shared.command_stats.info(section).into_iter().map(|line| line + "\r\n"));
+            let lines = match section {
+                "sentinel" => context.shared.sentinel.info(context.node().first()),
+                _ => context.shared.command_stats.info(section),
+            };
+            out.extend(lines.into_iter().map(|line| line + "\r\n"));
         }
     }
     out
@@ -84,7 +89,7 @@ fn field(name: &'static str, value: impl ToString) -> Field {
 }
 
 fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
-    let is_cluster = context.port.standalone.is_none();
+    let is_cluster = context.port.own_number().is_none();
     match section {
         "server" => server(status, context),
         "clients" => vec![
@@ -159,12 +164,12 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("quartet_cores", status.cores),
         field("redis_git_sha1", "00000000"),
         field("redis_git_dirty", 0),
-        field("redis_mode", context.port.mode()),
+        field("redis_mode", context.port.mode_name()),
         field("os", std::env::consts::OS),
         field("arch_bits", usize::BITS),
         field("process_id", std::process::id()),
         field("run_id", &context.shared.run_id),
-        field("tcp_port", context.port.standalone.unwrap_or(context.shared.listening.port())),
+        field("tcp_port", context.port.own_number().unwrap_or(context.shared.listening.port())),
         field("server_time_usec", clock::wall_us()),
         field("uptime_in_seconds", uptime_seconds),
         field("uptime_in_days", uptime_seconds / 86_400),
@@ -174,6 +179,7 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
 
 fn memory(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let Resident { now_bytes: now, peak_bytes: peak } = resident();
+    let total = crate::os::memory::total_bytes();
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
     vec![
         field("used_memory", now),
@@ -182,6 +188,8 @@ fn memory(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("used_memory_peak", peak),
         field("used_memory_peak_human", human(peak)),
         field("used_memory_dataset", status.data_bytes),
+        field("total_system_memory", total),
+        field("total_system_memory_human", human(total)),
         field("used_memory_lua", 0),
         field("number_of_cached_scripts", context.shared.scripts.count()),
         field("maxmemory", status.memory_limit_bytes.unwrap_or(0)),

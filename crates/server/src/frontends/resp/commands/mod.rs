@@ -5,6 +5,7 @@
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
 //! * Data: `transactions` with `deferred` and `rollback`, `with_multi`, `scripts`, `functions`,
 //!   `pubsub`, `dump_restore`.
+//! * How far a command reaches: `cluster_wide`, `node_scope`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -14,6 +15,7 @@ pub(super) mod backup;
 pub(super) mod client_kill;
 pub(super) mod cluster;
 pub(super) mod cluster_settings;
+pub(super) mod cluster_wide;
 pub(super) mod connection_commands;
 pub(super) mod debug;
 pub(super) mod deferred;
@@ -23,6 +25,7 @@ pub(super) mod functions;
 pub(super) mod info;
 pub(crate) mod members;
 pub(super) mod monitor;
+pub(super) mod node_scope;
 pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod recovery;

@@ -9,14 +9,19 @@ use crate::os::clock;
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::Row;
-use proto::ids::ConnectionId;
+use proto::database::Database;
+use proto::ids::{ConnectionId, RequestId};
 use proto::reply::Reply;
+use proto::script_calls::abridged;
 use proto::time::Now;
 use std::fmt::Write;
+use std::net::SocketAddr;
 
-/// Limits on a line, because the worker serves no client while it formats one.
-const MAX_ARGUMENTS: usize = 128;
-const MAX_ARGUMENT_BYTES: usize = 1_024;
+/// Where a command comes from.
+pub(crate) enum Origin {
+    Client(SocketAddr),
+    Script,
+}
 
 impl RespFrontend {
     /// MONITOR.
@@ -30,18 +35,34 @@ impl RespFrontend {
         Reply::OK
     }
 
-    /// The line for a command, if there is a MONITOR client and the command may be shown.
-    pub(crate) fn monitor_line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
-        let is_hidden = || ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
-        let is_watched = !self.monitors.is_empty() || !self.monitoring_cores.is_empty();
-        (is_watched && !is_hidden()).then(|| line(connection, argv))
+    /// Whether the node has a MONITOR client.
+    #[inline]
+    pub(crate) fn is_monitored(&self) -> bool {
+        !self.monitors.is_empty() || !self.monitoring_cores.is_empty()
     }
 
-    /// Sends a line to all MONITOR clients.
-    pub(crate) fn send_to_monitors(&mut self, line: String, core: &mut Core, now: Now) {
-        self.outgoing
-            .extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
-        self.send_to_local_monitors(line, core, now);
+    /// Shows the line of a command that was just dispatched as this request. It follows the lines
+    /// of the commands within earlier requests, and that of EXEC follows its own too.
+    pub(crate) fn show(&mut self, connection: &mut Connection, row: &Row, request: RequestId, line: String) {
+        if let Some(exec) = &mut connection.session_mut().transaction.deferred {
+            return exec.calls.later_lines.push(line);
+        }
+        // A command that was put back will be executed again.
+        if connection.head().is_some() {
+            return;
+        }
+        let before = if row.name == "exec" { connection.pipeline().next_request() } else { request };
+        let earlier = connection.pipeline_mut().inner_calls_before(before);
+        earlier.map_or(&mut self.monitor_lines, |calls| &mut calls.later_lines).push(line);
+    }
+
+    /// Sends the lines that are due to all MONITOR clients.
+    pub(crate) fn send_to_monitors(&mut self, core: &mut Core, now: Now) {
+        for line in std::mem::take(&mut self.monitor_lines) {
+            self.outgoing
+                .extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
+            self.send_to_local_monitors(line, core, now);
+        }
     }
 
     /// The same for the clients of this worker.
@@ -69,27 +90,28 @@ impl RespFrontend {
     }
 }
 
-fn line(connection: &Connection, argv: &[Bytes]) -> String {
+/// The line for a client's command, if it may be shown.
+pub(crate) fn client_line(
+    connection: &Connection,
+    (row, argv, database): (&Row, &[Bytes], Database),
+) -> Option<String> {
+    let is_hidden = ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
+    (!is_hidden).then(|| line(Origin::Client(connection.peer().remote), database, abridged(argv)))
+}
+
+pub(crate) fn line(
+    origin: Origin,
+    database: Database,
+    words: impl IntoIterator<Item: AsRef<[u8]>>,
+) -> String {
+    let origin = if let Origin::Client(address) = origin { address.to_string() } else { "lua".to_owned() };
     let now_us = clock::wall_us();
-    let mut line = format!(
-        "{}.{:06} [{} {}]",
-        now_us / 1_000_000,
-        now_us % 1_000_000,
-        connection.session().database.number(),
-        connection.peer().remote
-    );
-    for word in argv.iter().take(MAX_ARGUMENTS) {
+    let mut line =
+        format!("{}.{:06} [{} {origin}]", now_us / 1_000_000, now_us % 1_000_000, database.number());
+    for word in words {
         line.push_str(" \"");
-        quote(&mut line, &word[..word.len().min(MAX_ARGUMENT_BYTES)]);
-        if word.len() > MAX_ARGUMENT_BYTES {
-            write!(line, "... ({} more bytes)", word.len() - MAX_ARGUMENT_BYTES)
-                .expect("writing to a string cannot fail");
-        }
+        quote(&mut line, word.as_ref());
         line.push('"');
-    }
-    if argv.len() > MAX_ARGUMENTS {
-        write!(line, " \"... ({} more arguments)\"", argv.len() - MAX_ARGUMENTS)
-            .expect("writing to a string cannot fail");
     }
     line
 }

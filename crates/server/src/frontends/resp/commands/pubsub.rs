@@ -4,6 +4,7 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
+use super::node_scope;
 use crate::frontends::resp::connection::{Connection, Queue};
 use crate::frontends::resp::{RespFrontend, index_of};
 use bytes::Bytes;
@@ -101,12 +102,18 @@ impl RespFrontend {
         &mut self,
         mut to: Vec<ConnectionId>,
         message: &Reply,
+        is_local: bool,
         core: &mut Core,
         now: Now,
     ) {
         if let Some(subscription) = subscription_of(message) {
+            let is_of_other_node = !is_local && node_scope::is_notification(message);
             to.retain(|id| {
-                let connection = self.connections.get(index_of(*id)).and_then(Option::as_deref);
+                let connection = self
+                    .connections
+                    .get(index_of(*id))
+                    .and_then(Option::as_deref)
+                    .filter(|it| !(is_of_other_node && node_scope::applies(it, core)));
                 connection
                     .is_some_and(|connection| connection.session().subscriptions.contains(&subscription))
             });

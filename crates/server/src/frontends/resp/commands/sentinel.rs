@@ -9,13 +9,17 @@
 //!
 //! A node in a voter region that knows no leader names no master, so that clients ask the next
 //! sentinel.
+//!
+//! Every port serves these commands. On `--sentinel-port` the node is nothing but a sentinel, for
+//! clients that check that.
 
 use crate::config::Config;
+use crate::frontends::resp::Port;
+use crate::links::ClientPorts;
 use crate::security::locked;
 use bytes::Bytes;
-use metadata::Address;
 use node::core::Core;
-use proto::commands::SentinelCommand;
+use proto::commands::{Family, Row, SentinelCommand};
 use proto::ids::NodeId;
 use proto::reply::Reply;
 use proto::subscribers::Publication;
@@ -31,49 +35,75 @@ const ISOLATION_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct Sentinel {
     names: Vec<String>,
-    own_standalone: Option<Address>,
-    /// The standalone addresses of the members that this node has had a link to.
-    standalone: Mutex<BTreeMap<NodeId, Option<Address>>>,
+    own: ClientPorts,
+    /// Those of the members that this node has had a link to.
+    others: Mutex<BTreeMap<NodeId, ClientPorts>>,
 }
 
 impl Sentinel {
     pub(crate) fn new(config: &Config) -> Sentinel {
         Sentinel {
             names: config.sentinel_names.clone(),
-            own_standalone: config.advertised_standalone(),
-            standalone: Mutex::default(),
+            own: config.client_ports(),
+            others: Mutex::default(),
         }
     }
 
     /// Whether this node has no standalone port to advertise.
     pub(crate) fn advertises_main_port(&self) -> bool {
-        self.own_standalone.is_none()
+        self.own.standalone.is_none()
     }
 
-    /// Records the standalone addresses that linked members have announced.
-    pub(crate) fn learn(&self, addresses: impl Iterator<Item = (NodeId, Option<Address>)>) {
-        locked(&self.standalone).extend(addresses);
+    /// Records the addresses that linked members have announced.
+    pub(crate) fn learn(&self, addresses: impl Iterator<Item = (NodeId, ClientPorts)>) {
+        locked(&self.others).extend(addresses);
     }
 
     /// The host and the port of a member's standalone port, or else of its main port.
     fn address(&self, node: NodeId, core: &Core) -> Option<[String; 2]> {
         let standalone = match node == core.node() {
-            true => self.own_standalone.clone(),
-            false => locked(&self.standalone).get(&node).cloned().flatten(),
+            true => self.own.standalone.clone(),
+            false => locked(&self.others).get(&node).and_then(|ports| ports.standalone.clone()),
         };
         let main = &core.metadata().members.get(&node)?.resp;
         let address = standalone.as_ref().unwrap_or(main);
         Some([address.host.clone(), address.port.to_string()])
     }
 
-    pub(super) fn run(&self, command: SentinelCommand, argv: &[Bytes], core: &Core) -> Reply {
+    /// The same of another member's sentinel port.
+    fn sentinel_address(&self, node: NodeId) -> Option<[String; 2]> {
+        locked(&self.others).get(&node)?.sentinel.as_ref().map(|it| [it.host.clone(), it.port.to_string()])
+    }
+
+    /// ROLE on the sentinel port.
+    pub(super) fn role(&self) -> Reply {
+        let names = self.names.iter().cloned().map(Reply::bulk).collect();
+        Reply::Array(vec![Reply::bulk("sentinel"), Reply::Array(names)])
+    }
+
+    /// The lines of INFO SENTINEL.
+    pub(super) fn info(&self, core: &Core) -> Vec<String> {
+        let (master, sentinels) = (core.sentinel_master(), neighbours(core).count());
+        let address = self.address(master.unwrap_or(core.node()), core).unwrap_or_default().join(":");
+        let (status, replicas) = (if master.is_some() { "ok" } else { "odown" }, sentinels.saturating_sub(1));
+        let masters = self.names.iter().enumerate().map(|(at, name)| {
+            format!("master{at}:name={name},status={status},address={address},slaves={replicas},sentinels={sentinels}")
+        });
+        [format!("sentinel_masters:{}", self.names.len()), "sentinel_tilt:0".to_owned()]
+            .into_iter()
+            .chain(masters)
+            .collect()
+    }
+
+    pub(super) fn run(&self, command: SentinelCommand, argv: &[Bytes], port: Port, core: &Core) -> Reply {
         let name = self.names.iter().find(|name| argv.get(2).is_some_and(|asked| asked == name.as_bytes()));
         let (me, master, count) = (core.node(), core.sentinel_master(), core.metadata().active_members());
         let all_but = |excluded: NodeId, role: &str| {
             let others = neighbours(core).filter(|node| *node != excluded);
-            Reply::Array(others.filter_map(|node| self.describe(node, role, None, core)).collect())
+            Reply::Array(others.filter_map(|node| self.describe(node, role, None, port, core)).collect())
         };
-        let describe_master = |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), core);
+        let describe_master =
+            |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), port, core);
         match (command, name) {
             (SentinelCommand::MyId, _) => Reply::bulk(id_of(me, core)),
             (SentinelCommand::Masters, _) => {
@@ -104,8 +134,20 @@ impl Sentinel {
     }
 
     /// The fields that Redis Sentinel shows for an instance. Only a master has a `name`.
-    fn describe(&self, node: NodeId, role: &str, name: Option<&String>, core: &Core) -> Option<Reply> {
-        let ([host, port], master) = (self.address(node, core)?, core.sentinel_master());
+    fn describe(
+        &self,
+        node: NodeId,
+        role: &str,
+        name: Option<&String>,
+        asked_at: Port,
+        core: &Core,
+    ) -> Option<Reply> {
+        let address = if role == "sentinel" && asked_at.is_sentinel() {
+            self.sentinel_address(node)
+        } else {
+            self.address(node, core)
+        };
+        let ([host, port], master) = (address?, core.sentinel_master());
         let state = match name {
             Some(_) if master.is_none() => ",s_down,o_down",
             _ if !core.answers(node) => ",s_down,disconnected",
@@ -140,6 +182,19 @@ impl Sentinel {
             fields.into_iter().map(|(field, value)| (Reply::bulk(field), Reply::bulk(value))).collect(),
         ))
     }
+}
+
+/// The error for a command that a sentinel does not have.
+pub(crate) fn rejection(row: &Row) -> Option<Reply> {
+    let name = row.container().unwrap_or(row.name);
+    let is_known = matches!(row.family, Family::Subscription(_))
+        || matches!(
+            name,
+            "acl" | "auth" | "client" | "command" | "hello" | "info" | "ping" | "quit" | "role" | "sentinel"
+        );
+    (!is_known).then(|| {
+        Reply::error(format!("ERR unknown command '{name}' on the sentinel port; send it to the master"))
+    })
 }
 
 /// The members that have not been removed or replaced.

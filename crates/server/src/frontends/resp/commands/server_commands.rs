@@ -59,6 +59,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
         ServerCommand::SlowlogLen => context.shared.slow_log.len(),
         ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
+        ServerCommand::Role if context.port.is_sentinel() => context.shared.sentinel.role(),
         ServerCommand::Role => {
             Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())])
         }
@@ -104,12 +105,13 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
         ServerCommand::Sentinel(command) => {
-            context.shared.sentinel.run(command, argv, context.node().first())
+            context.shared.sentinel.run(command, argv, context.port, context.node().first())
         }
         ServerCommand::QuartetActivity => json(&activity(&context.shared.metrics.levels)),
         ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),
         ServerCommand::Debug
+        | ServerCommand::HotKeys
         | ServerCommand::QuartetDoctor
         | ServerCommand::QuartetFault
         | ServerCommand::QuartetRelay => misrouted(row),

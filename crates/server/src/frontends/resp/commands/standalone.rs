@@ -15,22 +15,20 @@ const DISABLED: &str = "ERR This instance has cluster support disabled";
 
 /// The error for CLUSTER, ASKING, READONLY and READWRITE on the standalone port.
 pub(crate) fn rejection(port: Port, row: &Row) -> Option<Reply> {
-    (port.standalone.is_some() && row.group == "cluster").then(|| Reply::error(DISABLED))
+    (port.is_standalone() && row.group == "cluster").then(|| Reply::error(DISABLED))
 }
 
 /// The same for the subcommands of CLUSTER that Redis has and the command table lacks.
 pub(crate) fn rejection_of_unsupported(port: Port, argv: &[Bytes]) -> Option<Reply> {
     let [command, subcommand, ..] = argv else { return None };
     let name = || format!("cluster|{}", String::from_utf8_lossy(subcommand));
-    (port.standalone.is_some()
-        && command.eq_ignore_ascii_case(b"cluster")
-        && alternative_to(&name()).is_some())
-    .then(|| Reply::error(DISABLED))
+    (port.is_standalone() && command.eq_ignore_ascii_case(b"cluster") && alternative_to(&name()).is_some())
+        .then(|| Reply::error(DISABLED))
 }
 
 /// Adapts a reply of CONFIG GET to the port.
 pub(crate) fn settings(port: Port, mut reply: Reply) -> Reply {
-    if let (Some(number), Reply::Map(pairs)) = (port.standalone, &mut reply) {
+    if let (Some(number), Reply::Map(pairs)) = (port.own_number(), &mut reply) {
         for (name, value) in pairs {
             if *name == Reply::bulk("cluster-enabled") {
                 *value = Reply::bulk("no");

@@ -6,7 +6,7 @@
 
 use crate::frontends::resp::connection::{Connection, Queue};
 use crate::frontends::resp::state::client_cache::{Invalidation, Mode, Readiness};
-use crate::frontends::resp::{RespFrontend, Sibling, SiblingMessage, index_of};
+use crate::frontends::resp::{INDEX_BITS, RespFrontend, Sibling, SiblingMessage, client_id, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -68,7 +68,7 @@ impl RespFrontend {
 
     /// The ID of a client's REDIRECT target: -1 if tracking is off, 0 if it is not redirected.
     fn redirected(&self, id: ConnectionId) -> i64 {
-        let to = |mode: &Mode| mode.redirect.map_or(0, |to| i64::try_from(to.0).unwrap_or(i64::MAX));
+        let to = |mode: &Mode| mode.redirect.map_or(0, |to| self.client_id_of(to));
         self.shared.client_caches.mode(id).map_or(-1, to)
     }
 
@@ -111,17 +111,19 @@ impl RespFrontend {
         while let Some(word) = words.next() {
             if is(word, "REDIRECT") {
                 let id = parse_i64(words.next().ok_or_else(syntax)?).and_then(|id| u64::try_from(id).ok());
-                let id = ConnectionId(id.ok_or("ERR value is not an integer or out of range")?);
+                let id = id.ok_or("ERR value is not an integer or out of range")?;
                 if mode.redirect.is_some() {
                     return Err("ERR A client can only redirect to a single other client".to_owned());
                 }
-                if id != connection.id()
-                    && !self.is_connected(id)
-                    && !others.iter().any(|other| other.frontend.is_connected(id))
-                {
-                    return Err("ERR The client ID you want redirect to does not exist".to_owned());
-                }
-                mode.redirect = Some(id);
+                let all =
+                    others.iter().flat_map(|other| &other.frontend.connections).chain(&self.connections);
+                let mut open = all
+                    .filter_map(Option::as_deref)
+                    .chain([connection])
+                    .filter(|it| it.is_listed() && !it.is_closing());
+                let target = open.find(|it| it.peer().id == id);
+                mode.redirect =
+                    Some(target.ok_or("ERR The client ID you want redirect to does not exist")?.id());
             } else if is(word, "PREFIX") {
                 prefixes.push(Bytes::copy_from_slice(words.next().ok_or_else(syntax)?));
             } else if is(word, "BCAST") {
@@ -187,6 +189,10 @@ impl RespFrontend {
                 self.shared.core_inputs.push(Input::FollowChanges { is_on: false });
             }
         }
+    }
+
+    fn client_id_of(&self, id: ConnectionId) -> i64 {
+        client_id(self.me, id.0 >> INDEX_BITS) as i64
     }
 
     fn is_connected(&self, id: ConnectionId) -> bool {
@@ -311,7 +317,7 @@ impl RespFrontend {
             return self.outgoing.push((self.core_of(reader), SiblingMessage::RedirectBroken { reader, to }));
         }
         self.shared.client_caches.set_broken(reader);
-        let to = Reply::Int(i64::try_from(to.0).unwrap_or(i64::MAX));
+        let to = Reply::Int(self.client_id_of(to));
         if self.version_of(reader) == Some(Version::Resp3) {
             self.push(&[reader], &Reply::Push(vec![Reply::bulk("tracking-redir-broken"), to]), core, now);
         }

@@ -8,6 +8,7 @@ use super::deferred::{DeferredCommand, DeferredExec, Risk, is_deferred};
 use super::functions;
 use super::rollback::Uncommitted;
 use crate::frontends::resp::access::exec_aborted;
+use crate::frontends::resp::calls::InnerCalls;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::frontends::resp::connection::{Awaited, Connection};
@@ -57,6 +58,16 @@ pub(crate) struct QueuedLine {
     pub row: &'static Row,
     pub argv: Vec<Bytes>,
     pub database: Database,
+    /// Whether it runs a script.
+    pub is_script: bool,
+    /// Whether it has become a request of its own, which the statistics have counted.
+    pub is_counted: bool,
+}
+
+impl QueuedLine {
+    pub(crate) fn new(position: usize, row: &'static Row, argv: &[Bytes], database: Database) -> QueuedLine {
+        QueuedLine { position, row, argv: argv.to_vec(), database, is_script: false, is_counted: false }
+    }
 }
 
 /// The transaction of a connection, and the keys that it watches.
@@ -129,19 +140,20 @@ impl Transaction {
     #[inline]
     pub(crate) fn next_line(&self, row: &'static Row, argv: &[Bytes]) -> Option<QueuedLine> {
         let queue = self.queue.as_ref()?;
-        Some(QueuedLine {
-            position: queue.commands.len(),
-            row,
-            argv: argv.to_vec(),
-            database: queue.database,
-        })
+        Some(QueuedLine::new(queue.commands.len(), row, argv, queue.database))
     }
 
-    /// Keeps that line, if its command was queued.
-    pub(crate) fn keep_line(&mut self, line: QueuedLine) {
-        if let Some(queue) = self.queue.as_mut().filter(|queue| queue.commands.len() > line.position) {
-            queue.lines.push(line);
-        }
+    /// Keeps that line, if its command was queued. Returns whether it was.
+    pub(crate) fn keep_line(&mut self, line: QueuedLine) -> bool {
+        let Some(queue) = self.queue.as_mut().filter(|queue| queue.commands.len() > line.position) else {
+            return false;
+        };
+        let is_script = matches!(
+            queue.commands[line.position],
+            Queued::Data(Command::Script(_)) | Queued::Translated(Command::Script(_), _)
+        );
+        queue.lines.push(QueuedLine { is_script, ..line });
+        true
     }
 
     /// Whether this command must be queued for EXEC.
@@ -402,9 +414,13 @@ impl RespFrontend {
             level_chosen: false,
             reply: Reply::Nil,
             confirmations,
+            calls: InnerCalls { queued: queue.lines, ..InnerCalls::default() },
         };
         if commands.is_empty() && watches.is_empty() {
             exec.reply = Reply::Array(known.into_iter().map(|(_, reply)| reply).collect());
+            if !exec.has_work() {
+                self.record_inner(connection, std::mem::take(&mut exec.calls), &exec.reply);
+            }
             return connection.finish_exec(exec, now);
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
@@ -412,7 +428,7 @@ impl RespFrontend {
         let parsed = ParsedRequest { request, meta: Meta::Off };
         let mut transform = ReplyTransform::Transaction { own: known, transforms };
         if let Some(rights) = restrictions {
-            let listings = queue.lines.iter().filter(|line| line.row.lists_keys());
+            let listings = exec.calls.queued.iter().filter(|line| line.row.lists_keys());
             let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
             transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
         }
@@ -442,6 +458,9 @@ impl RespFrontend {
         if is_deferred {
             connection.finish_exec(exec, now)
         } else {
+            if let Some(calls) = connection.pipeline_mut().inner_calls(request) {
+                *calls = exec.calls;
+            }
             connection.reply_all(exec.confirmations, now)
         }
     }

@@ -4,6 +4,7 @@
 //! session of its own, and be resent to any node. Each command is preceded by its number of words,
 //! and must be a data command with a key. If one is invalid or denied, none runs.
 
+use super::transactions::QueuedLine;
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
@@ -57,16 +58,20 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let mut parsed = match self.parse_with_multi(connection, argv, words, now) {
+        let (mut parsed, queued) = match self.parse_with_multi(connection, argv, words, now) {
             Ok(parsed) => parsed,
             Err(rejection) => {
-                self.count(meta.row, OutcomeClass::Error, Duration::ZERO);
+                self.tally_of(connection).count("with", OutcomeClass::Error, Duration::ZERO);
                 return Dispatch::Reply(rejection);
             }
         };
         connection.fill(&mut parsed.request, now.mono);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let submitted = self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now);
+        if let Some(calls) = submitted.as_ref().ok().and_then(|it| connection.pipeline_mut().inner_calls(*it))
+        {
+            calls.queued = queued;
+        }
         submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)
     }
 
@@ -76,7 +81,7 @@ impl RespFrontend {
         argv: &[Bytes],
         words: &[Bytes],
         now: Now,
-    ) -> Result<ParsedRequest, Reply> {
+    ) -> Result<(ParsedRequest, Vec<QueuedLine>), Reply> {
         let (database, key) = (connection.session().database, &argv[1]);
         let permit = |line: &[Bytes]| {
             let row = resolve(line)?;
@@ -88,7 +93,7 @@ impl RespFrontend {
         let mut parsed = parse_request_in(database, &[options, &write].concat())?;
         permit(&[Bytes::from_static(b"MULTI")])?;
         permit(&[Bytes::from_static(b"EXEC")])?;
-        let (mut commands, mut has_key) = (Vec::new(), false);
+        let (mut commands, mut queued, mut has_key) = (Vec::new(), Vec::new(), false);
         for line in split(words)? {
             let row = permit(line)?;
             let unsupported =
@@ -107,13 +112,14 @@ impl RespFrontend {
                 return Err(unsupported());
             }
             has_key |= keys.into_iter().any(|at| line[at] == key);
+            queued.push(QueuedLine::new(commands.len(), row, line, database));
             commands.push(request.command);
         }
         if !has_key {
             return Err(Reply::error("ERR the key after WITH must be a key of a command after DO MULTI"));
         }
         parsed.request.command = Command::Transaction { watches: Vec::new(), commands };
-        Ok(parsed)
+        Ok((parsed, queued))
     }
 }
 

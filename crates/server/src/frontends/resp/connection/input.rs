@@ -64,6 +64,10 @@ pub(super) struct InputBuffer {
 }
 
 impl InputBuffer {
+    pub(super) fn of(bytes: BytesMut, now: Mono) -> InputBuffer {
+        InputBuffer { arrivals: [(bytes.len(), now)].into(), bytes, ..InputBuffer::default() }
+    }
+
     /// Appends bytes. Unless `is_timed`, they count as having arrived with the earlier ones.
     pub(super) fn push(&mut self, bytes: &[u8], is_timed: bool, now: Mono) {
         self.bytes.extend_from_slice(bytes);

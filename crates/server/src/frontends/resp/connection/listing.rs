@@ -7,6 +7,11 @@ use proto::subscribers::Subscription;
 use proto::time::Mono;
 
 impl Connection {
+    /// Whether other clients can list and kill it.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.lingering_since().is_none() && !self.is_exchange()
+    }
+
     /// A line of CLIENT LIST.
     pub(crate) fn describe(&self, now: Mono) -> String {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -18,7 +23,7 @@ impl Connection {
         let resp = if session.version == Version::Resp3 { 3 } else { 2 };
         format!(
             "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
-            self.id,
+            self.peer.id,
             self.peer.remote,
             text(&session.name),
             (now - self.opened).as_secs(),

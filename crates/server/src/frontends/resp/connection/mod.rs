@@ -10,7 +10,7 @@
 //! * `reply_buffer`: encoded replies. `broadcast`: encoded messages that clients share. `corking`:
 //!   batches the writes of pipelined replies.
 //! * `buffers`: node-wide accounts of request and reply bytes.
-//! * `listing`: its line in CLIENT LIST.
+//! * `listing`: its line in CLIENT LIST. `exchanging`: how one for an HTTP request differs.
 //! * `rejected`: the effect of a rejected command on those pipelined after it.
 
 pub(super) mod blocked;
@@ -18,6 +18,7 @@ pub(super) mod broadcast;
 pub(super) mod buffers;
 pub(super) mod corking;
 pub(super) mod dispatch;
+mod exchanging;
 mod input;
 mod listing;
 pub(super) mod pipeline;
@@ -35,6 +36,7 @@ pub(crate) use session::{ReplyMode, Session};
 pub(crate) use waiting::Awaited;
 
 use super::admission::listeners::Port;
+use super::exchange::Exchange;
 use super::failover::Usage;
 use super::state::command_stats::ErrorCounts;
 use crate::security::tls::ClientCertificate;
@@ -69,6 +71,8 @@ pub(crate) enum ConnectionEnd {
 /// Who has connected, and where.
 #[derive(Debug)]
 pub(crate) struct Peer {
+    /// Its `CLIENT ID`; 0 until it is admitted, and for an exchange.
+    pub id: u64,
     pub remote: SocketAddr,
     /// The node's end.
     pub local: Option<SocketAddr>,
@@ -115,6 +119,7 @@ pub(crate) struct Connection {
     session: Session,
     /// How it has used the data. RESET keeps this.
     usage: Usage,
+    exchange: Option<Box<Exchange>>,
     input: InputBuffer,
     pipeline: Pipeline,
     out: ReplyBuffer,
@@ -152,6 +157,7 @@ impl Connection {
             wait: Wait::Nothing,
             pace: Pace::Free,
             usage: Usage::default(),
+            exchange: None,
             input: InputBuffer::default(),
             pipeline: Pipeline::default(),
             out: ReplyBuffer::default(),
@@ -323,6 +329,9 @@ impl Connection {
     pub(crate) fn fill(&mut self, request: &mut Request, now: Mono) {
         self.usage.record(request, now);
         self.session.consistency.fill(request);
+        if let Some(exchange) = &mut self.exchange {
+            exchange.fill(request);
+        }
     }
 
     /// Whether the input may hold a command that has not started.
@@ -358,19 +367,16 @@ impl Connection {
         self.pipeline.push(pending)
     }
 
-    /// Stores an outcome. Returns false if no command waits for it.
+    /// Stores an outcome.
     #[inline]
-    pub(crate) fn complete(
-        &mut self,
-        request: RequestId,
-        outcome: Outcome,
-        achieved: Achieved,
-        now: Mono,
-    ) -> bool {
+    pub(crate) fn complete(&mut self, request: RequestId, outcome: Outcome, achieved: Achieved, now: Mono) {
         if matches!(outcome, Outcome::Done { .. }) {
             self.progressed = now;
         }
-        self.pipeline.complete(request, outcome, achieved, now)
+        if self.exchange.as_mut().is_some_and(|exchange| !exchange.observe(request, &outcome, &achieved)) {
+            self.discard_commands();
+        }
+        self.pipeline.complete(request, outcome, achieved, now);
     }
 
     /// Moves the next reply to the output, if it is ready.

@@ -9,15 +9,16 @@
 
 use super::replies::{ReplyShape, reply_to};
 use super::reply_buffer::ReplyBuffer;
-use crate::frontends::resp::commands::dump_restore;
+use crate::frontends::resp::calls::InnerCalls;
 use crate::frontends::resp::commands::functions::Listing;
+use crate::frontends::resp::commands::{dump_restore, node_scope};
 use bytes::Bytes;
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
-use proto::commands::Row;
+use proto::commands::{Meta, Row};
 use proto::database::Database;
 use proto::error::ErrorKind;
-use proto::ids::{NodeId, RequestId};
+use proto::ids::{NodeId, RequestId, Slot};
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use proto::outcome::{Achieved, Outcome};
@@ -55,6 +56,9 @@ pub(crate) struct Pending {
     pub words: Vec<Bytes>,
     /// How the core's reply is converted for the client.
     pub transform: ReplyTransform,
+    /// The connection's database when the command arrived.
+    pub database: Database,
+    pub inner: Option<Box<InnerCalls>>,
     answer: Option<Answer>,
     answered: Mono,
 }
@@ -86,6 +90,8 @@ pub(crate) enum ReplyTransform {
     Listing(Listing),
     /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
     ScriptExists(Vec<bool>),
+    /// Ends a SCAN after this slot.
+    ScanUntil(Slot),
     /// Removes the keys that the user may not read.
     HideKeys(Box<HiddenKeys>),
 }
@@ -132,6 +138,7 @@ impl ReplyTransform {
                 Reply::Array(replies)
             }
             (ReplyTransform::Listing(listing), reply) => listing.of(reply),
+            (ReplyTransform::ScanUntil(last), Reply::Array(page)) => node_scope::end_scan(page, last),
             (ReplyTransform::Restored, reply) => dump_restore::restored(reply),
             (ReplyTransform::ErrorUnlessExists(rejection), found) => {
                 dump_restore::invalid_payload_reply(rejection, &found)
@@ -174,6 +181,8 @@ impl Pending {
             level: Level::default(),
             words: Vec::new(),
             transform: ReplyTransform::Unchanged,
+            database: Database::MAIN,
+            inner: None,
             answer: None,
             answered: started,
         }
@@ -184,28 +193,31 @@ impl Pending {
 #[derive(Debug)]
 pub(crate) enum Popped {
     /// A reply from the core was written to the buffer.
-    Answered {
-        /// The row of its command.
-        row: usize,
-        /// The arguments of its command.
-        words: Vec<Bytes>,
-        /// When it arrived.
-        started: Mono,
-        /// When it was submitted.
-        begun: Mono,
-        /// When it completed. The reply may have waited for earlier ones since.
-        answered: Mono,
-        /// How it ended.
-        class: OutcomeClass,
-        /// The level achieved, if it was served from the state.
-        level: Option<Level>,
-        /// The node that served it then.
-        served_by: NodeId,
-        /// Otherwise the level that it asked for, and why it failed.
-        failure: Option<(Level, ErrorKind)>,
-    },
+    Answered(Answered),
     /// A reply that the frontend produced was written to the buffer.
     Local,
+}
+
+/// A command that the core has completed.
+#[derive(Debug)]
+pub(crate) struct Answered {
+    pub row: usize,
+    pub words: Vec<Bytes>,
+    pub database: Database,
+    /// The length of the command and its reply.
+    pub bytes: usize,
+    /// When it arrived, was submitted, and completed. The reply may have waited since.
+    pub started: Mono,
+    pub begun: Mono,
+    pub completed: Mono,
+    pub class: OutcomeClass,
+    /// The level achieved, if it was served from the state, and by which node.
+    pub level: Option<Level>,
+    pub served_by: NodeId,
+    /// Otherwise the level that it asked for, and why it failed.
+    pub failure: Option<(Level, ErrorKind)>,
+    /// The commands within it, and its reply without metadata.
+    pub inner: Option<(Box<InnerCalls>, Reply)>,
 }
 
 /// All commands in flight of one connection.
@@ -287,6 +299,19 @@ impl Pipeline {
         if let Some(pending) = self.waiting.back_mut().filter(|pending| pending.words.is_empty()) {
             pending.words = words;
         }
+    }
+
+    /// The commands within this request.
+    pub(crate) fn inner_calls(&mut self, request: RequestId) -> Option<&mut InnerCalls> {
+        Some(self.waiting.get_mut(request.0.checked_sub(self.first)? as usize)?.inner.get_or_insert_default())
+    }
+
+    /// Those of the last request before this one that has any.
+    pub(crate) fn inner_calls_before(&mut self, request: RequestId) -> Option<&mut InnerCalls> {
+        self.waiting
+            .range_mut(..(request.0 - self.first) as usize)
+            .rev()
+            .find_map(|pending| pending.inner.as_deref_mut())
     }
 
     /// Suppresses the reply to this request.
@@ -392,21 +417,29 @@ impl Pipeline {
                     Outcome::Failed(failure) => (None, NodeId::default(), Some((front.level, failure.kind))),
                 };
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
+                let (reply, before_bytes) =
+                    (std::mem::take(&mut front.transform).apply(reply), out.len_bytes());
                 if !front.is_silent {
-                    let reply = std::mem::take(&mut front.transform).apply(reply);
                     out.push(&reply, front.version);
                 }
-                Popped::Answered {
+                let inner = front.inner.take().map(|calls| match reply {
+                    Reply::Array(mut both) if front.shape.meta != Meta::Off => (calls, both.swap_remove(0)),
+                    reply => (calls, reply),
+                });
+                Popped::Answered(Answered {
                     row: front.row,
                     words: std::mem::take(&mut front.words),
+                    database: front.database,
+                    bytes: front.request_bytes + out.len_bytes() - before_bytes,
                     started: front.started,
                     begun: front.begun,
-                    answered: front.answered,
+                    completed: front.answered,
                     class,
                     level,
                     served_by,
                     failure,
-                }
+                    inner,
+                })
             }
         };
         self.request_bytes -= front.request_bytes;
@@ -465,7 +498,7 @@ mod tests {
         let request = pipeline.push(pending);
         pipeline.complete(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
         let left = pipeline.pop(&mut out);
-        assert!(matches!(left, Some(Popped::Answered { started: Mono(3), begun: Mono(8), .. })));
+        assert!(matches!(left, Some(Popped::Answered(Answered { started: Mono(3), begun: Mono(8), .. }))));
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl ReplyBuffer {
     /// Appends a reply.
     pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
         if let Reply::Error(text) = reply {
-            self.errors.count(text);
+            self.errors.count(text, 1);
         }
         if let Reply::Bulk(value) = reply
             && value.len() >= BY_REFERENCE_BYTES
@@ -69,6 +69,18 @@ impl ReplyBuffer {
         self.chunks.push(message);
         self.shared.push_back((self.written_bytes + self.chunks.len_bytes() as u64, bytes));
         self.shared_bytes += bytes;
+    }
+
+    /// All that waits, in one piece.
+    pub(crate) fn into_bytes(mut self) -> BytesMut {
+        if self.chunks.is_empty() {
+            return self.tail;
+        }
+        let mut all = Vec::with_capacity(self.len_bytes());
+        while !self.is_empty() {
+            self.write_to(&mut all).expect("writing to memory cannot fail");
+        }
+        Bytes::from(all).into()
     }
 
     fn close_tail(&mut self) {

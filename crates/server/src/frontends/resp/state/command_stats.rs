@@ -5,8 +5,9 @@
 
 use bytes::Bytes;
 use proto::commands::{Row, table};
-use proto::limits::{MAX_ERROR_CODE_BYTES, MAX_ERROR_CODES};
+use proto::limits::MAX_ERROR_CODES;
 use proto::reply::Reply;
+use proto::script_calls::{Ending, error_code};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,12 +24,8 @@ impl ErrorCounts {
     }
 
     #[cold]
-    pub(crate) fn count(&mut self, error: &str) {
-        let is_code = |word: &&str| {
-            (1..=MAX_ERROR_CODE_BYTES).contains(&word.len())
-                && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-        };
-        self.add(error.split(' ').next().filter(is_code).unwrap_or("ERR"), 1);
+    pub(crate) fn count(&mut self, error: &str, times: u64) {
+        self.add(error_code(error), times);
     }
 
     /// Scripts can return any code. Those beyond the limit count as `ERR`.
@@ -106,24 +103,26 @@ impl Calls {
 }
 
 impl CommandStats {
-    /// Counts a command that was executed.
+    /// Counts calls of a command. Within a transaction or a script, they have no time of their own.
     #[inline]
-    pub(crate) fn executed(&mut self, row: usize, took: Duration, has_failed: bool) {
-        let (calls, us) = (slot(&mut self.calls, row), took.as_micros() as u64);
-        calls.executed += 1;
-        calls.failed += u64::from(has_failed);
-        calls.total_us += us;
-        *slot(&mut calls.buckets, bucket_of(us)) += 1;
+    pub(crate) fn count(&mut self, row: usize, ending: Ending, times: u64) {
+        let calls = slot(&mut self.calls, row);
+        match ending {
+            Ending::Succeeded => calls.executed += times,
+            Ending::Failed => (calls.executed, calls.failed) = (calls.executed + times, calls.failed + times),
+            Ending::Rejected => calls.rejected += times,
+        }
     }
 
-    /// Counts a command in a transaction. Its time is part of that of EXEC.
-    pub(crate) fn queued(&mut self, row: usize) {
-        slot(&mut self.calls, row).executed += 1;
-    }
-
-    /// Counts a command that was not allowed to run.
-    pub(crate) fn rejected(&mut self, row: usize) {
-        slot(&mut self.calls, row).rejected += 1;
+    /// Counts one call with its time.
+    #[inline]
+    pub(crate) fn count_timed(&mut self, row: usize, ending: Ending, took: Duration) {
+        self.count(row, ending, 1);
+        if ending != Ending::Rejected {
+            let (calls, us) = (&mut self.calls[row], took.as_micros() as u64);
+            calls.total_us += us;
+            *slot(&mut calls.buckets, bucket_of(us)) += 1;
+        }
     }
 
     /// Takes over the statistics of another worker.
@@ -207,9 +206,9 @@ mod tests {
     fn the_statistics_of_workers_are_merged() {
         let get = table().iter().position(|row| row.name == "get").unwrap();
         let (mut first, mut second) = (CommandStats::default(), CommandStats::default());
-        (0..99).for_each(|_| first.executed(get, Duration::from_micros(7), false));
-        second.executed(get, Duration::from_micros(1_000), true);
-        second.rejected(get);
+        (0..99).for_each(|_| first.count_timed(get, Ending::Succeeded, Duration::from_micros(7)));
+        second.count_timed(get, Ending::Failed, Duration::from_micros(1_000));
+        second.count(get, Ending::Rejected, 1);
         first.collect(&mut second);
         assert_eq!(
             first.info("commandstats"),
@@ -228,9 +227,9 @@ mod tests {
     #[test]
     fn error_codes_are_limited_and_cannot_break_a_line() {
         let mut stats = CommandStats::default();
-        ["WRONGTYPE a", "a:b\r\nc", ""].into_iter().for_each(|error| stats.errors.count(error));
+        ["WRONGTYPE a", "a:b\r\nc", ""].into_iter().for_each(|error| stats.errors.count(error, 1));
         assert_eq!(stats.info("errorstats"), ["errorstat_ERR:count=2", "errorstat_WRONGTYPE:count=1"]);
-        (0..10 * MAX_ERROR_CODES).for_each(|number| stats.errors.count(&format!("E{number}")));
+        (0..10 * MAX_ERROR_CODES).for_each(|number| stats.errors.count(&format!("E{number}"), 1));
         assert_eq!(stats.info("errorstats").len(), MAX_ERROR_CODES);
     }
 }

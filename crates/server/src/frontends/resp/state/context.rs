@@ -3,6 +3,7 @@
 
 use super::client_cache::ClientCaches;
 use super::command_stats::CommandStats;
+use super::hot_keys::HotKeys;
 use super::latency::Latency;
 use super::rates::Rates;
 use super::settings::Settings;
@@ -99,6 +100,8 @@ pub(crate) struct Shared {
     pub latency: Latency,
     /// The statistics by command and by error.
     pub command_stats: CommandStats,
+    /// HOTKEYS.
+    pub hot_keys: HotKeys,
     /// CLIENT TRACKING.
     pub client_caches: ClientCaches,
     /// The recorder for QUARTET TRACE.
@@ -140,6 +143,7 @@ impl Shared {
             counts: Default::default(),
             counts_before: Default::default(),
             rates: Default::default(),
+            hot_keys: Default::default(),
             figures_before: Default::default(),
             faults: Default::default(),
             scripts: Default::default(),

@@ -8,6 +8,7 @@
 pub(super) mod client_cache;
 pub(crate) mod command_stats;
 pub(super) mod context;
+pub(super) mod hot_keys;
 pub(super) mod latency;
 pub(super) mod rates;
 pub(super) mod script_diagnostics;

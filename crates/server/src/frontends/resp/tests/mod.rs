@@ -4,6 +4,8 @@
 #[path = "../../../../../node/tests/cluster/mod.rs"]
 mod cluster;
 mod connections;
+mod exchanges;
+mod statistics;
 
 use super::connection::Peer;
 use super::*;
@@ -14,7 +16,7 @@ use observe::metrics::Metrics;
 use std::sync::Mutex;
 
 pub(super) fn peer(port: Port) -> Peer {
-    Peer { remote: ([127, 0, 0, 1], 1).into(), local: None, port, certificate: Default::default() }
+    Peer { id: 0, remote: ([127, 0, 0, 1], 1).into(), local: None, port, certificate: Default::default() }
 }
 
 #[derive(Debug, Default)]

@@ -1,11 +1,16 @@
 -- Changes the hashes of the libraries together, after all checks. The first word is `delete`,
 -- `load`, `append`, `replace`, or `flush`, which first deletes all libraries. Each library follows
--- as its name, its text, the number of its functions, and the name and script of each.
+-- as its name, its text, the number of its functions, and the name and script of each. With ` again`
+-- after the first word, a change that was already made succeeds.
 local function change(call, words)
-  local action, libraries, is_named, is_taken, at = words[1], {}, {}, {}, 2
+  local action, again = string.match(words[1], '(%a+)(.*)')
+  local libraries, is_named, is_taken, at = {}, {}, {}, 2
   while at <= #words do
     local name, last = words[at], at + 2 + 2 * words[at + 2]
     local is_there = call('hexists', 'libraries', name) == 1
+    if again ~= '' then
+      is_there = action == 'delete' or is_there and call('hget', 'libraries', name) ~= words[at + 1]
+    end
     if action == 'delete' and not is_there then
       return redis.error_reply('ERR Library not found')
     elseif is_named[name] or action == 'append' and is_there then

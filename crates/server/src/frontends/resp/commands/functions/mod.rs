@@ -269,7 +269,7 @@ impl RespFrontend {
                 ReplyTransform::Unchanged,
             ))
         };
-        let planned = match command {
+        let mut planned = match command {
             FunctionCommand::Load => load(argv),
             FunctionCommand::Dump => Ok((all(), ReplyTransform::Listing(Listing::Dump))),
             FunctionCommand::Restore => restore(argv).map(|command| (command, ReplyTransform::Unchanged)),
@@ -289,6 +289,12 @@ impl RespFrontend {
             FunctionCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
             FunctionCommand::Help => Err(help("function")),
         };
+        // A cluster client sends the same change to every node.
+        if let Ok((Command::Script(script), _)) = &mut planned
+            && super::node_scope::applies(connection, core)
+        {
+            script.arguments[0] = [&script.arguments[0], &b" again"[..]].concat().into();
+        }
         self.submit_planned(connection, argv, planned, meta, core, now)
     }
 }

@@ -1,0 +1,230 @@
+//! Parses and checks the commands in a request body, before any of them runs.
+
+use super::Shape;
+use crate::frontends::http::problem::Problem;
+use axum::http::StatusCode;
+use bytes::{Bytes, BytesMut};
+use proto::command::Command;
+use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, StoredCall, parse_in, resolve};
+use proto::database::Database;
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::reply::Reply;
+use proto::resp::{Version, encode};
+use serde::de::{Deserializer, Error, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+/// What an argument counts beyond its length, as in a transaction.
+const ARGUMENT_BYTES: usize = 32;
+
+/// The commands of one request. None is empty.
+#[derive(Debug, Default)]
+pub(super) struct Commands {
+    lines: Vec<Vec<Bytes>>,
+    bytes: usize,
+}
+
+pub(super) fn too_large(what: &str, limit: usize, unit: &str) -> Problem {
+    let why = format!("{what} can have at most {limit} {unit}; nothing was run");
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why)
+}
+
+fn malformed(why: impl std::fmt::Display) -> Problem {
+    Problem::bad_request("bad_body", format!("{why}; nothing was run"))
+}
+
+impl Commands {
+    pub(super) fn parse(body: &Bytes, shape: Shape) -> Result<Commands, Problem> {
+        let text = std::str::from_utf8(body).map_err(|_| malformed("the body is not UTF-8"))?;
+        let (text, mut commands) = (text.trim_start_matches('\u{feff}'), Commands::default());
+        match shape {
+            Shape::Single => commands.add(text, body)?,
+            _ => for_each(text, r#"an array of commands, such as [["GET","key"]]"#, |line| {
+                commands.add(line, body)
+            })?,
+        }
+        if commands.lines.is_empty() { Err(malformed("the body has no command")) } else { Ok(commands) }
+    }
+
+    fn add(&mut self, line: &str, body: &Bytes) -> Result<(), Problem> {
+        let (mut argv, number) = (Vec::new(), self.lines.len() + 1);
+        if number > MAX_TRANSACTION_COMMANDS {
+            return Err(too_large("a request", MAX_TRANSACTION_COMMANDS, "commands"));
+        }
+        for_each(line, r#"a command as an array, such as ["GET","key"]"#, |value| {
+            let word = argument(value, body).map_err(|why| {
+                malformed(format_args!("element {} of command {number} {why}", argv.len() + 1))
+            })?;
+            self.bytes += word.len() + ARGUMENT_BYTES;
+            if word.len() > MAX_ARGUMENT_BYTES {
+                return Err(too_large("an argument", MAX_ARGUMENT_BYTES, "bytes"));
+            } else if self.bytes > MAX_COMMAND_BYTES {
+                return Err(too_large("a request", MAX_COMMAND_BYTES, "bytes, with 32 for each argument"));
+            }
+            argv.push(word);
+            Ok(())
+        })?;
+        if argv.is_empty() {
+            return Err(malformed(format_args!("command {number} is empty")));
+        }
+        // EXEC ends a transaction even with a wrong number of arguments.
+        if let Some(row) =
+            resolve(&argv).or_else(|_| resolve(&argv[..1])).ok().filter(|row| needs_connection(row))
+        {
+            let name = row.name.replace('|', " ").to_ascii_uppercase();
+            let why =
+                format!("ERR {name} is not available over HTTP, because it {}; nothing was run", advice(row));
+            return Err(Problem::bad_request("needs_connection", why));
+        }
+        self.lines.push(argv);
+        Ok(())
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lines.len()
+    }
+
+    /// Whether they become one request that `WITH … ID` would accept.
+    pub(super) fn take_request_id(&self, shape: Shape, database: Database) -> bool {
+        self.lines.iter().all(|argv| match (shape, resolve(argv)) {
+            (Shape::Pipeline, _) => false,
+            // It fails without effect.
+            (_, Err(_)) => true,
+            (Shape::Single, Ok(row)) if !matches!(row.family, Family::Data(_)) => {
+                row.calls_stored_script() && StoredCall::of(row, argv).is_some()
+            }
+            (Shape::Single, Ok(_)) => {
+                matches!(parse_in(database, argv), Ok(Command::Write { .. } | Command::Script(_)) | Err(_))
+            }
+            (Shape::Transaction, Ok(row)) => {
+                !row.key_positions(argv).is_empty()
+                    && parse_in(database, argv).is_ok_and(|command| command.into_step().is_some())
+            }
+        })
+    }
+
+    /// The bytes that a Redis client would send.
+    pub(super) fn encode(&self, shape: Shape) -> BytesMut {
+        let mut out = BytesMut::with_capacity(self.bytes);
+        let (first, last) = if shape == Shape::Transaction { ("MULTI\r\n", "EXEC\r\n") } else { ("", "") };
+        out.extend_from_slice(first.as_bytes());
+        for argv in &self.lines {
+            encode(&Reply::Array(argv.iter().cloned().map(Reply::Bulk).collect()), Version::Resp2, &mut out);
+        }
+        out.extend_from_slice(last.as_bytes());
+        out
+    }
+}
+
+/// The bytes of a JSON value within `body`. A number keeps its text, so that it is not rounded.
+fn argument(value: &str, body: &Bytes) -> Result<Bytes, &'static str> {
+    match value.as_bytes() {
+        [b'"', text @ .., b'"'] if !text.contains(&b'\\') => Ok(body.slice_ref(text)),
+        [b'"', ..] => {
+            serde_json::from_str::<String>(value).map(Bytes::from).map_err(|_| "has an unpaired surrogate")
+        }
+        [b'[', ..] => Err(
+            "is an array, but must be a string, a number or a boolean; send several commands to /redis/pipeline",
+        ),
+        [b'{' | b'n', ..] => Err("must be a string, a number or a boolean"),
+        text => Ok(body.slice_ref(text)),
+    }
+}
+
+fn needs_connection(row: &Row) -> bool {
+    use ConnectionCommand::{
+        ClientKill, ClientList, ClientPause, ClientUnblock, ClientUnpause, Echo, Help, Ping,
+    };
+    match row.family {
+        Family::Connection(
+            ClientKill | ClientList | ClientPause | ClientUnblock | ClientUnpause | Echo | Help | Ping,
+        ) => false,
+        Family::Connection(_) | Family::Transaction(_) | Family::Subscription(_) | Family::Wrapper => true,
+        Family::Server(command) => command == ServerCommand::Monitor,
+        _ => matches!(row.name, "watch" | "session|resume"),
+    }
+}
+
+fn advice(row: &Row) -> &'static str {
+    match row.name {
+        "auth" | "hello" => "changes a connection: use the Authorization header",
+        "select" => "changes a connection: use /redis/db/N",
+        "multi" | "exec" | "discard" => "changes a connection: use /redis/multi-exec",
+        "consistency" | "session|resume" | "with" => {
+            "is replaced by the headers Consistency, Session and Idempotency-Key"
+        }
+        _ => "needs a connection: use the Redis port",
+    }
+}
+
+/// Visits the text of each element of a JSON array, without collecting them.
+fn for_each<'a>(
+    array: &'a str,
+    expected: &'static str,
+    visit: impl FnMut(&'a str) -> Result<(), Problem>,
+) -> Result<(), Problem> {
+    struct Elements<'p, F>(&'static str, F, &'p mut Option<Problem>);
+
+    impl<'de, F: FnMut(&'de str) -> Result<(), Problem>> Visitor<'de> for Elements<'_, F> {
+        type Value = ();
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str(self.0)
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<(), A::Error> {
+            while let Some(element) = elements.next_element::<&RawValue>()? {
+                if let Err(problem) = self.1(element.get()) {
+                    *self.2 = Some(problem);
+                    return Err(A::Error::custom("an element is invalid"));
+                }
+            }
+            Ok(())
+        }
+    }
+
+    // The parser's own message would quote a string of any length.
+    if !array.trim_start().starts_with('[') {
+        return Err(malformed(format_args!("expected {expected}")));
+    }
+    let (mut parser, mut problem) = (serde_json::Deserializer::from_str(array), None);
+    let parsed = parser.deserialize_seq(Elements(expected, visit, &mut problem)).and_then(|()| parser.end());
+    parsed.map_err(|error| problem.unwrap_or_else(|| malformed(format_args!("invalid JSON: {error}"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(body: &str, shape: Shape) -> Result<Commands, Problem> {
+        Commands::parse(&body.to_owned().into(), shape)
+    }
+
+    #[test]
+    fn numbers_and_booleans_keep_their_text() {
+        let commands = parse(r#" ["RPUSH", "", 9007199254740993, 1.50, true, "\u00e9\n"] "#, Shape::Single);
+        assert_eq!(commands.unwrap().lines, [["RPUSH", "", "9007199254740993", "1.50", "true", "é\n"]]);
+    }
+
+    #[test]
+    fn an_error_names_its_cause() {
+        let many = format!("[{}[1]]", "[1],".repeat(MAX_TRANSACTION_COMMANDS));
+        let long = format!(r#"[["{}"]]"#, "x".repeat(MAX_ARGUMENT_BYTES + 1));
+        for (body, cause) in [
+            ("", "expected an array of commands"),
+            ("[]", "no command"),
+            (r#"["GET","k"]"#, "a command as an array"),
+            (r#"[["PING"],[]]"#, "command 2 is empty"),
+            (r#"[["GET",null]]"#, "element 2 of command 1"),
+            (r#"[["GET","\ud800"]]"#, "surrogate"),
+            (r#"[["PING"]] x"#, "trailing characters"),
+            (r#"[["PING"],["GET""#, "EOF"),
+            (r#"[["select",1]]"#, "/redis/db/N"),
+            (r#"[["EXEC","now"]]"#, "/redis/multi-exec"),
+            (&many, "65536 commands"),
+            (&long, "an argument can have at most"),
+        ] {
+            let detail = parse(body, Shape::Pipeline).unwrap_err().detail;
+            assert!(detail.contains(cause), "{detail}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! `/redis`: any command as JSON, in the protocol of Upstash's clients.
+//!
+//! This module only translates: `body` parses the commands, `resp::exchange` runs them as a
+//! connection would, and `results` converts the replies. `document` describes the routes.
+
+mod body;
+pub(super) mod document;
+mod results;
+
+use super::access::Caller;
+use super::kvs::read_body;
+use super::options::Options;
+use super::problem::Problem;
+use super::response_headers::ResponseMeta;
+use crate::frontends::resp::ExchangeRequest;
+use axum::Extension;
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use body::Commands;
+use bytes::Bytes;
+use proto::command::InSession;
+use proto::commands::consistency::Consistency;
+use proto::database::Database;
+use proto::limits::{MAX_COMMAND_BYTES, MAX_UNCOUNTED_RESPONSE_BYTES};
+use proto::session::BadToken;
+use results::Encoding;
+use tokio::sync::OwnedSemaphorePermit;
+
+const PREFIX: &str = "/redis";
+/// The session token under the name that Upstash's clients return by themselves.
+const SYNC_TOKEN: &str = "upstash-sync-token";
+
+/// What a body contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    Single,
+    Pipeline,
+    Transaction,
+}
+
+/// Whether a path is one of this module's.
+pub(super) fn has_path(path: &str) -> bool {
+    path.strip_prefix(PREFIX).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn route(path: &str) -> Result<(Database, Shape), Problem> {
+    let mut segments = path.split('/').filter(|segment| !segment.is_empty()).skip(1).peekable();
+    let database = match segments.next_if_eq(&"db") {
+        None => Database::MAIN,
+        Some(_) => {
+            segments.next().and_then(|number| Database::selected(number.parse().ok()?)).ok_or_else(|| {
+                Problem::bad_request(
+                    "bad_parameter",
+                    "the database after /redis/db/ must be a number from 0 to 15",
+                )
+            })?
+        }
+    };
+    match (segments.next(), segments.next()) {
+        (None, _) => Ok((database, Shape::Single)),
+        (Some("pipeline"), None) => Ok((database, Shape::Pipeline)),
+        (Some("multi-exec"), None) => Ok((database, Shape::Transaction)),
+        _ => {
+            let why =
+                "unknown path; send commands in the body, to /redis, /redis/pipeline or /redis/multi-exec";
+            Err(Problem::new(StatusCode::NOT_FOUND, "no_such_page", why))
+        }
+    }
+}
+
+/// Runs the commands in the body.
+pub(super) async fn run(
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+    uri: Uri,
+    body: Body,
+) -> Response {
+    let mut token = headers.get("session").or(headers.get(SYNC_TOKEN)).filter(|it| !it.is_empty()).cloned();
+    let mut response = respond(&caller, (&headers, &uri), body, &mut token).await.into_response();
+    // Those clients forget their token if a response has none.
+    if let Some(token) = response.headers().get("session").cloned().or(token) {
+        response.headers_mut().insert(SYNC_TOKEN, token);
+    }
+    response
+}
+
+async fn respond(
+    caller: &Caller,
+    (headers, uri): (&HeaderMap, &Uri),
+    body: Body,
+    token: &mut Option<HeaderValue>,
+) -> Result<Response, Problem> {
+    let ((database, shape), encoding) = (route(uri.path())?, encoding(headers)?);
+    let options = Options::read(headers, uri)?;
+    options.for_commands()?;
+    let too_large = || body::too_large("a body", MAX_COMMAND_BYTES, "bytes");
+    let (body, _held) = read_body(caller, headers, body, MAX_COMMAND_BYTES, too_large).await?;
+    let commands = Commands::parse(&body, shape)?;
+    if options.client.is_some() && !commands.take_request_id(shape, database) {
+        let why = "Idempotency-Key requires one write whose keys are in one slot, a script, or a transaction of commands with keys; nothing was run";
+        return Err(Problem::bad_request("bad_idempotency_key", why));
+    }
+    let Options { ladder, max_staleness_ms, deadline_ms, acks, .. } = options;
+    let send = |session| {
+        caller.app.handoff.commands(ExchangeRequest {
+            commands: commands.encode(shape),
+            remote: caller.remote,
+            certificate: caller.certificate.clone(),
+            account: caller.account.clone(),
+            database,
+            consistency: Consistency { ladder, max_staleness_ms, deadline_ms, acks },
+            default_ladder: caller.account.user.level.unwrap_or(caller.app.ladder),
+            session,
+            request_id: options.client.clone(),
+        })
+    };
+    let result = match (&options.session, &token) {
+        (InSession::Connection, Some(echoed)) => {
+            match send(InSession::Token(echoed.as_bytes().to_vec().into())).await {
+                // After a restore, the client would otherwise repeat this token forever.
+                Err(failure) if failure.message == BadToken::Foreign.to_string() => {
+                    *token = None;
+                    send(InSession::Connection).await
+                }
+                result => result,
+            }
+        }
+        (session, _) => send(session.clone()).await,
+    };
+    let mut replies = result.map_err(|failure| Problem::from_failure(&failure))?;
+    let json =
+        results::body(&mut replies, shape, commands.len(), encoding).and_then(|json| hold(caller, json));
+    let response = json.map(|json| ([(header::CONTENT_TYPE, "application/json")], json)).into_response();
+    Ok(match replies.served {
+        Some((certificate, achieved)) => ResponseMeta { certificate, achieved }.add_to(response, false),
+        None => response,
+    })
+}
+
+/// Checks the type of the body, and returns the encoding of the response.
+fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
+    let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()?.split(';').next());
+    // A web page cannot send this type to another site without permission.
+    if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json")) {
+        let why = "send the commands with Content-Type: application/json, as curl --json does";
+        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", why));
+    }
+    match headers.get("upstash-encoding").map(HeaderValue::as_bytes) {
+        None => Ok(Encoding::Text),
+        Some(name) if name.eq_ignore_ascii_case(b"base64") => Ok(Encoding::Base64),
+        Some(_) => Err(Problem::bad_request("bad_header", "Upstash-Encoding must be base64, or absent")),
+    }
+}
+
+/// Counts a large response in the frontend's budget until it is written.
+fn hold(caller: &Caller, json: Vec<u8>) -> Result<Bytes, Problem> {
+    struct Held {
+        json: Vec<u8>,
+        _share: OwnedSemaphorePermit,
+    }
+
+    impl AsRef<[u8]> for Held {
+        fn as_ref(&self) -> &[u8] {
+            &self.json
+        }
+    }
+
+    if json.len() <= MAX_UNCOUNTED_RESPONSE_BYTES {
+        return Ok(json.into());
+    }
+    let share = caller.app.responses.clone().try_acquire_many_owned((json.len() / 1024) as u32);
+    share.map(|_share| Bytes::from_owner(Held { json, _share })).map_err(|_| {
+        let why = "the commands have run, but the node has no room for their response; request less at once";
+        Problem { maybe_applied: true, ..Problem::new(StatusCode::GATEWAY_TIMEOUT, "unknown", why) }
+    })
+}
+
+/// Parses a request as the handler does; for the fuzz targets.
+pub(super) fn read_all(uri: &Uri, body: &[u8]) {
+    let (database, shape) = route(uri.path()).unwrap_or((Database::MAIN, Shape::Single));
+    if let Ok(commands) = Commands::parse(&Bytes::copy_from_slice(body), shape) {
+        let _ = (commands.take_request_id(shape, database), commands.encode(shape));
+    }
+}

@@ -1,0 +1,91 @@
+"""Commands over HTTP, as docs/reference/http.md describes them. The differential test compares their replies with Redis."""
+
+import json
+import os
+import subprocess
+
+from expect import holds, same, wait_until
+from http_client import ask
+from wire import Wire
+
+
+def post(cluster, body, route="", node=0, **headers):
+    text = body if isinstance(body, str) else json.dumps(body)
+    answer = ask(cluster.http(node), "POST", f"/redis{route}", text, **{"Content_Type": "application/json", **headers})
+    answer.json = json.loads(answer.body)
+    return answer
+
+
+def test_a_causal_write_is_read_at_another_node_with_the_echoed_token(cluster):
+    token = ""
+    for count in range(1, 31):
+        written = post(cluster, ["HINCRBY", "http:cart", "apples", 1], node=count, Consistency="causal", upstash_sync_token=token)
+        same((written.json, written.headers["Consistency"]), ({"result": count}, "causal"))
+        token = written.headers["upstash-sync-token"]
+        read = post(cluster, ["HGET", "http:cart", "apples"], node=count + 1, Consistency="causal", upstash_sync_token=token)
+        same(read.json, {"result": str(count)})
+
+
+def test_a_number_keeps_all_its_digits(cluster):
+    same(post(cluster, '["INCRBY","http:large",9007199254740993]').body, b'{"result":9007199254740993}')
+
+
+def test_an_idempotency_key_applies_a_write_once(cluster):
+    for node in range(3):
+        same(post(cluster, ["INCR", "http:once"], node=node, Idempotency_Key="first").json, {"result": 1})
+    for node in range(3):
+        both = post(cluster, [["INCR", "http:once"], ["INCR", "http:other"]], "/multi-exec", node, Idempotency_Key="second")
+        same(both.json, [{"result": 2}, {"result": 1}])
+    same(post(cluster, [["INCR", "http:once"]] * 2, "/pipeline", Idempotency_Key="third").problem(), "bad_idempotency_key")
+
+
+def test_a_bad_body_runs_nothing(cluster):
+    write = '[["SET","http:never",1],'
+    for rest in ('["GET"', "[]]", '["GET",null]]', '["GET",["k"]]]', '"PING"]', '["PING"]] x', '["PING"],' * 1_100_000 + '["PING"]]'):
+        answer = post(cluster, write + rest, "/pipeline")
+        holds(answer.status in (400, 413) and answer.json["error"], f"{rest[:20]}: {answer.status}")
+    same(post(cluster, write + '["PING"]]', "/pipeline", Content_Type="text/plain").status, 415)
+    same(post(cluster, write + '["PING"]]', "/pipeline", Origin="https://other.test").status, 403)
+    same(post(cluster, ["EXISTS", "http:never"]).json, {"result": 0})
+
+
+def test_no_command_blocks_or_changes_the_connection(cluster):
+    same(post(cluster, ["BLPOP", "http:empty", 0]).json, {"result": None})
+    for line in ("AUTH a b", "HELLO 3", "SELECT 1", "MULTI", "WATCH k", "SUBSCRIBE c", "MONITOR"):
+        same((line, post(cluster, line.split()).status), (line, 400))
+
+
+def test_a_restricted_user_gets_the_denials_of_the_redis_protocol(cluster):
+    script = "return redis.call('GET', 'secret')"
+    commands = [["GET", "secret"], ["DEL", "shop:1"], ["MGET", "shop:1", "secret"], ["PUBLISH", "news", "x"], ["EVAL", script, "0"]]
+    login = {"Authorization": "Bearer shop:pass:word"}
+    with Wire(cluster.resp(0)) as admin, Wire(cluster.resp(0)) as shop:
+        admin.do("ACL", "SETUSER", "shop", "on", ">pass:word", "~shop:*", "+@read", "+eval", "+publish", "+hotkeys")
+        try:
+            shop.do("AUTH", "shop", "pass:word")
+            denials = [str(shop.do(*command)) for command in commands]
+            holds(all("permission" in denial for denial in denials), denials)
+            same([post(cluster, command, **login).json["error"] for command in commands], denials)
+            same(post(cluster, commands, "/pipeline", **login).json, [{"error": denial} for denial in denials])
+            admin.do("HOTKEYS", "START", "METRICS", "1", "NET")
+            post(cluster, [["GET", "secret"], ["GET", "shop:1"]], "/pipeline", node=1)
+            admin.do("HOTKEYS", "STOP")
+            same(sorted(post(cluster, ["HOTKEYS", "GET"]).json["result"][0][-1][::2]), ["secret", "shop:1"])
+            same(post(cluster, ["HOTKEYS", "GET"], **login).json["result"][0][-1][::2], ["shop:1"])
+        finally:
+            admin.do("ACL", "DELUSER", "shop")
+
+
+def test_node_scope_hides_no_key_from_http_or_the_command_line(cluster):
+    keys = sorted(f"scope:{number}" for number in range(60))
+    post(cluster, [["SET", key, 1] for key in keys], "/pipeline")
+    with Wire(cluster.resp(0)) as wire:
+        wire.do("CONFIG", "SET", "cluster-node-scope", "yes")
+        try:
+            wait_until(lambda: len(wire.do("KEYS", "scope:*")) < len(keys))
+            same(sorted(post(cluster, ["KEYS", "scope:*"]).json["result"]), keys)
+            exported = subprocess.check_output([os.environ["QUARTET_BIN"], "export", "--at", cluster.nodes[0]["resp"]], stderr=subprocess.DEVNULL)
+            same(exported.count(b'"scope:'), len(keys))
+        finally:
+            for node in range(3):
+                post(cluster, ["CONFIG", "SET", "cluster-node-scope", "no"], node=node)
