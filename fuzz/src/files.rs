@@ -75,3 +75,8 @@ pub fn request_files(bytes: &[u8]) {
 pub fn import_files(bytes: &[u8]) {
     cli::fuzz_entry::import_file(bytes);
 }
+
+/// What a server sends after `PSYNC`.
+pub fn replication_streams(bytes: &[u8]) {
+    cli::fuzz_entry::replication_stream(bytes);
+}

@@ -72,6 +72,12 @@ pub const TARGETS: &[Target] = &[
     Target { name: "config_files", run: files::config_files, rounds: 10_000, longest_bytes: 1024 },
     Target { name: "request_files", run: files::request_files, rounds: 320_000, longest_bytes: 2048 },
     Target { name: "import_files", run: files::import_files, rounds: 20_000, longest_bytes: 4096 },
+    Target {
+        name: "replication_streams",
+        run: files::replication_streams,
+        rounds: 20_000,
+        longest_bytes: 2048,
+    },
     Target { name: "acl_files", run: files::acl_files, rounds: 20_000, longest_bytes: 1024 },
     Target { name: "lua_scripts", run: lua::lua_scripts, rounds: 1_000, longest_bytes: 512 },
 ];

@@ -53,6 +53,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         ]),
         "request_files" => request_files(),
         "import_files" => import_files(),
+        "replication_streams" => replication_streams(),
         "acl_files" => lines(&[
             "# users\r\nuser default off\r\nuser ann on >sesame >b <b ~a:* %R~b:[a-c]? %W~c &news.* +@all -@admin -keys\n",
             "user bob nopass +get +config|get -config|set +select|1 db=0,2 level=causal (%RW~x* +@list alldbs) (+ping)",
@@ -386,6 +387,24 @@ fn request_files() -> Vec<Vec<u8>> {
         "+1700000000000-abcd milk\n-1700000000000-abcd milk\n+5-x y",
         "{\"name\":\"a\",\"list\":true,\"token\":null,\"newest\":18446744073709551615,\"nodes\":[\"h:1\"]}",
     ])
+}
+
+fn replication_streams() -> Vec<Vec<u8>> {
+    let commands = "SELECT 1,MULTI,MSET a 1 skip 2,XADD s MAXLEN = 5 LIMIT 9 1-1 f v,EXEC,RESTORE k 5 x ABSTTL,\
+        HSETEX h NX PXAT 9 FIELDS 1 f v,FUNCTION LOAD x,ZRANGESTORE a b ( 1 BYSCORE,FLUSHDB";
+    let encode = |line: &str| {
+        let words: Vec<String> =
+            line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        format!("*{}\r\n{}", words.len(), words.concat())
+    };
+    let starts: [&[u8]; 3] = [
+        b"+CONTINUE id\r\n",
+        b"\n+FULLRESYNC id 7\r\n\n$15\r\nREDIS0004\x00\x01k\x01v\xff",
+        b"+FULLRESYNC id 7\r\n$EOF:mark\r\nREDIS0004\xffmark",
+    ];
+    starts
+        .map(|start| [start, commands.split(',').map(encode).collect::<String>().as_bytes()].concat())
+        .into()
 }
 
 fn import_files() -> Vec<Vec<u8>> {

@@ -32,11 +32,11 @@ def test_a_number_keeps_all_its_digits(cluster):
 
 def test_an_idempotency_key_applies_a_write_once(cluster):
     for node in range(3):
-        same(post(cluster, ["INCR", "http:once"], node=node, Idempotency_Key="first").json, {"result": 1})
+        same(post(cluster, ["INCR", "http:once"], node=node, Idempotency_Key='"first"').json, {"result": 1})
     for node in range(3):
-        both = post(cluster, [["INCR", "http:once"], ["INCR", "http:other"]], "/multi-exec", node, Idempotency_Key="second")
+        both = post(cluster, [["INCR", "http:once"], ["INCR", "http:other"]], "/multi-exec", node, Idempotency_Key='"second"')
         same(both.json, [{"result": 2}, {"result": 1}])
-    same(post(cluster, [["INCR", "http:once"]] * 2, "/pipeline", Idempotency_Key="third").problem(), "bad_idempotency_key")
+    same(post(cluster, [["INCR", "http:once"]] * 2, "/pipeline", Idempotency_Key='"third"').problem(), "bad_idempotency_key")
 
 
 def test_a_bad_body_runs_nothing(cluster):
@@ -50,7 +50,7 @@ def test_a_bad_body_runs_nothing(cluster):
 
 
 def test_no_command_blocks_or_changes_the_connection(cluster):
-    same(post(cluster, ["BLPOP", "http:empty", 0]).json, {"result": None})
+    same(post(cluster, ["BLPOP", "http:no-list", 0]).json, {"result": None})
     for line in ("AUTH a b", "HELLO 3", "SELECT 1", "MULTI", "WATCH k", "SUBSCRIBE c", "MONITOR"):
         same((line, post(cluster, line.split()).status), (line, 400))
 

@@ -64,7 +64,8 @@ def test_openapi_describes_every_path(cluster):
     document = json.loads(answer.body)
     same(document["openapi"], "3.1.0")
     admin = [f"/admin/{name}" for name in ("activity", "conflicts", "doctor", "faults", "members", "nodes", "playground", "replicas/{key}", "settings", "slowlog", "status")]
-    same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz", "/watch", "/whoami"])
+    commands = sorted(f"/redis{database}{shape}" for database in ("", "/db/{db}") for shape in ("", "/multi-exec", "/pipeline"))
+    same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz", *commands, "/watch", "/whoami"])
     same(sorted(document["paths"]["/kvs/{key}"]), ["delete", "get", "put"])
 
 

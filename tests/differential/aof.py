@@ -12,6 +12,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from random import Random
 
@@ -49,12 +50,12 @@ EXTRA = {
 }
 
 
-def batch(generator: Generator, redis: Connection) -> list[Argv]:
+def batch(generator: Generator, redis: Connection, more: Mapping[str, Sequence[str]] = EXTRA) -> list[Argv]:
     """A few commands: plain, in a transaction or from scripts."""
     random = generator.random
     # With ANY, each server chooses which matches to store.
     commands = [known.substitute(each) or each.argv for each in generator.commands(5) if not each.has("ANY")]
-    extra = [template for family in generator.families for template in EXTRA.get(family, ())]
+    extra = [template for family in generator.families for template in more.get(family, ())]
     if extra and random.random() < 0.3:
         commands.append(generator.expand(random.choice(extra)).argv)
     match random.choices(("plain", "multi", "script", "select", "restore", "library"), (40, 8, 8, 2, 2, 1))[0]:

@@ -37,6 +37,9 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     if let Err(error) = restrict_new_file() {
         progress.eprint(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
     }
+    if arguments.rdb {
+        return crate::backup::rdb_export::run(arguments, progress);
+    }
     let client = connect::client(&arguments.access)?.without_touch();
     let databases: Vec<u8> = match arguments.db {
         Some(database) => vec![database],

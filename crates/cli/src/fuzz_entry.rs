@@ -22,3 +22,8 @@ pub fn import_file(bytes: &[u8]) {
 pub fn config_file(bytes: &[u8]) {
     crate::arguments::config_file::read_all(bytes);
 }
+
+/// Parses and translates a replication stream as `migrate follow` does, and checks its offsets.
+pub fn replication_stream(bytes: &[u8]) {
+    crate::migrate::read_all(bytes);
+}

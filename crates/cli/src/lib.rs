@@ -26,6 +26,7 @@ pub mod fuzz_entry;
 mod import;
 mod lock;
 mod manual;
+mod migrate;
 mod run;
 mod start;
 mod terminal;
@@ -67,6 +68,7 @@ pub fn run() -> ExitCode {
         },
         Command::Export(arguments) => export::run(&arguments),
         Command::Import(arguments) => import::run(&arguments),
+        Command::Migrate(arguments) => migrate::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
         Command::Restore(arguments) => backup::restore(&arguments),
         Command::Run(arguments) => run::run(&arguments),

@@ -12,6 +12,7 @@ use proto::limits::{
     MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS,
     MIN_WATCH_HISTORY_BYTES,
 };
+use proto::migration::{self, Stage};
 use proto::span::DurationFormat;
 use std::time::Duration;
 
@@ -128,6 +129,11 @@ impl MetadataState {
     /// The time after which a silent node counts as lost, if an operator has set it.
     pub fn replace_after(&self) -> Option<Duration> {
         self.settings.get(REPLACE_AFTER)?.parse().ok().map(Duration::from_millis)
+    }
+
+    /// The stage of migration.
+    pub fn migration(&self) -> Stage {
+        Stage(self.settings.get(migration::SETTING).and_then(|value| value.parse().ok()).unwrap_or(0))
     }
 
     /// The setting for stable reads.

@@ -285,6 +285,11 @@ impl MetadataState {
         if name == PROTOCOL_SETTING && self.protocol() > 13 && value.parse().unwrap_or(0) < self.protocol() {
             return ChangeOutcome::Unchanged;
         }
+        if name == proto::migration::SETTING
+            && !value.parse().is_ok_and(|next| self.migration().precedes(proto::migration::Stage(next)))
+        {
+            return ChangeOutcome::Unchanged;
+        }
         if value.is_empty() {
             return match self.settings.remove(name) {
                 Some(_) => ChangeOutcome::Applied,

@@ -104,6 +104,8 @@ pub struct Metrics {
     pub connected_clients: Gauge,
     /// Requests to `/redis` in progress.
     pub http_exchanges: Gauge,
+    /// RDB files that are being written or sent.
+    pub rdb_transfers: Gauge,
     /// Bytes that the state holds in memory.
     pub state_bytes: Gauge,
     /// Bytes of snapshots that other nodes have sent.
@@ -179,6 +181,7 @@ impl Metrics {
             finding: Family::default(),
             connected_clients: Gauge::default(),
             http_exchanges: Gauge::default(),
+            rdb_transfers: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
             undecided: Gauge::default(),
@@ -250,6 +253,11 @@ impl Metrics {
         let help = "Open Redis and HTTP client connections";
         r.register("connected_clients", help, self.connected_clients.clone());
         r.register("http_command_requests", "Requests to /redis in progress", self.http_exchanges.clone());
+        r.register(
+            "rdb_transfers",
+            "RDB files that are being written or sent for SYNC",
+            self.rdb_transfers.clone(),
+        );
         let help = "Bytes of snapshots received from other nodes";
         r.register_with_unit("snapshots_received", help, Unit::Bytes, self.snapshot_bytes_in.clone());
         let help = "Bytes of memory used by the data and bookkeeping of this node's replicas, and by its unresolved writes";

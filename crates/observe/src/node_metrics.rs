@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 26] = [
+const GAUGES: [Reading; 27] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -72,6 +72,9 @@ const GAUGES: [Reading; 26] = [
         "Periods in which a shard's replies depended on no tentative write; the most that one of this node's replicas remembers",
         |_, stats| stats.independent_reply_spans,
     ),
+    ("migrating", "1 while the cluster is the target of a migration, else 0", |status, _| {
+        u64::from(status.migration.is_migrating())
+    }),
     ("can_evict", "1 if this node can stay below its memory limit by evicting keys, else 0", |status, _| {
         u64::from(status.can_evict)
     }),
@@ -253,6 +256,9 @@ pub struct NodeMetrics {
     build: Family<BuildLabels, Gauge>,
     start_time_s: Gauge,
     last_backup_s: Gauge,
+    /// The Unix time up to which a migration has applied its source's writes.
+    migrated_ms: Gauge,
+    migration_lag_ms: Gauge,
     resident_bytes: Gauge,
     compactions: Counter,
     cpu_s: Counter<f64, AtomicU64>,
@@ -295,6 +301,8 @@ impl NodeMetrics {
         r.register("start_time_seconds", "Unix time at which the node started", self.start_time_s.clone());
         let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
         r.register("last_backup_timestamp_seconds", help, self.last_backup_s.clone());
+        let help = "How far a migration is at most behind its source; 0 if there is none";
+        r.register("migration_lag_milliseconds", help, self.migration_lag_ms.clone());
         r.register("resident_memory_bytes", "Resident memory of the process", self.resident_bytes.clone());
         r.register(
             "memory_compactions",
@@ -315,6 +323,20 @@ impl NodeMetrics {
     /// Records a complete backup of the state at this Unix time.
     pub fn backed_up(&self, at_s: u64) {
         set(&self.last_backup_s, at_s.max(self.last_backup_s.get().unsigned_abs()));
+    }
+
+    /// Records that a migration has applied its source's writes up to this Unix time.
+    pub fn migrated_up_to(&self, at_ms: u64) {
+        set(&self.migrated_ms, at_ms);
+    }
+
+    /// Computes the lag of a migration in progress. It grows while nothing is reported.
+    pub fn update_migration_lag(&self, stage: proto::migration::Stage, now_ms: u64) -> Option<u64> {
+        let lag_ms = stage
+            .is_migrating()
+            .then(|| now_ms.saturating_sub(self.migrated_ms.get().unsigned_abs().max(stage.0)));
+        set(&self.migration_lag_ms, lag_ms.unwrap_or(0));
+        lag_ms
     }
 
     /// The Unix time of the start.

@@ -254,6 +254,25 @@ impl Command {
         }
     }
 
+    /// Makes its scripts read-only. Returns `false` if it could still change a key or a library.
+    /// Stored scripts are not data, and clients need them to read.
+    #[must_use]
+    pub fn restrict_to_reads(&mut self) -> bool {
+        match self {
+            Command::Script(script) => {
+                script.may_write = false;
+                true
+            }
+            Command::Transaction { commands, .. } => commands.iter_mut().all(Command::restrict_to_reads),
+            Command::Write { write, .. } => {
+                single_key(write).is_some_and(|key| Database::of(key) == Database::SCRIPTS)
+            }
+            Command::Blocking(blocking) => matches!(blocking.clone().into_one(), Some(Step::Read(_))),
+            Command::Items { .. } => true,
+            other => !other.may_write(),
+        }
+    }
+
     /// Moves a command that was parsed for database 0 to another database. Its keys already have
     /// the tag.
     pub(crate) fn within(self, database: Database) -> Command {

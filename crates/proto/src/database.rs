@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 /// The length of a tag, including the braces.
 pub const TAG_BYTES: usize = 5;
 
+/// The hash with the text of each function library, in the database of stored scripts.
+pub const LIBRARIES: &[u8] = b"libraries";
+
 /// The last byte of each tag, from database 1 on. They spread the databases over the slots.
 const ENDINGS: [u8; 16] = [52, 244, 209, 114, 87, 151, 178, 214, 243, 51, 22, 181, 144, 80, 117, 21];
 

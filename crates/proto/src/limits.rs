@@ -602,6 +602,18 @@ pub const MAX_IMPORT_REMARKS: usize = 1_000;
 /// Entries of one stream that `quartet import` holds in memory until it has read the stream's
 /// consumer groups. Further entries go to a temporary file.
 pub const MAX_IMPORT_HELD_BYTES: usize = 64 * 1024 * 1024;
+/// The commands in one transaction of a migration, unless one of the source's has more.
+pub const MAX_MIGRATION_BATCH_COMMANDS: usize = 2_000;
+/// Their bytes.
+pub const MAX_MIGRATION_BATCH_BYTES: usize = 2 * 1024 * 1024;
+/// The keys that `migrate verify` leaves to `finish`. With more, it fails.
+pub const MAX_MIGRATION_UNCHECKED_KEYS: usize = 100_000;
+/// The differing keys after which it stops.
+pub const MAX_MIGRATION_DIFFERENCES: usize = 100;
+/// Full copies in a row that may be lost before the follower has caught up.
+pub const MAX_MIGRATION_COPIES: u32 = 3;
+/// The RDB files that a node writes or sends at one time. A further `SYNC` gets `TRYAGAIN`.
+pub const MAX_RDB_TRANSFERS: usize = 2;
 /// Databases that `quartet import` tries with SELECT on a running server, or replays from an AOF.
 pub const MAX_IMPORT_DATABASES: u64 = 4_096;
 /// A stream that RESTORE has unpacked from its payload. It is one log entry, so it fits a frame.

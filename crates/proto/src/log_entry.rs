@@ -356,6 +356,13 @@ pub enum LogEntry {
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },
+    /// Holds or releases the expiry of all keys and fields, unless the shard has reached this stage.
+    Migration {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The cluster's stage.
+        stage: crate::migration::Stage,
+    },
 }
 
 impl LogEntry {
@@ -378,6 +385,7 @@ impl LogEntry {
             | LogEntry::Promises { proposed, .. }
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
+            | LogEntry::Migration { proposed, .. }
             | LogEntry::Decided { proposed, .. }
             | LogEntry::BatchPrepare { proposed, .. }
             | LogEntry::BatchCommit { proposed, .. }

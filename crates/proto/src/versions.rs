@@ -59,6 +59,8 @@ impl Versions {
     pub const REGIONS: u8 = 14;
     /// `BITOP` has `DIFF`, `DIFF1`, `ANDOR` and `ONE`.
     pub const BIT_COMPARISONS: u8 = 14;
+    /// Shards can hold their expiry during a migration.
+    pub const MIGRATIONS: u8 = 14;
     /// Idle groups share their heartbeats.
     pub const SLEEP: u8 = 14;
     /// Appends may leave out values (`abridged`).

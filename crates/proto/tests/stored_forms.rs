@@ -312,6 +312,7 @@ fn samples() -> Vec<(String, LogEntry)> {
                 watermarks: Vec::new(),
             },
         ),
+        ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));

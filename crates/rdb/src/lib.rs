@@ -1,8 +1,8 @@
 //! Reads and writes values in the format of Redis's RDB files and `DUMP` payloads.
 //!
 //! * `input` reads numbers and strings and computes the checksum, `packed` decodes compact
-//!   encodings, `stream` reads streams, `foreign` skips types that Quartet lacks, and `output`
-//!   writes payloads.
+//!   encodings, `stream` reads streams, `foreign` skips types that Quartet lacks, `output` writes
+//!   payloads, and `file` whole files.
 //! * `dialect` has the supported versions, and what a type byte means in each.
 //! * [`read`] decodes a collection and passes each element to an [`Elements`] sink.
 //!
@@ -16,6 +16,7 @@
 //! `cli::import::rdb` reads the keys and databases of a file.
 
 mod dialect;
+pub mod file;
 pub mod foreign;
 mod input;
 pub mod output;

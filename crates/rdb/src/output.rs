@@ -6,16 +6,60 @@
 
 use crate::crc;
 
-/// The RDB version of most payloads.
-const VERSION: u16 = 9;
 /// The opcode before the source of a function library.
 pub const LIBRARY: u8 = 245;
 /// The RDB version of function libraries.
 const VERSION_OF_LIBRARIES: u16 = 10;
-/// The RDB version of a stream.
-const VERSION_OF_STREAMS: u16 = 10;
-/// The RDB version of a hash with field TTLs.
-const VERSION_OF_EXPIRIES: u16 = 12;
+
+/// The encodings that are written, with their type bytes. A collection begins with its length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ValueType {
+    /// A text.
+    String = 0,
+    /// A text for each element.
+    List = 1,
+    /// A text for each member.
+    Set = 2,
+    /// Two texts for each field.
+    Hash = 4,
+    /// A text and a score for each member.
+    SortedSet = 5,
+    /// For each node, a text with an ID and one with a [`Listpack`]; then counters and groups.
+    Stream = 19,
+    /// Eight bytes follow each field: its expiry, or -1.
+    ValkeyExpiringHash = 22,
+    /// The earliest expiry precedes the length. A number precedes each field: 0 for no expiry, or 1
+    /// plus the milliseconds after the earliest.
+    RedisExpiringHash = 24,
+}
+
+/// A payload or a file.
+pub trait Output {
+    /// Bytes without a length.
+    fn raw(&mut self, bytes: &[u8]);
+
+    /// A number, as lengths are written.
+    fn number(&mut self, number: u64) {
+        match number {
+            0..64 => self.raw(&[number as u8]),
+            64..16_384 => self.raw(&[0x40 | (number >> 8) as u8, number as u8]),
+            _ if u32::try_from(number).is_ok() => {
+                self.raw(&[0x80]);
+                self.raw(&(number as u32).to_be_bytes());
+            }
+            _ => {
+                self.raw(&[0x81]);
+                self.raw(&number.to_be_bytes());
+            }
+        }
+    }
+
+    /// A text with its length.
+    fn text(&mut self, text: &[u8]) {
+        self.number(text.len() as u64);
+        self.raw(text);
+    }
+}
 
 /// The payload of `DUMP`, while it is being written.
 #[derive(Debug)]
@@ -24,46 +68,29 @@ pub struct Payload {
     version: u16,
 }
 
+impl Output for Payload {
+    fn raw(&mut self, bytes: &[u8]) {
+        self.bytes.extend_from_slice(bytes);
+    }
+}
+
 impl Payload {
-    /// Starts a string payload.
+    /// Starts a value, in the oldest version that has its type.
+    pub fn new(kind: ValueType) -> Payload {
+        let version = match kind {
+            ValueType::Stream => 10,
+            ValueType::RedisExpiringHash => 12,
+            ValueType::ValkeyExpiringHash => 80,
+            _ => 9,
+        };
+        Payload { bytes: vec![kind as u8], version }
+    }
+
+    /// The payload of a string.
     pub fn string(content: &[u8]) -> Payload {
-        let mut payload = Payload { bytes: vec![0], version: VERSION };
+        let mut payload = Payload::new(ValueType::String);
         payload.text(content);
         payload
-    }
-
-    /// Starts a list of `len` elements. Each is a [`text`](Payload::text).
-    pub fn list(len: usize) -> Payload {
-        Payload::collection(1, len)
-    }
-
-    /// Starts a set of `len` members. Each is a text.
-    pub fn set(len: usize) -> Payload {
-        Payload::collection(2, len)
-    }
-
-    /// Starts a hash of `len` fields. Each is two texts.
-    pub fn hash(len: usize) -> Payload {
-        Payload::collection(4, len)
-    }
-
-    /// Starts a hash with field TTLs, whose earliest expiry is `first_ms`. A number precedes each
-    /// field: 0 for no expiry, or 1 plus the milliseconds after `first_ms`.
-    pub fn expiring_hash(len: usize, first_ms: u64) -> Payload {
-        let mut payload = Payload { bytes: vec![24], version: VERSION_OF_EXPIRIES };
-        payload.raw(&first_ms.to_le_bytes());
-        payload.number(len as u64);
-        payload
-    }
-
-    /// Starts a sorted set of `len` members. Each is a text and a score.
-    pub fn sorted_set(len: usize) -> Payload {
-        Payload::collection(5, len)
-    }
-
-    /// Starts a stream of `nodes` nodes. Each is a text with an ID and a text with a [`Listpack`].
-    pub fn stream(nodes: usize) -> Payload {
-        Payload { version: VERSION_OF_STREAMS, ..Payload::collection(19, nodes) }
     }
 
     /// The payload of `FUNCTION DUMP`, from the source of each library.
@@ -74,44 +101,6 @@ impl Payload {
             payload.text(source.as_ref());
         }
         payload
-    }
-
-    fn collection(kind: u8, len: usize) -> Payload {
-        let mut payload = Payload { bytes: vec![kind], version: VERSION };
-        payload.number(len as u64);
-        payload
-    }
-
-    /// A number, as lengths are written.
-    pub fn number(&mut self, number: u64) {
-        match number {
-            0..64 => self.bytes.push(number as u8),
-            64..16_384 => self.bytes.extend([0x40 | (number >> 8) as u8, number as u8]),
-            _ if u32::try_from(number).is_ok() => {
-                self.bytes.push(0x80);
-                self.bytes.extend((number as u32).to_be_bytes());
-            }
-            _ => {
-                self.bytes.push(0x81);
-                self.bytes.extend(number.to_be_bytes());
-            }
-        }
-    }
-
-    /// A text with its length.
-    pub fn text(&mut self, text: &[u8]) {
-        self.number(text.len() as u64);
-        self.bytes.extend_from_slice(text);
-    }
-
-    /// A score.
-    pub fn score(&mut self, score: f64) {
-        self.bytes.extend(score.to_le_bytes());
-    }
-
-    /// Bytes without a length.
-    pub fn raw(&mut self, bytes: &[u8]) {
-        self.bytes.extend_from_slice(bytes);
     }
 
     /// The whole payload, with its version and checksum.

@@ -3,6 +3,7 @@
 
 use crate::os::{clock, memory};
 use observe::metrics::Metrics;
+use proto::migration::Stage;
 use serde::Serialize;
 
 /// Times are ages, so that a reader needs no synchronized clock.
@@ -15,16 +16,20 @@ pub(crate) struct ProcessStatus {
     clients: u64,
     /// The age of the latest backup that completed while this process ran.
     backup_age_s: Option<u64>,
+    /// During a migration, how far the cluster is at most behind its source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    migration_lag_ms: Option<u64>,
 }
 
 impl ProcessStatus {
-    pub(crate) fn of(metrics: &Metrics) -> ProcessStatus {
+    pub(crate) fn of(metrics: &Metrics, migration: Stage) -> ProcessStatus {
         let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
         ProcessStatus {
             uptime_s: age_s(metrics.node.started_at_s()),
             resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
             clients: metrics.connected_clients.get().try_into().unwrap_or(0),
             backup_age_s: metrics.node.backed_up_at_s().map(age_s),
+            migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
         }
     }
 }

@@ -150,6 +150,14 @@ fn external_tests() -> Vec<Step> {
             ],
             ..Step::TEST
         },
+        Step {
+            name: "migration",
+            tools: DIFFERENTIAL,
+            commands: &[
+                "python3 tests/migration/migrate.py --server redis round_trip renewed_keys_applied_late obstacles",
+            ],
+            ..Step::TEST
+        },
     ]
 }
 

@@ -166,6 +166,18 @@ fn release_binary() -> Vec<Step> {
             ],
             ..RELEASE
         },
+        Step {
+            name: "migration",
+            tools: &[
+                PYTHON,
+                Tool::Directory("redis-server"),
+                Tool::Directory("valkey"),
+                Tool::Directory("applications"),
+                Tool::Program("sidekiq"),
+            ],
+            commands: &["env SEEDS=30 python3 tests/migration/migrate.py"],
+            ..RELEASE
+        },
     ]
 }
 

@@ -137,6 +137,18 @@ pub(super) const CONFLICTS: &str = "Examples:
   quartet conflicts --all --skip-routine
       Print every lost write and value as complete commands, oldest first.";
 
+pub(super) const MIGRATE: &str = "Examples:
+  quartet migrate check redis://old:6379
+      Report what would not work. This changes nothing.
+  quartet migrate follow redis://old:6379
+      Copy the data and follow its changes. Keep this running.
+  quartet migrate verify redis://old:6379
+      Compare both sides.
+  quartet migrate finish redis://old:6379
+      Make the source reject writes, and open the cluster for them.
+
+Every command can be interrupted and run again.";
+
 pub(super) const EXPORT: &str = "Examples:
   quartet export > all.jsonl
       Export all databases and function libraries for `quartet import`. Each
@@ -145,6 +157,8 @@ pub(super) const EXPORT: &str = "Examples:
       Export the keys with these prefixes. pipefail exposes a failure.
   quartet export | jq -r 'select(.type == \"hash\") | .key'
       List the keys of all hashes.
+  quartet export --rdb --for valkey-9 > dump.rdb
+      Write the data of one point in time as a file that Valkey loads.
 
 An export is not a point-in-time snapshot: each key is read at a different time.";
 

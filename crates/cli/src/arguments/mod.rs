@@ -2,7 +2,7 @@
 //! definitions.
 //!
 //! * Options by kind of command: `node`, `data`, `transfer`, `admin`, `members`, `tools` and
-//!   `bench`. The modules `run` and `import` define their own.
+//!   `bench`. The modules `run`, `import` and `migrate` define their own.
 //! * `examples` has the text below the options, and `usage` redacts usage errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
@@ -19,6 +19,7 @@ mod transfer;
 mod usage;
 
 use crate::import::Import;
+use crate::migrate::Migrate;
 use crate::run::Run;
 use crate::terminal::exit;
 use clap::error::{ContextKind, ContextValue};
@@ -121,12 +122,15 @@ pub(crate) enum Command {
     /// Run a command while holding a lock (exit 3 if the lock is lost)
     #[command(after_help = examples::LOCK)]
     Lock(Lock),
-    /// Export keys and values as JSON lines
+    /// Export keys and values as JSON lines, or as an RDB file
     #[command(after_help = examples::EXPORT)]
     Export(Export),
     /// Import keys from an export, an RDB file, an AOF, or a running Redis or Valkey server
     #[command(after_help = examples::IMPORT)]
     Import(Import),
+    /// Move in from a running Redis or Valkey, without stopping its writers
+    #[command(after_help = examples::MIGRATE)]
+    Migrate(Migrate),
     /// Write a point-in-time backup of a running cluster to a directory or S3
     #[command(after_help = examples::BACKUP)]
     Backup(Backup),

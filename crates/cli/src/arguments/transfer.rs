@@ -3,9 +3,10 @@
 use crate::connect::access::Access;
 use crate::terminal::values::bytes;
 use clap::Args;
-use proto::limits::MAX_SHARDS;
+use proto::limits::{MAX_SHARDS, SLOT_COUNT};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -16,6 +17,18 @@ pub(crate) struct Export {
     /// Export only this database [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) db: Option<u8>,
+    /// Write an RDB file for Redis or Valkey, with the data of one point in time
+    #[arg(long)]
+    pub(crate) rdb: bool,
+    /// The server that loads it, such as redis-7.4 or valkey-9; needed if hash fields expire
+    #[arg(long = "for", id = "for", value_name = "SERVER", requires = "rdb")]
+    pub(crate) version: Option<rdb::file::FileVersion>,
+    /// Write the file for the primary of a Redis Cluster that has these slots
+    #[arg(long, value_name = "A-B", requires = "rdb", value_parser = slots)]
+    pub(crate) slots: Option<RangeInclusive<u16>>,
+    /// Convert a backup, or the newest in a directory or s3://BUCKET/PREFIX; needs no cluster
+    #[arg(long, value_name = "BACKUP", requires = "rdb")]
+    pub(crate) from: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -52,4 +65,12 @@ pub(crate) struct Restore {
     /// Replicas of each shard [default: as in the backup]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=proto::limits::MAX_REPLICAS as i64))]
     pub(crate) replicas: Option<u32>,
+}
+
+fn slots(text: &str) -> Result<RangeInclusive<u16>, &'static str> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.parse(), last.parse()) {
+        (Ok(first), Ok(last)) if first <= last && last < SLOT_COUNT => Ok(first..=last),
+        _ => Err("expected a range within 0-16383, such as 0-5460"),
+    }
 }

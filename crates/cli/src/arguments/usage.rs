@@ -21,7 +21,7 @@ pub(super) fn parse<T: Parser>(words: &[OsString]) -> Result<T, Error> {
         command::<T>().try_get_matches_from(words).map_err(|error| redacted::<T>(error, words))?;
     if let Some(url) = url_with_credentials(&matches) {
         let why = format!(
-            "'{url}' has credentials, which only `import --from-redis` accepts in a URL; --at accepts a user without a password"
+            "'{url}' has credentials, which only `import --from-redis` and `migrate` accept in a URL; --at accepts a user without a password"
         );
         return Err(invalid(T::command(), &why));
     }

@@ -1,16 +1,15 @@
 //! `backup` and `restore`: write a point-in-time snapshot of a running cluster to a directory or
 //! bucket, and create a new cluster from it.
 //!
-//! `source` fetches the files from the nodes, a `repository` (`local` or `bucket`) stores them, and
-//! `server::backup` reads them.
+//! `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) stores
+//! them. `rdb_export` converts them for Redis.
 
 mod bucket;
 mod local;
 mod location;
-mod node;
+pub(crate) mod rdb_export;
 mod repository;
 mod s3;
-mod source;
 #[cfg(test)]
 mod tests;
 
@@ -24,11 +23,16 @@ use crate::terminal::progress::{Progress, keys};
 use crate::terminal::time;
 use metadata::Change;
 use proto::hlc::Timestamp;
+use quartet_client::Reply;
 use repository::{Repository, Reuse};
+use server::backup::member::Link;
+use server::backup::source::{Place, Source, SourceError};
 use server::backup::{self, Options, ShardFile};
-use source::Source;
 use std::path::Path;
 use std::time::{Duration, Instant};
+
+/// A node is unreachable after this long without a reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let Backup { location, verify, keep, rate, access } = arguments;
@@ -37,7 +41,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     }
     let mut repository = repository::open(location)?;
     let earlier = repository.names()?;
-    let mut source = Source::begin(access)?;
+    let mut source = snapshot(access)?;
     let mut manifest = source.manifest();
     let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
     if let Err(failure) = repository.remove_abandoned(at) {
@@ -60,7 +64,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
                 file.clone()
             }
             _ => {
-                let file = source.fetch(shard.shard, &dir, |bytes| {
+                let (file, _) = source.fetch(shard.shard, Place::Named(&dir), |bytes| {
                     limiter.sent(bytes);
                     let done = manifest.shards.len();
                     progress.show(format_args!("{done} of {count} shards, {} MiB", limiter.bytes >> 20));
@@ -99,6 +103,33 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Done)
+}
+
+/// Has all nodes that are up take a snapshot as of one time.
+fn snapshot(access: &Access) -> Result<Source, Failure> {
+    let view = connect::status(access)?;
+    let pairs = Member::all_up(access, &view)?.into_iter().zip(Member::all_up(access, &view)?);
+    let links = pairs.map(|(one, other)| -> [Box<dyn Link>; 2] { [Box::new(one), Box::new(other)] });
+    Ok(Source::begin(view.cluster, links.collect())?)
+}
+
+impl Link for Member {
+    fn node(&self) -> u64 {
+        self.id
+    }
+
+    fn send(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
+        self.call(words, REPLY_TIMEOUT).map_err(|error| error.message)
+    }
+}
+
+impl From<SourceError> for Failure {
+    fn from(error: SourceError) -> Failure {
+        match error {
+            SourceError::Unreachable(why) => Failure::new(Exit::Unreachable, why),
+            SourceError::Rejected(why) => Failure::new(Exit::Rejected, why),
+        }
+    }
 }
 
 /// Tells the nodes that a backup is stored, for their metrics. The backup is complete even if they

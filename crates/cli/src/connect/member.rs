@@ -112,7 +112,7 @@ impl Member {
     }
 
     /// The member's advertised address, if that leads to it from this machine.
-    pub(super) fn direct_address(&self) -> Option<String> {
+    pub(crate) fn direct_address(&self) -> Option<String> {
         let route = Route { address: self.advertised.clone(), is_named: false };
         self.open(&route, ATTEMPT_TIMEOUT).ok().map(|_| route.address)
     }

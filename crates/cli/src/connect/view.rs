@@ -2,6 +2,7 @@
 //! nodes may add more.
 
 use crate::connect::reply::json_of;
+use proto::migration::Stage;
 use quartet_client::Reply;
 use serde::Deserialize;
 
@@ -19,6 +20,12 @@ pub struct View {
     pub version: String,
     /// Whether that node has a leader for every group.
     pub ready: bool,
+    /// The cluster's stage of migration.
+    #[serde(default)]
+    pub migration: Stage,
+    /// The process of that node.
+    #[serde(default)]
+    pub process: ProcessView,
     /// All members.
     pub nodes: Vec<NodeView>,
     /// The unreachable members that may lack the latest change or deletion of a user.
@@ -185,6 +192,13 @@ pub struct ShardView {
     pub local: Option<GroupView>,
 }
 
+/// A node's process.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct ProcessView {
+    /// During a migration, how far the cluster is at most behind its source.
+    pub migration_lag_ms: Option<u64>,
+}
+
 /// The replicas of the metadata group.
 #[derive(Clone, Debug, Deserialize)]
 pub struct PlacementView {
@@ -200,6 +214,9 @@ pub struct PlacementView {
 pub struct GroupView {
     /// Its term.
     pub term: u64,
+    /// The stage of migration that it has reached.
+    #[serde(default)]
+    pub migration: Stage,
     /// The commit index.
     #[serde(rename = "decided")]
     pub committed: u64,

@@ -4,10 +4,14 @@
 //! Every user of the machine can read a command line, so the password may also be in the
 //! environment, under the name that `redis-cli` uses.
 
+use crate::connect;
+use crate::terminal::exit::Failure;
+use clap::Args;
 use percent_encoding::percent_decode_str;
 use quartet_client::ClientTls;
 use std::fmt;
 use std::net::Ipv6Addr;
+use std::path::PathBuf;
 use url::Url;
 
 /// The environment variable with the password, if the URL has none.
@@ -24,6 +28,31 @@ pub(crate) struct Address {
     /// `None`: all databases.
     pub(crate) database: Option<u64>,
     pub(crate) tls: Option<ClientTls>,
+}
+
+/// The TLS options for the server of the argument `source`.
+#[derive(Debug, Args)]
+pub(crate) struct SourceTls {
+    /// CAs of the source server, instead of the system's
+    #[arg(long, value_name = "FILE", requires = "source")]
+    source_cacert: Option<PathBuf>,
+    /// Client certificate for the source server
+    #[arg(long, value_name = "FILE", requires_all = ["source", "source_key"])]
+    source_cert: Option<PathBuf>,
+    /// Private key of --source-cert
+    #[arg(long, value_name = "FILE", requires = "source_cert")]
+    source_key: Option<PathBuf>,
+}
+
+impl SourceTls {
+    pub(crate) fn apply_to(&self, address: &Address) -> Result<Address, Failure> {
+        let identity = self.source_cert.as_deref().zip(self.source_key.as_deref());
+        let tls = connect::client_tls(self.source_cacert.as_deref(), identity)?;
+        if tls.is_some() && address.tls.is_none() {
+            return Err(Failure::bad_input("--source-cacert and --source-cert need a rediss:// URL"));
+        }
+        Ok(Address { tls: tls.or(address.tls.clone()), ..address.clone() })
+    }
 }
 
 /// The password is never shown.
@@ -97,10 +126,9 @@ fn decode(text: &str) -> Option<String> {
 }
 
 impl Address {
-    /// The password, from the environment if the URL has none.
+    /// The password, from the environment if the URL has none. An empty one means no login.
     pub(crate) fn secret(&self) -> Option<String> {
-        let from_environment = || std::env::var(PASSWORD).ok().filter(|password| !password.is_empty());
-        self.password.clone().or_else(from_environment)
+        self.password.clone().or_else(|| std::env::var(PASSWORD).ok()).filter(|password| !password.is_empty())
     }
 }
 

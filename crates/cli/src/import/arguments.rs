@@ -1,7 +1,7 @@
 //! The arguments of `import`. They are defined here because `--from-redis` has its own address
 //! type.
 
-use super::address::{self, Address};
+use super::address::{self, Address, SourceTls};
 use crate::connect::access::Access;
 use clap::Args;
 use std::path::PathBuf;
@@ -12,17 +12,10 @@ pub(crate) struct Import {
     pub(crate) file: Option<PathBuf>,
     /// Import from a running Redis or Valkey server: redis://[USER:PASSWORD@]HOST:PORT[/DB], or
     /// rediss:// for TLS. The password can also be set in REDISCLI_AUTH. /DB works like --db
-    #[arg(long, value_name = "URL", value_parser = address::parse, conflicts_with_all = ["file", "db"])]
+    #[arg(id = "source", long = "from-redis", value_name = "URL", value_parser = address::parse, conflicts_with_all = ["file", "db"])]
     pub(crate) from_redis: Option<Address>,
-    /// CAs of the source server, instead of the system's
-    #[arg(long, value_name = "FILE", requires = "from_redis")]
-    pub(crate) source_cacert: Option<PathBuf>,
-    /// Client certificate for the source server
-    #[arg(long, value_name = "FILE", requires_all = ["from_redis", "source_key"])]
-    pub(crate) source_cert: Option<PathBuf>,
-    /// Private key of --source-cert
-    #[arg(long, value_name = "FILE", requires = "source_cert")]
-    pub(crate) source_key: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) source_tls: SourceTls,
     /// Import only this database of the file, into database 0 or --into-db [default: all, keeping
     /// their numbers]
     #[arg(long, value_name = "N")]

@@ -15,10 +15,10 @@ const PART_WORDS: usize = 8_192;
 
 /// The key of a value that is being imported.
 #[derive(Clone, Debug)]
-pub(super) struct KeyInfo {
-    pub(super) database: u64,
-    pub(super) key: Bytes,
-    pub(super) expires_at_ms: Option<u64>,
+pub(crate) struct KeyInfo {
+    pub(crate) database: u64,
+    pub(crate) key: Bytes,
+    pub(crate) expires_at_ms: Option<u64>,
 }
 
 impl KeyInfo {

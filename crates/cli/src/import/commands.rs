@@ -17,11 +17,11 @@ const COMMAND_WORDS: usize = 16_384;
 const STEP_PENDING: usize = 32;
 
 /// Commands that must take effect together.
-pub(super) type Step = Vec<Vec<Bytes>>;
+pub(crate) type Step = Vec<Vec<Bytes>>;
 
 /// The steps that add this content to a key, and how many elements are too long to be written.
 /// `is_first`: the key does not exist yet.
-pub(super) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u64) {
+pub(crate) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u64) {
     let steps = match content {
         Content::List(all) => return fill("RPUSH", key, all.into_iter().map(|it| (it, None))),
         Content::Set(all) => return fill("SADD", key, all.into_iter().map(|it| (it, None))),

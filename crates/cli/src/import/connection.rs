@@ -14,7 +14,7 @@ use std::time::Duration;
 use tls::blocking::Stream;
 
 /// The connection.
-pub(super) struct Connection {
+pub(crate) struct Connection {
     address: Address,
     /// The connect, read and write timeout.
     timeout: Duration,
@@ -24,16 +24,27 @@ pub(super) struct Connection {
 }
 
 /// Why a pipeline has no replies.
-pub(super) enum RequestError {
+pub(crate) enum RequestError {
     /// The connection is unusable.
     Connection(Failure),
     /// A reply contains a string that exceeds the size limit. The connection was reopened.
     TooLong,
 }
 
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Failure {
+        match error {
+            RequestError::Connection(failure) => failure,
+            RequestError::TooLong => {
+                Failure::bad_input("a key is too long to be read; rename or delete it first")
+            }
+        }
+    }
+}
+
 impl Connection {
     /// Connects, authenticates and selects the database.
-    pub(super) fn open(address: &Address, timeout: Duration) -> Result<Connection, Failure> {
+    pub(crate) fn open(address: &Address, timeout: Duration) -> Result<Connection, Failure> {
         let connection_error = |why: &str| connection_error(address, why);
         let sockets = address.at.to_socket_addrs().map_err(|error| connection_error(&error.to_string()))?;
         let mut why = "the host name has no address".to_owned();
@@ -79,7 +90,7 @@ impl Connection {
     }
 
     /// The failure for an error that ends the import, with the next step.
-    pub(super) fn rejection(&self, error: &str) -> Failure {
+    pub(crate) fn rejection(&self, error: &str) -> Failure {
         let next = match error {
             _ if error.starts_with("NOPERM") => "grant the user this command",
             _ if error.starts_with("ERR DB") || error.starts_with("ERR SELECT") => "choose another database",
@@ -89,13 +100,18 @@ impl Connection {
         Failure::bad_input(format!("{} rejected the request: {error}; {next}", self.address.at))
     }
 
+    /// Gives up the socket, for an exchange that is not made of requests and replies.
+    pub(crate) fn into_stream(self) -> Stream {
+        self.stream
+    }
+
     /// The database that is selected.
-    pub(super) fn database(&self) -> u64 {
+    pub(crate) fn database(&self) -> u64 {
         self.address.database.unwrap_or(0)
     }
 
     /// Selects a database, also for later connections. Returns the server's reply.
-    pub(super) fn select(&mut self, database: u64) -> Result<Reply, RequestError> {
+    pub(crate) fn select(&mut self, database: u64) -> Result<Reply, RequestError> {
         let reply = self.send(words(&[b"SELECT", database.to_string().as_bytes()]))?;
         if !reply.is_error() {
             self.address.database = Some(database);
@@ -104,12 +120,12 @@ impl Connection {
     }
 
     /// Sends one command and returns its reply.
-    pub(super) fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, RequestError> {
+    pub(crate) fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, RequestError> {
         Ok(self.send_all(&[request])?.pop().expect("one reply per command"))
     }
 
     /// Sends a pipeline and returns the replies in order.
-    pub(super) fn send_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, RequestError> {
+    pub(crate) fn send_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, RequestError> {
         self.try_all(requests).map_err(|why| match why {
             IoFailure::TooLong => match Connection::open(&self.address, self.timeout) {
                 Ok(server) => {
@@ -176,5 +192,5 @@ impl IoFailure {
 }
 
 fn connection_error(address: &Address, why: &str) -> Failure {
-    Failure::new(Exit::Unreachable, format!("cannot read from the source server {}: {why}", address.at))
+    Failure::new(Exit::Unreachable, format!("cannot read from the server {}: {why}", address.at))
 }

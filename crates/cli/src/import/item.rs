@@ -26,6 +26,8 @@ pub(crate) struct Issue {
     pub(crate) exit: Exit,
     /// The affected data, the reason, and the next step.
     pub(crate) text: String,
+    /// The key or module that it is about.
+    pub(crate) name: Option<Bytes>,
 }
 
 /// The key that an issue is about.
@@ -46,7 +48,11 @@ impl<'a> Subject<'a> {
         let line = self.line.map(|line| format!("line {line}: ")).unwrap_or_default();
         let database =
             if self.database > 0 { format!(" in database {}", self.database) } else { String::new() };
-        Issue { exit, text: format!("{line}{}{database}: {why}", quoted(self.key)) }
+        Issue {
+            exit,
+            text: format!("{line}{}{database}: {why}", quoted(self.key)),
+            name: Some(Bytes::copy_from_slice(self.key)),
+        }
     }
 
     /// The key, or some of it, was not imported.
@@ -72,18 +78,32 @@ impl<'a> Subject<'a> {
 }
 
 impl Issue {
+    /// Its text for a command that leaves nothing out, and therefore stops.
+    pub(crate) fn obstacle(&self) -> String {
+        let name_ends = self
+            .name
+            .as_ref()
+            .map(|name| quoted(name))
+            .filter(|name| self.text.starts_with(name))
+            .map_or(0, |name| name.len());
+        let (name, cause) = self.text.split_at(name_ends);
+        let cause = cause.split("; ").next().unwrap_or_default().replacen("skipped: ", "", 1);
+        name.to_owned()
+            + &cause.replacen("skipped ", "cannot copy ", 1).replacen("imported without ", "cannot copy ", 1)
+    }
+
     /// Something that the user should know, and that does not change the exit code.
     pub(crate) fn notice(text: String) -> Issue {
-        Issue { exit: Exit::Done, text }
+        Issue { exit: Exit::Done, text, name: None }
     }
 
     /// Input that the user has to correct.
     pub(crate) fn invalid(text: String) -> Issue {
-        Issue { exit: Exit::BadInput, text }
+        Issue { exit: Exit::BadInput, text, name: None }
     }
 
     /// Data that Quartet does not support or could not read.
     pub(crate) fn unsupported(text: String) -> Issue {
-        Issue { exit: Exit::Rejected, text }
+        Issue { exit: Exit::Rejected, text, name: None }
     }
 }

@@ -23,7 +23,7 @@ const PAGE: &[u8] = b"512";
 const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
 
 /// A server whose keys are read.
-pub(super) struct LiveSource {
+pub(crate) struct LiveSource {
     server: Connection,
     /// Whether the URL names no database.
     reads_all: bool,
@@ -42,10 +42,18 @@ struct PendingString {
 }
 
 impl LiveSource {
-    pub(super) fn open(address: &Address, timeout: Duration) -> Result<LiveSource, Failure> {
+    pub(crate) fn open(address: &Address, timeout: Duration) -> Result<LiveSource, Failure> {
         let server = Connection::open(address, timeout)?;
         let reads_all = address.database.is_none();
         Ok(LiveSource { server, reads_all, has_expiring_fields: true, has_expiry_times: true })
+    }
+
+    pub(crate) fn connection(&mut self) -> &mut Connection {
+        &mut self.server
+    }
+
+    pub(crate) fn has_expiry_times(&self) -> bool {
+        self.has_expiry_times
     }
 
     /// The id of the cluster, if the server is a node of Quartet.
@@ -73,7 +81,7 @@ impl LiveSource {
         // SELECT finds the databases, because the INFO of a Quartet node counts only its replicas.
         let mut why = format!("only {MAX_IMPORT_DATABASES} databases are tried");
         for database in 1..MAX_IMPORT_DATABASES {
-            match self.server.select(database).map_err(failure_of)? {
+            match self.server.select(database)? {
                 Reply::Error(text) if is_beyond_last_database(&text) => return Ok(()),
                 Reply::Error(text) => {
                     why = text;
@@ -152,10 +160,11 @@ impl LiveSource {
     }
 
     fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
-        self.server.send(request).map_err(failure_of)
+        Ok(self.server.send(request)?)
     }
 
-    fn keys(&mut self, keys: &[Bytes], sink: &mut Sink<'_>) -> Result<(), Failure> {
+    /// Reads these keys of the selected database.
+    pub(crate) fn keys(&mut self, keys: &[Bytes], sink: &mut Sink<'_>) -> Result<(), Failure> {
         let expiry = if self.has_expiry_times { &b"PEXPIRETIME"[..] } else { b"PTTL" };
         let about = |key: &Bytes| [b"TYPE", expiry, b"STRLEN"].map(|command| words(&[command, key]));
         let requests: Vec<Vec<Bytes>> = keys.iter().flat_map(about).collect();
@@ -166,7 +175,7 @@ impl LiveSource {
                 Failure::bad_input("the source server returned an oversized reply to a key type query")
             }
         })?;
-        if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(Reply::is_error) {
+        if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(is_unavailable) {
             self.has_expiry_times = false;
             return self.keys(keys, sink);
         }
@@ -302,13 +311,9 @@ impl LiveSource {
     }
 }
 
-fn failure_of(request_error: RequestError) -> Failure {
-    match request_error {
-        RequestError::Connection(failure) => failure,
-        RequestError::TooLong => {
-            Failure::bad_input("a key is too long to be read; rename or delete it first")
-        }
-    }
+/// Whether a reply shows that a command is missing or denied, and not just that it has failed now.
+fn is_unavailable(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("ERR") || text.starts_with("NOPERM"))
 }
 
 /// Whether a SELECT error means that the database does not exist.
@@ -329,7 +334,7 @@ fn read_error(owner: &KeyInfo, what: &str, error: &str) -> ImportItem {
 }
 
 /// Parses a SCAN reply into the next cursor and the keys.
-fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
+pub(crate) fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
     let read = match reply {
         Reply::Error(text) => {
             return Err(Failure::new(Exit::Rejected, format!("the source server rejected SCAN: {text}")));

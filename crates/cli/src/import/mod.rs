@@ -11,20 +11,20 @@
 //! an RDB file in a pipe. Data that cannot be imported is reported, and the import continues. An
 //! import can be repeated, because it replaces every key.
 
-mod address;
-mod aof;
+pub(crate) mod address;
+pub(crate) mod aof;
 mod arguments;
-mod collector;
-mod commands;
-mod connection;
+pub(crate) mod collector;
+pub(crate) mod commands;
+pub(crate) mod connection;
 mod databases;
 mod input;
-mod item;
+pub(crate) mod item;
 mod lines;
-mod live;
-mod rdb;
+pub(crate) mod live;
+pub(crate) mod rdb;
 mod report;
-mod stream_order;
+pub(crate) mod stream_order;
 mod writers;
 
 pub(crate) use arguments::Import;
@@ -101,12 +101,7 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
 }
 
 fn connect(address: &Address, arguments: &Import) -> Result<LiveSource, Failure> {
-    let Import { source_cacert: ca, source_cert: certificate, source_key: key, .. } = arguments;
-    let tls = connect::client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
-    if tls.is_some() && address.tls.is_none() {
-        return Err(Failure::bad_input("--source-cacert and --source-cert need a rediss:// URL"));
-    }
-    let address = &Address { tls: tls.or(address.tls.clone()), ..address.clone() };
+    let address = &arguments.source_tls.apply_to(address)?;
     let mut live = LiveSource::open(address, arguments.access.deadline)?;
     if let Some(cluster) = live.cluster()? {
         let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;

@@ -78,7 +78,7 @@ mod tests {
     fn issues_beyond_the_limit_are_still_counted() {
         let mut report = Report { imported: 1, kept: 2, ..Report::default() };
         for number in 0..MAX_IMPORT_REMARKS as u64 + 5 {
-            report.add(Issue { exit: Exit::Rejected, text: number.to_string() });
+            report.add(Issue::unsupported(number.to_string()));
         }
         let mut other = Report { expired: 3, ..Report::default() };
         other.add(Issue::invalid("line 7: …".to_owned()));

@@ -17,7 +17,7 @@ use std::io::{self, BufRead, BufReader, Seek, Write};
 type Next<'a> = dyn FnMut(Part) -> Result<(), Failure> + 'a;
 
 /// Holds back the current stream. Parts of other keys pass through.
-pub(super) struct StreamOrder {
+pub(crate) struct StreamOrder {
     max_bytes: usize,
     held: BufferedParts,
 }
@@ -41,7 +41,7 @@ impl Default for StreamOrder {
 }
 
 impl StreamOrder {
-    pub(super) fn add(&mut self, part: Part, next: &mut Next<'_>) -> Result<(), Failure> {
+    pub(crate) fn add(&mut self, part: Part, next: &mut Next<'_>) -> Result<(), Failure> {
         if part.number == 1 {
             self.finish(next)?;
         }
@@ -64,7 +64,7 @@ impl StreamOrder {
     }
 
     /// Emits the held stream, if there is one.
-    pub(super) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
         let BufferedParts { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
         let counters = counters.or_else(|| counters_of_pending(&groups, last));
         let mut number = 0;

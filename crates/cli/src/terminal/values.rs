@@ -69,6 +69,20 @@ pub(crate) fn bytes(text: &str) -> Result<u64, String> {
     u64::try_from(size).map_err(|_| "the size is too large".to_owned())
 }
 
+pub(crate) fn size(bytes: u64) -> String {
+    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
+    let mut shown = bytes as f64;
+    let mut unit = "B";
+    for next in UNITS {
+        if shown < 1024.0 {
+            break;
+        }
+        shown /= 1024.0;
+        unit = next;
+    }
+    if unit == "B" { format!("{bytes} B") } else { format!("{shown:.1} {unit}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

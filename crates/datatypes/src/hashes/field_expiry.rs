@@ -9,7 +9,6 @@ use crate::keys::expiry::is_met;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
 use storage::state::Hash;
@@ -22,12 +21,25 @@ const DELETED: i64 = 2;
 
 const PERSIST: Event = Event::hash("hpersist");
 
+/// The time of a write.
+#[derive(Clone, Copy)]
+struct Time {
+    now_ms: u64,
+    expired_by_ms: u64,
+}
+
+impl Time {
+    fn of(state: &Writer<'_>) -> Time {
+        Time { now_ms: state.ts().wall_ms(), expired_by_ms: state.expired_by_ms(state.ts()) }
+    }
+}
+
 /// The event of giving fields this expiry.
-fn event_of(ts: Timestamp, expiry: SetExpiry) -> Event {
+fn event_of(time: Time, expiry: SetExpiry) -> Event {
     match expiry {
         SetExpiry::Never | SetExpiry::Keep => PERSIST,
         SetExpiry::AfterMs(0) => DELETE,
-        SetExpiry::AtMs(ms) if ms <= ts.wall_ms() => DELETE,
+        SetExpiry::AtMs(ms) if ms <= time.expired_by_ms => DELETE,
         SetExpiry::AfterMs(_) | SetExpiry::AtMs(_) => Event::hash("hexpire"),
     }
 }
@@ -56,11 +68,11 @@ pub(super) fn expire(
     at_ms: u64,
     condition: ExpireCondition,
 ) -> Result<Reply, Reply> {
-    let ts = state.ts();
-    each(state, key, fields, event_of(ts, SetExpiry::AtMs(at_ms)), |hash, field| {
+    let time = Time::of(state);
+    each(state, key, fields, event_of(time, SetExpiry::AtMs(at_ms)), |hash, field| {
         if !is_met(condition, hash.expiry_ms(field), at_ms) {
             NOT_MET
-        } else if at_ms <= ts.wall_ms() {
+        } else if at_ms <= time.expired_by_ms {
             hash.remove(field);
             DELETED
         } else {
@@ -75,14 +87,15 @@ pub(super) fn persist(state: &mut Writer<'_>, key: &[u8], fields: &[Bytes]) -> R
 }
 
 /// Gives an existing field an expiry. Returns whether that is a change.
-fn assign(hash: &mut Hash, ts: Timestamp, field: &[u8], expiry: SetExpiry) -> bool {
+fn assign(hash: &mut Hash, time: Time, field: &[u8], expiry: SetExpiry) -> bool {
     let at_ms = match expiry {
         SetExpiry::Keep => return false,
         SetExpiry::Never => return hash.persist(field),
-        SetExpiry::AfterMs(ms) => ts.wall_ms().saturating_add(ms),
+        SetExpiry::AfterMs(0) => 0,
+        SetExpiry::AfterMs(ms) => time.now_ms.saturating_add(ms),
         SetExpiry::AtMs(ms) => ms,
     };
-    if at_ms <= ts.wall_ms() {
+    if at_ms <= time.expired_by_ms {
         hash.remove(field);
     } else {
         hash.expire(field, at_ms);
@@ -98,7 +111,7 @@ pub(super) fn set(
     expiry: SetExpiry,
     presence: Presence,
 ) -> Result<Reply, Reply> {
-    let ts = state.ts();
+    let time = Time::of(state);
     let old = look::<Hash>(state, key)?;
     if !fields.iter().all(|(field, _)| presence.allows(old.as_ref().is_some_and(|hash| hash.contains(field))))
     {
@@ -107,12 +120,12 @@ pub(super) fn set(
     let existed = old.is_some();
     let events: &[Event] = match expiry {
         SetExpiry::Never | SetExpiry::Keep => &[SET],
-        SetExpiry::AfterMs(_) | SetExpiry::AtMs(_) => &[SET, event_of(ts, expiry)],
+        SetExpiry::AfterMs(_) | SetExpiry::AtMs(_) => &[SET, event_of(time, expiry)],
     };
     let is_stored = state.edit(key, events, |hash: &mut Hash| {
         for (field, value) in fields {
             hash.update(field, value);
-            assign(hash, ts, field, expiry);
+            assign(hash, time, field, expiry);
         }
         let is_stored = existed || !hash.is_empty();
         (is_stored, is_stored)
@@ -130,16 +143,16 @@ pub(super) fn get(
     fields: &[Bytes],
     expiry: SetExpiry,
 ) -> Result<Reply, Reply> {
-    let ts = state.ts();
+    let time = Time::of(state);
     let old = look::<Hash>(state, key)?;
     let value = |field: &Bytes| old.as_ref().and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
     let mut values = bounded_pops(fields.iter().map(value))?;
-    Ok(state.edit(key, &[event_of(ts, expiry)], |hash: &mut Hash| {
+    Ok(state.edit(key, &[event_of(time, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;
         for (field, value) in fields.iter().zip(&mut values) {
             // A repeated field may have just been deleted.
             if hash.contains(field) {
-                is_changed |= assign(hash, ts, field, expiry);
+                is_changed |= assign(hash, time, field, expiry);
             } else {
                 *value = Reply::Nil;
             }

@@ -3,7 +3,6 @@
 
 use crate::report::Event;
 use crate::writer::Writer;
-use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
 use proto::reply::Reply;
 use storage::state::{Item, ItemRef, ShardState};
@@ -11,24 +10,24 @@ use storage::state::{Item, ItemRef, ShardState};
 /// An expiry, evaluated at the entry that sets it.
 pub(crate) enum Due {
     Never,
-    /// Milliseconds since the Unix epoch, later than the entry.
+    /// Milliseconds since the Unix epoch. It has not taken effect.
     At(u64),
     /// Already due.
     Past,
 }
 
 /// Evaluates an expiry at an entry's timestamp.
-pub(crate) fn due(ts: Timestamp, at_ms: u64) -> Due {
-    if at_ms <= ts.wall_ms() { Due::Past } else { Due::At(at_ms) }
+pub(crate) fn due(state: &Writer<'_>, at_ms: u64) -> Due {
+    if at_ms <= state.expired_by_ms(state.ts()) { Due::Past } else { Due::At(at_ms) }
 }
 
 /// The expiry that an option gives to a present key.
-pub(crate) fn resolve(expiry: SetExpiry, item: ItemRef<'_>, ts: Timestamp) -> Due {
+pub(crate) fn resolve(expiry: SetExpiry, item: ItemRef<'_>, state: &Writer<'_>) -> Due {
     match expiry {
         SetExpiry::Never => Due::Never,
         SetExpiry::Keep => item.expires_at_ms().map_or(Due::Never, Due::At),
-        SetExpiry::AfterMs(ms) => due(ts, ts.wall_ms().saturating_add(ms)),
-        SetExpiry::AtMs(ms) => due(ts, ms),
+        SetExpiry::AfterMs(ms) => due(state, state.ts().wall_ms().saturating_add(ms)),
+        SetExpiry::AtMs(ms) => due(state, ms),
     }
 }
 
@@ -66,13 +65,13 @@ pub(crate) fn expire_after(
 }
 
 pub(crate) fn expire_at(state: &mut Writer<'_>, key: &[u8], at_ms: i64, condition: ExpireCondition) -> Reply {
-    let ts = state.ts();
     let Some(item) = state.get(key) else { return Reply::Int(0) };
     let at_ms = u64::try_from(at_ms).unwrap_or(0);
     if !is_met(condition, item.expires_at_ms(), at_ms) {
         return Reply::Int(0);
     }
-    replace(state, key, due(ts, at_ms));
+    let due = due(state, at_ms);
+    replace(state, key, due);
     Reply::Int(1)
 }
 

@@ -23,7 +23,6 @@ pub(crate) const SET: Event = Event::string("set");
 const DIGEST_DIGITS: usize = 16;
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
-    let ts = state.ts();
     if let Some(old) = reads_a_string(write).and_then(|key| state.get(key)) {
         let Some(text) = old.value.text() else { return Reply::wrong_type() };
         if text.len() > MAX_POPPED_BYTES && returns_string(write) {
@@ -78,7 +77,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
         StringWrite::GetEx { key, expiry } => {
             let Some(item) = state.get(key) else { return Reply::Nil };
             let reply = bulk(item);
-            let due = expiry::resolve(*expiry, item, ts);
+            let due = expiry::resolve(*expiry, item, state);
             expiry::replace(state, key, due);
             reply
         }
@@ -298,8 +297,8 @@ fn store(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry, ev
         SetExpiry::Keep => {
             state.get(key).and_then(ItemRef::expires_at_ms).map_or(expiry::Due::Never, expiry::Due::At)
         }
-        SetExpiry::AfterMs(ms) => expiry::due(ts, ts.wall_ms().saturating_add(ms)),
-        SetExpiry::AtMs(ms) => expiry::due(ts, ms),
+        SetExpiry::AfterMs(ms) => expiry::due(state, ts.wall_ms().saturating_add(ms)),
+        SetExpiry::AtMs(ms) => expiry::due(state, ms),
     };
     match due {
         expiry::Due::Never => state.put_string(key, value, None, events),

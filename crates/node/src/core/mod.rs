@@ -40,6 +40,7 @@ pub mod disk;
 pub mod inspect;
 mod invariants;
 mod members;
+mod migration;
 mod network;
 mod partitions;
 mod prefetch;
@@ -205,6 +206,7 @@ pub struct Core {
     metadata: MetadataState,
     /// The cluster's keyspace notification setting.
     key_events: KeyEvents,
+    migration: proto::migration::Stage,
     metadata_index: LogIndex,
     snapshots: Snapshots,
     transfers: SnapshotTransfers,

@@ -104,6 +104,7 @@ impl Core {
             self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
         }
         self.tick_batches();
+        self.propose_migration();
         self.memory.begin_count();
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
         let is_connected = self.groups.values().any(|group| group.view().leader.0 != 0);

@@ -93,6 +93,9 @@ impl Admitter<'_> {
             }
             Proposal::BatchCommit(commit) => self.release(commit.id),
             Proposal::BatchOutcome { id, .. } => self.release(*id),
+            // It has no effect under a lock. A later tick proposes it again.
+            Proposal::Migration(_) if self.is_old() => Admission::Discard,
+            Proposal::Migration(_) if self.held().is_some() => Admission::Wait,
             _ => Admission::Propose,
         }
     }

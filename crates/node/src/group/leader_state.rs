@@ -293,6 +293,13 @@ impl LeaderState {
         }
     }
 
+    /// Proposes a stage of migration, unless one is queued.
+    pub(crate) fn propose_migration(&mut self, stage: proto::migration::Stage) {
+        if !self.proposals.iter().any(|queued| matches!(queued, Proposal::Migration(_))) {
+            self.push(Proposal::Migration(stage));
+        }
+    }
+
     /// Proposes a change of the cluster metadata.
     pub fn propose_metadata(&mut self, change: Bytes) {
         self.push(Proposal::Metadata(change));

@@ -95,6 +95,8 @@ pub enum Proposal {
     Closed(Origin),
     /// An origin leaves the list that it joined at this time.
     Left(Origin, Timestamp),
+    /// The shard enters this stage of migration.
+    Migration(proto::migration::Stage),
     /// The time was set forward by this many milliseconds.
     Stepped(u64),
     /// This shard's part of a batch.
@@ -138,9 +140,11 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::RecordScopes(scopes, _) => 32 + scopes.iter().map(|it| 4 + it.bytes().len()).sum::<usize>(),
         Proposal::RecordChanges(scope, _) => 32 + scope.as_ref().map_or(0, |scope| scope.bytes().len()),
         Proposal::Metadata(change) => change.len(),
-        Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) | Proposal::BatchOutcome { .. } => {
-            48
-        }
+        Proposal::Admitted(..)
+        | Proposal::Closed(_)
+        | Proposal::Left(..)
+        | Proposal::Migration(_)
+        | Proposal::BatchOutcome { .. } => 48,
         Proposal::BatchPart(part) => part.weight_bytes(),
         Proposal::BatchCommit(commit) => commit.weight_bytes(),
     }
@@ -198,6 +202,7 @@ pub(super) fn push_entry(
             LogEntry::Admitted { proposed, replica, nonce, data_dir, base }
         }
         &mut Proposal::Closed(origin) => LogEntry::Closed { proposed, origin },
+        &mut Proposal::Migration(stage) => LogEntry::Migration { proposed, stage },
         &mut Proposal::Left(origin, since) => LogEntry::Left { proposed, origin, since },
         &mut Proposal::Stepped(by_ms) => LogEntry::Stepped { proposed, by_ms },
         Proposal::BatchPart(part) => LogEntry::BatchPrepare { proposed, part: take(part) },

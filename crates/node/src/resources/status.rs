@@ -58,6 +58,8 @@ pub struct Status {
     pub bookkeeping: BookkeepingStatus,
     /// Whether it serves causal requests from a cut.
     pub stable_reads: StableReport,
+    /// The cluster's stage of migration.
+    pub migration: proto::migration::Stage,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
     /// Whether the node expects to stay below that limit by evicting keys.
@@ -202,6 +204,9 @@ pub struct GroupStatus {
     pub term: Term,
     /// Its leader, if one is known.
     pub leader: Option<NodeId>,
+    /// The stage of migration that this replica has reached, if there ever was one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<proto::migration::Stage>,
     /// The commit index known to this replica.
     pub decided: LogIndex,
     /// The last applied entry.

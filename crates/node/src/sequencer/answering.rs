@@ -73,13 +73,19 @@ fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config
             (Sandbox::new(&shard.state, time, Versions::SHIPPED_CALLS), Timestamp::ZERO, shard.state.bytes())
         }
         Some(key) => {
-            match shard.original(key).filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms()))
+            match shard
+                .original(key)
+                .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > shard.state.expired_by_ms(time)))
             {
                 None => return Answer::Copy(FetchedItem::Absent),
                 Some(item) if item.heap_bytes() < config.small_value_bytes => {
                     return Answer::Copy(FetchedItem::Encoded(encode_item(key, item)));
                 }
-                Some(item) => (Sandbox::with_item(key, item, time), item.version, item.heap_bytes() as u64),
+                Some(item) => (
+                    Sandbox::with_item(key, item, time, shard.state.holds_expiry()),
+                    item.version,
+                    item.heap_bytes() as u64,
+                ),
             }
         }
     };

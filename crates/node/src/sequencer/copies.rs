@@ -14,8 +14,15 @@ use bytes::Bytes;
 use proto::batch::{BatchId, Vote};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
+use proto::sequencer::HOME;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
+
+/// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
+/// metadata may be old. A shard that still differs finds the copy of an overdue key not current.
+pub(super) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
+    groups.get(&HOME).and_then(|group| group.machine.as_shard()).is_some_and(|home| home.state.holds_expiry())
+}
 
 /// Where a copy comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,9 +64,16 @@ impl KeyCopy {
     }
 
     /// Whether this is the key's state at `time`, at which the shard reports this `version`.
-    pub(super) fn is_current(&self, version: Option<Timestamp>, time: Timestamp) -> bool {
-        let live =
-            self.item.as_ref().filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms()));
+    pub(super) fn is_current(
+        &self,
+        version: Option<Timestamp>,
+        time: Timestamp,
+        groups: &GroupMap<Group>,
+    ) -> bool {
+        let live = self
+            .item
+            .as_ref()
+            .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms() || holds_expiry(groups)));
         match (live, version, self.source) {
             (None, None, _) => true,
             (Some(item), Some(version), Source::Replica(_)) => item.version == version,
@@ -90,13 +104,14 @@ pub(super) enum Local<'a> {
 
 impl Local<'_> {
     /// A sandbox with all its keys, as they are at this time.
-    pub(super) fn sandbox(self, at: Timestamp, protocol: u8) -> Sandbox {
+    pub(super) fn sandbox(self, at: Timestamp, protocol: u8, groups: &GroupMap<Group>) -> Sandbox {
         let image = match self {
             Local::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
             Local::Image(image) => &image.state,
         };
         // A lent image has no index of expiries.
         let mut state = ShardState::new(image.first_slot(), image.slot_count());
+        state.hold_expiry(holds_expiry(groups));
         image.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
         state.advance(at.max(image.last()));
         state.sweep_fields(usize::MAX);

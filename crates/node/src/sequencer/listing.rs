@@ -72,7 +72,10 @@ impl Loader<'_> {
         let (supplies, routing) = (&self.supplies, self.supplies.routing);
         let listed = self.listings.0.entry(group).or_insert_with(|| {
             let local = supplies.copies.local(group, supplies.copies.floor(group), supplies.groups);
-            Listed { copy: local.map(|local| local.sandbox(supplies.time, routing.protocol())), steps: 0 }
+            Listed {
+                copy: local.map(|local| local.sandbox(supplies.time, routing.protocol(), supplies.groups)),
+                steps: 0,
+            }
         });
         let is_there = |step: &&Step| {
             step.as_write()

@@ -107,7 +107,7 @@ impl<'a> Loader<'a> {
             copies.find(key, group, Some(*cache).filter(|_| !self.supplies.has_stored_versions), groups);
         match voted {
             Some(None) => Some(KeyCopy::guess()),
-            Some(version) => found.filter(|copy| copy.is_current(version, *time)),
+            Some(version) => found.filter(|copy| copy.is_current(version, *time, groups)),
             // A key that a script names at run time is often new, and the vote corrects a wrong
             // guess.
             None => found.or_else(|| {
@@ -169,12 +169,12 @@ impl Originals for Loader<'_> {
             };
             self.supplies.copies.put(key.clone(), group, copy);
         }
-        let Supplies { copies, participants, run, time, has_all_locks, .. } = &mut self.supplies;
+        let Supplies { copies, groups, participants, run, time, has_all_locks, .. } = &mut self.supplies;
         let known = copies.keys.get_mut(key).filter(|known| known.used_in != *run)?;
         known.used_in = *run;
         if !self.is_unconfirmed && !*has_all_locks {
             let voted = participants.get(&known.group).and_then(|it| it.voted_version(key));
-            self.is_unconfirmed = voted.is_none_or(|version| !known.copy.is_current(version, *time));
+            self.is_unconfirmed = voted.is_none_or(|version| !known.copy.is_current(version, *time, groups));
         }
         known.copy.item.clone()
     }

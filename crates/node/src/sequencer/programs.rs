@@ -86,7 +86,8 @@ impl Batch {
         if ctx.now.mono > self.started && self.participants.is_empty() && !self.shipping.has_results() {
             self.time = ctx.clock.next(ctx.now.wall_ms);
         }
-        let mut sandbox = Sandbox::empty(self.time, ctx.routing.protocol());
+        let mut sandbox = Sandbox::empty(self.time, ctx.routing.protocol())
+            .holding_expiry(super::copies::holds_expiry(ctx.groups));
         if self.run.number > 1 {
             sandbox.keep_replies();
         }

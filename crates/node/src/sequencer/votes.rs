@@ -124,7 +124,7 @@ impl Batch {
                     continue;
                 };
                 known.copy.resolve(vote);
-                if known.copy.is_current(version, self.time) {
+                if known.copy.is_current(version, self.time, ctx.groups) {
                     continue;
                 }
                 let is_used = known.used_in == self.run.number;
@@ -137,8 +137,8 @@ impl Batch {
                 cache.remove(key);
                 self.copies.keys.remove(key);
                 let local = self.copies.local(group, Timestamp::ZERO, ctx.groups);
-                let is_at_hand =
-                    version.is_none() || local.is_some_and(|it| it.copy(key).is_current(version, self.time));
+                let is_at_hand = version.is_none()
+                    || local.is_some_and(|it| it.copy(key).is_current(version, self.time, ctx.groups));
                 if is_used && !is_at_hand && !(is_large && takes_calls(group, ctx)) {
                     wanted.push((group, key.clone()));
                 }

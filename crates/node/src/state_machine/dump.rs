@@ -1,4 +1,4 @@
-//! DUMP: encodes a value in Redis's serialization format, for the frontend and for scripts.
+//! Encodes a value in Redis's serialization format, for `DUMP` and for RDB files.
 
 use bytes::Bytes;
 use proto::command::Command;
@@ -9,11 +9,14 @@ use proto::ops::{ItemPart, KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
-use rdb::output::{Listpack, Payload};
+use rdb::Dialect;
+use rdb::output::{Listpack, Output, Payload, ValueType};
 use storage::state::{EntryView, Piece, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
+/// The bytes of a long string that are copied at once.
+const PIECE_BYTES: usize = 1024 * 1024;
 
 /// The read of a whole value, or the error for an invalid key.
 pub fn read(database: Database, key: &Bytes) -> Result<Command, Reply> {
@@ -55,91 +58,116 @@ pub fn dumped(reply: Reply) -> Reply {
 
 /// `None` for a string that is too long.
 fn payload(value: &Value) -> Option<Vec<u8>> {
-    let payload = match value {
-        // The payload must fit into a reply, with its type, length and checksum.
-        Value::String(content) => Payload::string(&content.view().up_to(MAX_STRING_REPLY_BYTES - 32)?),
+    // The payload must fit into a reply, with its type, length and checksum.
+    if matches!(value, Value::String(content) if content.view().len() > MAX_STRING_REPLY_BYTES - 32) {
+        return None;
+    }
+    let kind = type_of(value, Dialect::Redis);
+    let mut payload = Payload::new(kind);
+    encode(value, kind, &mut payload);
+    Some(payload.end())
+}
+
+/// The encoding of a value.
+pub fn type_of(value: &Value, dialect: Dialect) -> ValueType {
+    match (value, dialect) {
+        (Value::String(_), _) => ValueType::String,
+        (Value::List(_), _) => ValueType::List,
+        (Value::Set(_), _) => ValueType::Set,
+        (Value::SortedSet(_), _) => ValueType::SortedSet,
+        (Value::Stream(_), _) => ValueType::Stream,
+        (Value::Hash(hash), _) if hash.first_expiry_ms().is_none() => ValueType::Hash,
+        (Value::Hash(_), Dialect::Redis) => ValueType::RedisExpiringHash,
+        (Value::Hash(_), Dialect::Valkey) => ValueType::ValkeyExpiringHash,
+    }
+}
+
+/// Writes a value in the encoding of [`type_of`], piece by piece.
+pub fn encode(value: &Value, kind: ValueType, out: &mut dyn Output) {
+    match value {
+        Value::String(content) => {
+            let (content, len) = (content.view(), content.view().len());
+            out.number(len as u64);
+            (0..len)
+                .step_by(PIECE_BYTES)
+                .for_each(|at| out.raw(&content.slice(at..len.min(at + PIECE_BYTES))));
+        }
         Value::List(list) => {
-            let mut payload = Payload::list(list.len());
-            list.iter().for_each(|element| payload.text(element.as_slice()));
-            payload
+            out.number(list.len() as u64);
+            list.iter().for_each(|element| out.text(element.as_slice()));
         }
         Value::Set(set) => {
-            let mut payload = Payload::set(set.len());
-            set.iter().for_each(|member| payload.text(member.as_slice()));
-            payload
+            out.number(set.len() as u64);
+            set.iter().for_each(|member| out.text(member.as_slice()));
         }
         Value::Hash(hash) => {
-            let first_ms = hash.first_expiry_ms();
-            let mut payload = match first_ms {
-                Some(first_ms) => Payload::expiring_hash(hash.len(), first_ms),
-                None => Payload::hash(hash.len()),
-            };
+            let first_ms = hash.first_expiry_ms().filter(|_| kind == ValueType::RedisExpiringHash);
+            first_ms.iter().for_each(|first_ms| out.raw(&first_ms.to_le_bytes()));
+            out.number(hash.len() as u64);
             for field in hash.iter() {
+                let expiry_ms = || hash.expiry_ms(field.name.as_slice());
                 if let Some(first_ms) = first_ms {
-                    payload.number(
-                        hash.expiry_ms(field.name.as_slice()).map_or(0, |at_ms| at_ms - first_ms + 1),
-                    );
+                    out.number(expiry_ms().map_or(0, |at_ms| at_ms - first_ms + 1));
                 }
-                payload.text(field.name.as_slice());
-                payload.text(field.value.as_slice());
+                out.text(field.name.as_slice());
+                out.text(field.value.as_slice());
+                if kind == ValueType::ValkeyExpiringHash {
+                    out.raw(&expiry_ms().unwrap_or(u64::MAX).to_le_bytes());
+                }
             }
-            payload
         }
         Value::SortedSet(sorted) => {
-            let mut payload = Payload::sorted_set(sorted.len());
+            out.number(sorted.len() as u64);
             for ranked in sorted.iter() {
-                payload.text(ranked.name.as_slice());
-                payload.score(ranked.score.get());
+                out.text(ranked.name.as_slice());
+                out.raw(&ranked.score.get().to_le_bytes());
             }
-            payload
         }
-        Value::Stream(stream) => of_stream(stream),
-    };
-    Some(payload.end())
+        Value::Stream(stream) => encode_stream(stream, out),
+    }
 }
 
 fn id_bytes(id: StreamId) -> Vec<u8> {
     [id.ms.to_be_bytes(), id.number.to_be_bytes()].concat()
 }
 
-fn of_stream(stream: &Stream) -> Payload {
-    let entries: Vec<EntryView<'_>> = stream.iter().collect();
-    let nodes = entries.chunks(NODE_ENTRIES);
-    let mut payload = Payload::stream(nodes.len());
-    for node in nodes {
-        payload.text(&id_bytes(node[0].id));
-        payload.text(&packed(node));
+fn encode_stream(stream: &Stream, out: &mut dyn Output) {
+    let (mut entries, nodes) = (stream.iter(), stream.len().div_ceil(NODE_ENTRIES));
+    out.number(nodes as u64);
+    for _ in 0..nodes {
+        let node: Vec<EntryView<'_>> = entries.by_ref().take(NODE_ENTRIES).collect();
+        out.text(&id_bytes(node[0].id));
+        out.text(&packed(&node));
     }
-    let id = |payload: &mut Payload, id: StreamId| {
-        payload.number(id.ms);
-        payload.number(id.number);
+    let id = |out: &mut dyn Output, id: StreamId| {
+        out.number(id.ms);
+        out.number(id.number);
     };
     let counters = stream.counters();
-    payload.number(entries.len() as u64);
-    id(&mut payload, counters.last);
-    id(&mut payload, entries.first().map_or(StreamId::default(), |entry| entry.id));
-    id(&mut payload, counters.newest_deleted);
-    payload.number(counters.added);
-    payload.number(stream.groups().len() as u64);
+    out.number(stream.len() as u64);
+    id(out, counters.last);
+    id(out, stream.iter().next().map_or(StreamId::default(), |entry| entry.id));
+    id(out, counters.newest_deleted);
+    out.number(counters.added);
+    out.number(stream.groups().len() as u64);
     for group in stream.groups() {
-        payload.text(group.name().as_slice());
-        id(&mut payload, group.last);
-        payload.number(group.read.unwrap_or(u64::MAX));
-        payload.number(group.pending().len() as u64);
+        out.text(group.name().as_slice());
+        id(out, group.last);
+        out.number(group.read.unwrap_or(u64::MAX));
+        out.number(group.pending().len() as u64);
         for given in group.pending().iter() {
-            payload.raw(&id_bytes(given.id));
-            payload.raw(&given.at_ms.to_le_bytes());
-            payload.number(given.times);
+            out.raw(&id_bytes(given.id));
+            out.raw(&given.at_ms.to_le_bytes());
+            out.number(given.times);
         }
-        payload.number(group.consumers().len() as u64);
+        out.number(group.consumers().len() as u64);
         for (name, consumer) in group.consumers() {
-            payload.text(name.as_slice());
-            payload.raw(&consumer.seen_ms.to_le_bytes());
-            payload.number(consumer.pending_ids().len() as u64);
-            consumer.pending_ids().iter().for_each(|id| payload.raw(&id_bytes(*id)));
+            out.text(name.as_slice());
+            out.raw(&consumer.seen_ms.to_le_bytes());
+            out.number(consumer.pending_ids().len() as u64);
+            consumer.pending_ids().iter().for_each(|id| out.raw(&id_bytes(*id)));
         }
     }
-    payload
 }
 
 /// A listpack of stream entries. Entries with the same field names as the first store only values.

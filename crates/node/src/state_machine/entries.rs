@@ -145,6 +145,7 @@ impl StateMachine {
                         | LogEntry::Rebuilt { .. }
                         | LogEntry::Admitted { .. }
                         | LogEntry::Stepped { .. }
+                        | LogEntry::Migration { .. }
                         | LogEntry::RecordChanges { .. }
                         | LogEntry::RecordScopes { .. }
                         | LogEntry::Expire { .. },

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::LogEntry;
+use proto::migration::Stage;
 use storage::state::Expired;
 
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
@@ -17,8 +18,29 @@ use storage::state::Expired;
 const REMOVED_PER_ENTRY: usize = 2;
 
 impl ShardMachine {
+    /// The stage of migration that its log has reached.
+    pub fn migration(&self) -> Stage {
+        self.migration
+    }
+
     /// Advances the time to an entry's timestamp. From then on every expired key is absent.
+    #[inline]
     pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
+        match entry {
+            // A part must be applied under the rule of its trial run, so the leader tries again.
+            Some(&LogEntry::Migration { stage, .. })
+                if stage > self.migration && self.quota.is_some() && self.batches.prepared().is_none() =>
+            {
+                self.migration = stage;
+                self.state.hold_expiry(false);
+                self.expire_due(at, entry);
+                self.state.hold_expiry(stage.is_migrating());
+            }
+            _ => self.expire_due(at, entry),
+        }
+    }
+
+    fn expire_due(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         let before_ms = self.state.last().wall_ms();
         self.batches.before_expiry(&self.state, at);
         if self.images.is_some() {
@@ -71,8 +93,9 @@ impl ShardMachine {
         expired.extend(self.state.sweep(match entry {
             Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_PER_ENTRY.max(*most as usize),
             Some(LogEntry::Expire { most, .. }) => *most as usize,
-            // After a forward clock step, very many keys can expire together.
-            Some(LogEntry::Stepped { .. }) => REMOVED_PER_ENTRY,
+            Some(LogEntry::Migration { stage, .. }) if stage.is_migrating() => usize::MAX,
+            // After a forward clock step or a hold, very many keys can expire together.
+            Some(LogEntry::Stepped { .. } | LogEntry::Migration { .. }) => REMOVED_PER_ENTRY,
             _ if are_left => REMOVED_PER_ENTRY,
             _ => usize::MAX,
         }));
@@ -94,5 +117,35 @@ impl ShardMachine {
             expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
         }
         arbitration::note_expired(&mut self.arbitration, expired);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quotas::first_quota;
+    use crate::state_machine::StateMachine;
+    use proto::slots::slot_of;
+
+    #[test]
+    fn a_hold_survives_a_snapshot_and_an_old_entry_but_not_a_restore() {
+        let (new, proposed) = (|| StateMachine::shard(slot_of(b"k"), 1), Timestamp::from_wall_ms(1_000));
+        let has_key = |machine: &StateMachine| machine.as_shard().unwrap().state.get(b"k").is_some();
+        let enter = |machine: &mut StateMachine, stage| {
+            machine.apply_decoded(Some(&mut LogEntry::Migration { proposed, stage: Stage(stage) }))
+        };
+        let (mut held, mut replica, mut restored) = (new(), new(), new());
+        held.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 0 }));
+        enter(&mut held, 5);
+        let StateMachine::Shard(shard) = &mut held else { unreachable!() };
+        shard.state.put_string(b"k", b"v", proposed, Some(7));
+        let frozen = held.freeze();
+        assert!(replica.restore(frozen.slots.into_iter().collect(), &frozen.tables));
+        assert_eq!(replica.digest(), held.digest());
+        enter(&mut replica, 4);
+        restored.take_over(&replica);
+        assert!(has_key(&replica) && !has_key(&restored));
+        enter(&mut replica, 6);
+        assert!(!has_key(&replica));
     }
 }

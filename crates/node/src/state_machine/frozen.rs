@@ -19,6 +19,7 @@ use bytes::Bytes;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::migration::Stage;
 use proto::slots::slot_of;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -32,8 +33,9 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
-/// values, what the shard has gained with its quota, and its filters. Trailing parts that a shard
-/// does not use are omitted, so tables of earlier versions end before them.
+/// values, what the shard has gained with its quota, its filters, and its stage of migration.
+/// Trailing parts that a shard does not use are omitted, so tables of earlier versions end before
+/// them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -47,7 +49,7 @@ impl ShardTables {
     fn restore_later_parts(
         &mut self,
         bytes: &[u8],
-    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>)> {
+    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage)> {
         type Stored =
             (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
         if bytes.is_empty() {
@@ -58,11 +60,12 @@ impl ShardTables {
         else {
             return None;
         };
-        let (accounts, _) = optional::<Vec<Account>>(rest)?;
+        let (accounts, rest) = optional::<Vec<Account>>(rest)?;
+        let (migration, _) = optional::<Stage>(rest)?;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && filters.restore())
-        .then_some((quota, filters, accounts))
+        .then_some((quota, filters, accounts, migration))
     }
 }
 
@@ -176,6 +179,11 @@ impl StateMachine {
                         let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
                         let tables = (tables, locks, history, staged, later, filters);
                         match history {
+                            _ if shard.migration != Stage::default() => encode(&(
+                                tables,
+                                history.map(ChangeHistory::accounts).unwrap_or_default(),
+                                shard.migration,
+                            )),
                             Some(history) => encode(&(tables, history.accounts())),
                             None => encode(&tables),
                         }
@@ -232,7 +240,7 @@ impl StateMachine {
                     return false;
                 };
                 let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
-                let Some((quota, filters, accounts)) = decoded.restore_later_parts(rest) else {
+                let Some((quota, filters, accounts, migration)) = decoded.restore_later_parts(rest) else {
                     return false;
                 };
                 let history = match history.map(|history| history.restore(quota.map(|_| accounts))) {
@@ -252,6 +260,7 @@ impl StateMachine {
                 }
                 let StateMachine::Shard(shard) = self else { return impossible() };
                 let mut state = ShardState::new(shard.first, shard.count);
+                state.hold_expiry(migration.is_migrating());
                 if quota.is_some() {
                     state.record_births();
                     state.use_later_kinds();
@@ -264,7 +273,7 @@ impl StateMachine {
                 shard.state.lazy_free().absorb(&mut old.into_lazy_free());
                 shard.dedup = decoded.dedup;
                 shard.rebuilds = decoded.rebuilds;
-                shard.origins = origins;
+                (shard.origins, shard.migration) = (origins, migration);
                 (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
                 shard.followed.since = None;
                 shard.two_phase = two_phase;

@@ -114,6 +114,7 @@ impl StateMachine {
             | LogEntry::Expire { .. }
             | LogEntry::Admitted { .. }
             | LogEntry::Left { .. }
+            | LogEntry::Migration { .. }
             | LogEntry::Decided { .. }
             | LogEntry::Finished { .. }
             | LogEntry::BatchCommit { .. }

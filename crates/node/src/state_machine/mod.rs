@@ -69,6 +69,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
 use proto::key_events::KeyEvents;
 use proto::log_entry::ChannelPosition;
+use proto::migration::Stage;
 use proto::outcome::Outcome;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Operation, Origin};
@@ -170,6 +171,8 @@ pub struct ShardMachine {
     pub origins: Origins,
     /// The memory for its bookkeeping, once its log has set one.
     quota: Option<AppliedQuota>,
+    /// Its expiry is held while this is a migration.
+    migration: Stage,
     /// The origins' promises, and the hashes of what it has forgotten since.
     pub(crate) filters: OriginFilters,
     /// Cross-shard transactions without a sequencer.
@@ -229,6 +232,7 @@ impl StateMachine {
             rebuilds: Rebuilds::default(),
             origins: Origins::default(),
             quota: None,
+            migration: Stage::default(),
             filters: OriginFilters::default(),
             written_at: Timestamp::ZERO,
             conflict_records: Vec::new(),

@@ -95,7 +95,8 @@ impl ShardMachine {
     /// The version that a key had at this time, if it has changed since.
     pub(crate) fn earlier_version(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
         let item = self.images()?.at(key, time)?.item.as_ref();
-        let item = item.filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms()));
+        let item =
+            item.filter(|item| item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(time)));
         Some(item.map_or_else(|| self.deletion_at(key, time), |item| item.version))
     }
 
@@ -107,6 +108,7 @@ impl ShardMachine {
             state.record_births();
             state.use_later_kinds();
         }
+        state.hold_expiry(self.state.holds_expiry());
         let mut is_locked = false;
         for key in keys {
             let image = self.images().and_then(|images| images.at(key, time));
@@ -135,7 +137,7 @@ impl ShardMachine {
             state.discard(&image.key);
             let Some(item) = item_of(image, time) else { continue };
             match item.expires_at_ms() {
-                Some(ms) if ms <= time.wall_ms() => {}
+                Some(ms) if ms <= self.state.expired_by_ms(time) => {}
                 // The copy's own time is later.
                 Some(ms) if ms <= self.state.last().wall_ms() => {
                     state.put_with_past(&image.key, with_expiry(item, None));

@@ -79,6 +79,10 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("quartet", "quartet", "Injects a fault, if fault injection is enabled.")
     .syntax("[action...]"),
+    Row::new("quartet|feed", -4, &["noscript"], Family::Server(ServerCommand::QuartetFeed))
+        .docs("quartet", "quartet", "Keeps the records and the lag of `quartet migrate`.")
+        .syntax("operation record [argument...]")
+        .acl(&["@dangerous"]),
     Row::new("quartet|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
         .docs("quartet", "quartet", "Lists the subcommands.")
         .acl(&[]),
@@ -93,6 +97,14 @@ pub(super) const ROWS: &[Row] = &[
         "DRAIN node [UNSAFE] [DRYRUN] | KEEP node | REMOVE node [FORCE] [UNSAFE] [DRYRUN] | ZONE \
              node name",
     ),
+    Row::new(
+        "quartet|migration",
+        -3,
+        &["admin", "noscript"],
+        Family::Server(ServerCommand::QuartetMigration),
+    )
+    .docs("quartet", "quartet", "Begins, joins or ends a migration, for `quartet migrate`.")
+    .syntax("ATTACH | STAGE number"),
     Row::new("quartet|plan", -2, &["admin", "loading", "stale"], Family::Server(ServerCommand::QuartetPlan))
         .docs("quartet", "quartet", "Returns the planned replica moves as JSON, or pauses or resumes them.")
         .syntax("[PAUSE | RESUME]"),

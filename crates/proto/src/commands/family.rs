@@ -155,6 +155,14 @@ pub enum ServerCommand {
     Monitor,
     /// `QUARTET BACKUP`.
     QuartetBackup,
+    /// `QUARTET FEED`.
+    QuartetFeed,
+    /// `QUARTET MIGRATION`.
+    QuartetMigration,
+    /// `REPLCONF`.
+    ReplConf,
+    /// `SYNC`.
+    Sync,
     /// `QUARTET DOCTOR`.
     QuartetDoctor,
     /// `QUARTET FAULT`.

@@ -192,6 +192,14 @@ pub(super) const ROWS: &[Row] = &[
         Family::Server(ServerCommand::Monitor),
     )
     .docs("server", "1.0.0", "Streams every command that this node receives."),
+    Row::new(
+        "replconf",
+        -1,
+        &["admin", "noscript", "loading", "stale", "allow_busy"],
+        Family::Server(ServerCommand::ReplConf),
+    )
+    .docs("server", "3.0.0", "Sets the options of SYNC.")
+    .syntax("[(option value)...]"),
     Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server(ServerCommand::Role))
         .docs("server", "2.8.12", "Returns `master`: every node accepts writes.")
         .acl(&["@admin", "@dangerous"]),
@@ -215,6 +223,13 @@ pub(super) const ROWS: &[Row] = &[
         .docs("server", "2.2.12", "Counts the entries of this node's slow log."),
     Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogReset))
         .docs("server", "2.2.12", "Clears this node's slow log."),
+    Row::new(
+        "sync",
+        1,
+        &["admin", "noscript", "no_async_loading", "no_multi"],
+        Family::Server(ServerCommand::Sync),
+    )
+    .docs("server", "1.0.0", "Returns the cluster's data as an RDB file, after REPLCONF rdb-only 1."),
     Row::new("time", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::Time))
         .docs("server", "2.6.0", "Returns this node's wall-clock time.")
         .acl(&[]),

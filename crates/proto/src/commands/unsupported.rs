@@ -46,7 +46,7 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     ("migrate restore-asking", "use DUMP and RESTORE, or `quartet export` and `quartet import`"),
     ("module|load module|loadex module|unload", "use FUNCTION LOAD for server-side code"),
-    ("psync replconf sync", "use `quartet backup` or `quartet export`"),
+    ("psync", "use `redis-cli --rdb` or `quartet export --rdb`"),
     ("script|debug", "use redis.log in the script"),
     ("shutdown", "send SIGTERM to the node"),
     ("swapdb", "a swap would move all keys between shards; use MOVE or RENAME in a transaction"),

@@ -54,6 +54,15 @@ impl Connection {
         Ok(replies.into_iter().next().expect("one reply per command"))
     }
 
+    /// Sends several commands at once, and returns their replies in order.
+    ///
+    /// # Errors
+    /// As for [`Connection::call`].
+    pub fn pipeline(&mut self, commands: &[Vec<Bytes>], limit: Duration) -> Result<Vec<Reply>, Error> {
+        self.exchange(commands, Instant::now() + limit)
+            .map_err(|(_, what)| Error::new(ErrorKind::Unknown, what))
+    }
+
     pub(crate) fn open_until(
         address: &str,
         connector: &Connector,

@@ -34,6 +34,7 @@ const FANNED_OUT: &[&str] = &[
     "hotkeys|reset",
     "hotkeys|start",
     "hotkeys|stop",
+    "quartet|feed",
 ];
 
 /// The sender of a relayed command.

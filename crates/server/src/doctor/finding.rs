@@ -132,6 +132,7 @@ kinds! {
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
     CausalUnprotected "causal_unprotected" Info,
+    Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
 }
 

@@ -15,6 +15,7 @@
 mod capacity;
 mod finding;
 mod groups;
+mod migration;
 mod nodes;
 mod regions;
 mod request_ids;
@@ -42,7 +43,11 @@ impl Survey {
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
-        let notes = stable_reads::check(self).into_iter().chain(regions::spread_leaders(self)).collect();
+        let notes = stable_reads::check(self)
+            .into_iter()
+            .chain(regions::spread_leaders(self))
+            .chain(migration::check(self))
+            .collect();
         Report { node: self.first().node, findings, notes }
     }
 }

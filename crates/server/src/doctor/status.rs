@@ -53,6 +53,8 @@ pub(super) struct Status {
     pub conflict_file: ConflictFile,
     #[serde(default)]
     pub stable_reads: StableReads,
+    #[serde(default)]
+    pub process: Process,
     pub memory_limit_bytes: Option<u64>,
     #[serde(default)]
     pub can_evict: bool,
@@ -232,4 +234,10 @@ impl Shard {
     pub(super) fn is_placed_on(&self, node: u64) -> bool {
         self.replicas.contains(&node) || self.next.as_ref().is_some_and(|next| next.contains(&node))
     }
+}
+
+/// The node's process.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct Process {
+    pub migration_lag_ms: Option<u64>,
 }

@@ -3,6 +3,7 @@
 //! Every port is bound here, before the node stores an identity or bootstraps a cluster. So a port
 //! that is in use fails the start without side effects.
 
+use crate::backup::rdb_jobs::RdbJobs;
 use crate::config::Config;
 use crate::conflicts::ConflictQueue;
 use crate::disk::DataDirDisk;
@@ -70,6 +71,7 @@ pub(crate) struct Runtime {
     pub security: Arc<Security>,
     /// The state of SENTINEL.
     pub sentinel: Arc<Sentinel>,
+    pub rdb_jobs: Arc<RdbJobs>,
     /// The TLS handshakes of Redis clients, until the first frontend takes them over.
     pub negotiator: Negotiator,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
@@ -134,6 +136,7 @@ impl Runtime {
             let faults = Faults::new(config.allow_faults);
             let links = Links::new(peers, link_security, poll.registry(), LINKS, &waker, &metrics, faults)?;
             let (handoff, calls) = channel(waker.clone(), metrics.clone(), security.clone());
+            let rdb_jobs = RdbJobs::new(config.data.clone(), handoff.clone().into_relay(), metrics.clone());
             let watchdog = Watchdog::start(links.busy_notices())?;
             let conflicts = ConflictQueue::new(&config.data, metrics.clone());
             let http_settings = HttpSettings {
@@ -154,6 +157,7 @@ impl Runtime {
             )?;
             Ok(Runtime {
                 sentinel: Arc::new(Sentinel::new(config)),
+                rdb_jobs,
                 poll,
                 events: Events::with_capacity(EVENTS_PER_POLL),
                 poller: Poller::default(),

@@ -266,6 +266,7 @@ fn with_frontends(
     let common = Common {
         security: runtime.security.clone(),
         sentinel: runtime.sentinel.clone(),
+        rdb_jobs: runtime.rdb_jobs.clone(),
         metrics: runtime.metrics.clone(),
         slow_log,
         buffers,

@@ -6,12 +6,14 @@
 //! * `large_values`: the bytes of a request do not depend on the size of a remote value.
 //! * `outage`: several nodes fail together, and requests for the remaining shards continue.
 //! * `full_memory`: at the memory limit, a script can still move data between shards.
+//! * `migration`: nothing expires while the cluster is the target of one.
 //! * `callers`: the clients of the drills. `layout`: finds shards, and keys in them.
 
 pub(crate) mod callers;
 mod full_memory;
 mod large_values;
 mod layout;
+mod migration;
 mod outage;
 
 use crate::disasters::Disaster;
@@ -35,6 +37,8 @@ pub struct DrillCounts {
     pub lost_shards: u64,
     /// Drills at the memory limit.
     pub full_memory: u64,
+    /// Holds on expiry.
+    pub migrations: u64,
 }
 
 impl DrillCounts {
@@ -44,6 +48,7 @@ impl DrillCounts {
         self.outages += other.outages;
         self.lost_shards += other.lost_shards;
         self.full_memory += other.full_memory;
+        self.migrations += other.migrations;
     }
 }
 
@@ -57,7 +62,7 @@ pub(crate) fn run(world: &mut World) {
     }
     let drills: &[Drill] = match world.params.memory_limit_bytes {
         Some(_) => &[full_memory::run],
-        None => &[large_values::run, outage::run],
+        None => &[large_values::run, outage::run, migration::run],
     };
     let mut random = Random::new(world.params.seed).fork("drills", world.params.limits.variant);
     drills.iter().for_each(|drill| run_one(world, *drill, &mut random));

@@ -172,10 +172,10 @@ impl fmt::Display for Summary {
             self.batches.iter().filter(|batches| **batches > 0).count(),
             self.contended
         )?;
-        let DrillCounts { large_values, outages, lost_shards, full_memory } = self.drills;
+        let DrillCounts { large_values, outages, lost_shards, full_memory, migrations } = self.drills;
         writeln!(
             f,
-            "  drills: {large_values} with a large value, {outages} outages of {lost_shards} shards, {full_memory} at the memory limit"
+            "  drills: {large_values} with a large value, {outages} outages of {lost_shards} shards, {migrations} with a migration, {full_memory} at the memory limit"
         )?;
         writeln!(
             f,

@@ -106,6 +106,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
             Some(format!("node {} starts a new replica", replica.node()))
         }
         LogEntry::Stepped { by_ms, .. } => Some(format!("time is set forward by {} s", by_ms / 1_000)),
+        LogEntry::Migration { stage, .. } => Some(format!("migration stage {}", stage.0)),
         LogEntry::Left { origin, .. } => Some(format!("{} leaves the list", self::origin(*origin))),
         LogEntry::Closed { origin, .. } => Some(format!("{} is closed", self::origin(*origin))),
         LogEntry::Write { action: EntryAction::Apply(write), .. } => Some(self::write(write)),

@@ -26,7 +26,7 @@ mod writer;
 pub use base::Base;
 pub use partial::Partial;
 pub use pieces::{AssembleError, SlotAssembler, SlotPiece, SlotPieces};
-pub use reader::{Snapshot, check_blocks, read};
+pub use reader::{Snapshot, check_blocks, read, visit_slots};
 pub use writer::SnapshotWriter;
 
 use crate::disk::{Disk, DiskError, DiskOp};

@@ -31,10 +31,11 @@ type Slots = BTreeMap<Slot, (u64, SlotState)>;
 /// [`SnapshotError`].
 pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snapshot, SnapshotError> {
     let (mut blocks, base) = open(disk, group, index)?;
-    let (mut slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new())?;
+    let (mut slots, tables, footer) =
+        read_content(disk, &mut blocks, index, &Slots::new(), &mut |state| state)?;
     if let Some(base) = base {
         let mut blocks = open_full(disk, group, base)?;
-        let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots)?;
+        let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots, &mut |state| state)?;
         slots.extend(
             unchanged.into_iter().map(|(slot, (_, state))| (slot, (FILE_HEADER_BYTES as u64, state))),
         );
@@ -59,6 +60,7 @@ fn read_content(
     blocks: &mut Blocks,
     index: LogIndex,
     replaced: &Slots,
+    keep: &mut dyn FnMut(SlotState) -> SlotState,
 ) -> Result<(Slots, Bytes, Footer), SnapshotError> {
     let mut slots = Slots::new();
     let mut builder: Option<(Slot, u64, SlotBuilder)> = None;
@@ -84,7 +86,7 @@ fn read_content(
                     None => return Err(damage("the pieces of a slot are malformed")),
                     Some(None) => builder = Some((slot, begun, current)),
                     Some(Some(state)) => {
-                        if slots.insert(slot, (begun, state)).is_some() {
+                        if slots.insert(slot, (begun, keep(state))).is_some() {
                             return Err(damage("it contains a slot twice"));
                         }
                     }
@@ -108,6 +110,24 @@ fn read_content(
         return Err(blocks.damage(blocks.offset, "its footer does not match its content"));
     }
     Ok((slots, tables.freeze(), footer))
+}
+
+/// Passes each slot of a full snapshot to `visit`, and keeps only that one in memory.
+///
+/// # Errors
+/// The file is missing or damaged. Some slots may have been visited.
+pub fn visit_slots(
+    disk: &mut dyn Disk,
+    group: GroupId,
+    index: LogIndex,
+    visit: &mut dyn FnMut(&SlotState),
+) -> Result<(), SnapshotError> {
+    let mut blocks = open_full(disk, group, index)?;
+    let keep = &mut |state| {
+        visit(&state);
+        SlotState::default()
+    };
+    read_content(disk, &mut blocks, index, &Slots::new(), keep).map(drop)
 }
 
 /// Checks that a file is the full snapshot of this group and index, and that every block has

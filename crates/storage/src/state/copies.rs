@@ -16,6 +16,7 @@ impl ShardState {
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
         (excerpt.shared_names, excerpt.uses_later_kinds) = (SharedNames::off(), self.uses_later_kinds);
         (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
+        excerpt.holds_expiry = self.holds_expiry;
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
             if let Some(item) = self.get(key) {
@@ -61,13 +62,13 @@ impl ShardState {
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
         let mut copy = self.overlay();
-        for (due_ms, slot, position) in self.expiry.due_by(at.wall_ms()) {
+        for (due_ms, slot, position) in self.expiry.due_by(self.expired_by_ms(at)) {
             let due = keys_at(self.slot(Slot(slot)), position)
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
             due.for_each(|(key, _)| drop(copy.take_out(key, at)));
         }
         let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
-        copy.remove_fields(&self.field_expiries.due_by(at, limit), at, limit);
+        copy.remove_fields(&self.field_expiries.due_by(self.expired_by_ms(at), limit), at, limit);
         copy
     }
 }

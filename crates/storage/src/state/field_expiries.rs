@@ -28,8 +28,8 @@ impl FieldExpiries {
     }
 
     /// Returns up to `limit` keys with a field that expires by this time.
-    pub(super) fn due_by(&self, at: Timestamp, limit: usize) -> Vec<Blob> {
-        let due = self.0.iter().take_while(|(at_ms, _)| *at_ms <= at.wall_ms());
+    pub(super) fn due_by(&self, ms: u64, limit: usize) -> Vec<Blob> {
+        let due = self.0.iter().take_while(|(at_ms, _)| *at_ms <= ms);
         due.take(limit).map(|(_, key)| key.clone()).collect()
     }
 }
@@ -37,23 +37,26 @@ impl FieldExpiries {
 impl ShardState {
     /// The earliest expiry of an existing field. It may be in the past.
     pub fn next_field_expiry_ms(&self) -> Option<u64> {
-        self.field_expiries.0.first().map(|(at_ms, _)| *at_ms)
+        self.field_expiries.0.first().filter(|_| !self.holds_expiry).map(|(at_ms, _)| *at_ms)
     }
 
     /// Removes up to `limit` expired fields. Returns the affected hashes, each with its previous
     /// version.
     pub fn sweep_fields(&mut self, limit: usize) -> Vec<Expired> {
-        self.remove_fields(&self.field_expiries.due_by(self.last, limit), self.last, limit)
+        self.remove_fields(&self.keys_with_due_fields(limit), self.last, limit)
     }
 
     /// The keys that [`ShardState::sweep_fields`] would examine.
     pub fn keys_with_due_fields(&self, limit: usize) -> Vec<Blob> {
-        self.field_expiries.due_by(self.last, limit)
+        self.field_expiries.due_by(self.expired_by_ms(self.last), limit)
     }
 
     /// Removes the expired fields of one key.
     pub fn sweep_fields_of(&mut self, key: &[u8]) {
-        if self.get(key).and_then(ItemRef::field_expiry_ms).is_some_and(|at_ms| at_ms <= self.last.wall_ms())
+        if self
+            .get(key)
+            .and_then(ItemRef::field_expiry_ms)
+            .is_some_and(|at_ms| at_ms <= self.expired_by_ms(self.last))
         {
             self.remove_fields(&[Blob::from(key)], self.last, usize::MAX);
         }

@@ -16,7 +16,7 @@ impl ShardState {
         let (mut counts, mut sizes) = (super::ItemCounts::new(self.slots.len()), Sizes::default());
         let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
         let mut held = Vec::new();
-        expiry.pass(self.last.wall_ms());
+        expiry.pass(self.expired_by_ms(self.last));
         for (slot, content) in self.slots().zip(&self.slots) {
             counts.add(self.index(slot), content.len());
             sizes += content.sizes();

@@ -185,6 +185,8 @@ pub struct ShardState {
     records_births: bool,
     /// See [`ShardState::use_later_kinds`].
     uses_later_kinds: bool,
+    /// See [`ShardState::hold_expiry`].
+    holds_expiry: bool,
 }
 
 impl ShardState {
@@ -204,6 +206,7 @@ impl ShardState {
             is_sparse: false,
             records_births: false,
             uses_later_kinds: false,
+            holds_expiry: false,
         }
     }
 
@@ -334,7 +337,7 @@ impl ShardState {
     }
 
     fn is_overdue(&self, item: ItemRef<'_>) -> bool {
-        item.has_expired_by(self.last.wall_ms())
+        item.has_expired_by(self.expired_by_ms(self.last))
     }
 
     /// The weight of a key and its item; `None` if the key is absent. Transactions store this
@@ -427,12 +430,12 @@ impl ShardState {
 
     fn store(&mut self, key: &[u8], mut item: ItemRef<'_>, kept: Kept) {
         self.settle(key);
-        let slot = slot_of(key);
+        let (slot, expired_by_ms) = (slot_of(key), self.expired_by_ms(self.last));
         let index = self.index(slot);
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
         let old = content.replace(key, &mut item, |old, new| {
-            let kept = if old.has_expired_by(self.last.wall_ms()) { Kept::Nothing } else { kept };
+            let kept = if old.has_expired_by(expired_by_ms) { Kept::Nothing } else { kept };
             if kept != Kept::Nothing && self.records_births {
                 new.past = old.past.after_write();
             }
@@ -464,14 +467,14 @@ impl ShardState {
         at: Timestamp,
         change: impl FnOnce(&mut Value) -> (R, E),
     ) -> Option<R> {
-        let index = self.index(slot_of(key));
+        let (index, expired_by_ms) = (self.index(slot_of(key)), self.expired_by_ms(self.last));
         // A shared slot is copied only if it has the key.
         if Arc::strong_count(&self.slots[index]) > 1 {
             self.get(key)?;
         }
         let content = Arc::make_mut(&mut self.slots[index]);
         let before = content.sizes();
-        let (result, emptied) = content.edit_at(key, self.last.wall_ms(), |item| {
+        let (result, emptied) = content.edit_at(key, expired_by_ms, |item| {
             let (before_ms, modified_at) = (item.view().field_expiry_ms(), item.view().modified_at());
             let held = held_by(item.view().value);
             let (result, edited) = change(&mut item.value);

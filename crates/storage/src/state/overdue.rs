@@ -14,14 +14,38 @@ impl ShardState {
     pub fn advance(&mut self, to: Timestamp) {
         assert!(to >= self.last, "entries are applied in the order of their timestamps");
         self.last = to;
-        self.expiry.pass(to.wall_ms());
+        self.expiry.pass(self.expired_by_ms(to));
+    }
+
+    /// The latest expiry that has taken effect at this time. Every decision about expiry uses it.
+    #[inline]
+    pub fn expired_by_ms(&self, at: Timestamp) -> u64 {
+        if self.holds_expiry { 0 } else { at.wall_ms() }
+    }
+
+    /// During a hold, no key or field expires, and an expiry in the past is stored like any other.
+    /// A release must be followed by [`ShardState::advance`].
+    ///
+    /// # Panics
+    /// If a hold begins with overdue items, whose keys would return.
+    pub fn hold_expiry(&mut self, is_held: bool) {
+        self.holds_expiry = is_held;
+        if is_held {
+            assert!(self.overdue_len() == 0, "expired keys would return");
+            self.expiry.pass(0);
+        }
+    }
+
+    /// Whether expiry is held.
+    pub fn holds_expiry(&self) -> bool {
+        self.holds_expiry
     }
 
     /// The slots in which keys would expire if the time advanced to this, each with the time of
     /// such an expiry.
     pub fn expiring_by(&self, to: Timestamp) -> Vec<(Slot, Timestamp)> {
         let mut all = Vec::new();
-        for (ms, slot, _) in self.expiry.coming_by(to.wall_ms()) {
+        for (ms, slot, _) in self.expiry.coming_by(self.expired_by_ms(to)) {
             let expiry = (Slot(slot), Timestamp::from_wall_ms(ms));
             all.extend(Some(expiry).filter(|expiry| all.last() != Some(expiry)));
         }
@@ -74,9 +98,15 @@ impl ShardState {
         Some(expired)
     }
 
-    /// The earliest expiry of an existing key or field, in milliseconds since the Unix epoch.
+    /// The earliest expiry of an existing key or field, in milliseconds since the Unix epoch. There
+    /// is none during a hold.
     pub fn next_expiry_ms(&self) -> Option<u64> {
-        self.expiry.next_ms().into_iter().chain(self.next_field_expiry_ms()).min()
+        self.expiry
+            .next_ms()
+            .filter(|_| !self.holds_expiry)
+            .into_iter()
+            .chain(self.next_field_expiry_ms())
+            .min()
     }
 
     /// How many keys have an expiry, and the sum of these expiries in milliseconds since the Unix

@@ -3,6 +3,7 @@
 
 use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
 use crate::terminal::columns::columns;
+use crate::terminal::values::size;
 use proto::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.
@@ -68,6 +69,12 @@ fn node_summary(view: &View) -> Vec<Line> {
     let (severity, ready) =
         if view.ready { (Severity::Plain, "serving") } else { (Severity::Error, "not serving") };
     lines.push((severity, format!("source   node {} (version {}), {ready}", view.node, view.version)));
+    lines.extend(view.process.migration_lag_ms.map(|ms| {
+        (
+            Severity::Warning,
+            format!("writes   rejected during a migration, whose lag is at most {:.1} s", ms as f64 / 1e3),
+        )
+    }));
     let limit =
         view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
     let (data, log) = (size(view.data_bytes), size(view.log.disk_bytes));
@@ -274,20 +281,6 @@ fn span(ms: u64) -> String {
         1_000..120_000 => format!("{} s", ms / 1_000),
         _ => format!("{} min", ms / 60_000),
     }
-}
-
-fn size(bytes: u64) -> String {
-    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
-    let mut shown = bytes as f64;
-    let mut unit = "B";
-    for next in UNITS {
-        if shown < 1024.0 {
-            break;
-        }
-        shown /= 1024.0;
-        unit = next;
-    }
-    if unit == "B" { format!("{bytes} B") } else { format!("{shown:.1} {unit}") }
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@
 
 mod combine;
 pub(super) mod manifest;
-mod numbers;
+pub(crate) mod numbers;
 mod replay;
 mod rewrite;
-mod streams;
+pub(crate) mod streams;
 #[cfg(test)]
 mod tests;
 mod values;

@@ -6,7 +6,7 @@ use quartet_client::Bytes;
 
 /// The command with its stream IDs and score bounds in the form that a node accepts. XADD and XTRIM
 /// are left to `streams`, which finds their IDs among the options.
-pub(super) fn plain(mut command: Vec<Bytes>) -> Vec<Bytes> {
+pub(crate) fn plain(mut command: Vec<Bytes>) -> Vec<Bytes> {
     let has = |at: usize, name: &str| command.get(at).is_some_and(|word| is(word, name));
     let (first, count, rewrite): (usize, usize, fn(&Bytes) -> Bytes) =
         match &command[0].to_ascii_lowercase()[..] {

@@ -14,18 +14,18 @@ use quartet_client::Bytes;
 use storage::state::{Collection, Group, ShardState, Stream};
 
 /// A logged XADD or XTRIM.
-pub(super) struct Trimming {
+pub(crate) struct Trimming {
     /// The command without the options that a node rejects.
-    pub(super) command: Vec<Bytes>,
+    pub(crate) command: Vec<Bytes>,
     /// What the consumer groups mean for the trim.
-    pub(super) references: References,
+    pub(crate) references: References,
     /// Whether it is from an idempotent producer.
-    pub(super) has_producer: bool,
+    pub(crate) has_producer: bool,
 }
 
 impl Trimming {
     /// Splits the options of a command. `command` has at least a name and a key.
-    pub(super) fn of(command: &[Bytes]) -> Trimming {
+    pub(crate) fn of(command: &[Bytes]) -> Trimming {
         let (head, mut rest) = command.split_at(2);
         let mut logged =
             Trimming { command: head.to_vec(), references: References::Keep, has_producer: false };

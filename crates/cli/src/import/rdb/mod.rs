@@ -73,7 +73,7 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, sink: &mut Sink<'_
 }
 
 /// Reads a `DUMP` payload, and emits it as the value of this key.
-pub(super) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
+pub(crate) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
     let input = Input::new(value);
@@ -132,9 +132,10 @@ impl<R: BufRead> Reader<'_, '_, R> {
                     let module = foreign::module_type(self.input.number()?);
                     self.numbers(2)?;
                     foreign::skip_module(&mut self.input)?;
-                    self.unsupported(format!(
+                    let issue = Issue::unsupported(format!(
                         "skipped data of module {module}: Quartet does not support modules"
-                    ))?;
+                    ));
+                    (self.sink)(ImportItem::Issue(Issue { name: Some(module.into()), ..issue }))?;
                 }
                 0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
                     Text::Whole(source) => (self.sink)(ImportItem::Library(source))?,

@@ -195,6 +195,7 @@ impl Core {
             leader_regions: LeaderRegions::default(),
             routing: Routing::new(&metadata.1),
             key_events: key_events(&metadata.1),
+            migration: metadata.1.migration(),
             metadata: metadata.1,
             metadata_index: metadata.0,
             snapshots,

@@ -95,7 +95,8 @@ impl Core {
             self.routing.update(&state);
             self.coordinator.leader_changed();
             self.key_events = key_events(&state);
-            self.metadata = state;
+            (self.migration, self.metadata) = (state.migration(), state);
+            self.propose_migration();
             self.configure_eviction();
             self.stable.configure(&self.metadata, self.config.expects_causal);
             self.coordinator.await_protocol(self.awaits_protocol(), self.now.mono, &self.routing);
@@ -108,8 +109,10 @@ impl Core {
 
     /// Applies the metadata's memory limit and eviction policy.
     pub(in crate::core) fn configure_eviction(&mut self) {
-        let (settings, own_limit) =
+        let (mut settings, own_limit) =
             (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
+        // The source of a migration decides which keys exist.
+        settings.policy.take_if(|_| self.migration.is_migrating());
         let old_limit = self.memory.limit_bytes();
         self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
         if self.memory.limit_bytes() != old_limit && self.has_oversized_history() {

@@ -75,10 +75,18 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             return Reply::error(NOT_ALLOWED);
         };
         if matches!(step, Step::Write(_)) && !self.script.may_write {
-            return Reply::error(READ_ONLY);
+            return self.read_only_error();
         }
         self.calls += 1;
         self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
+    }
+
+    fn read_only_error(&self) -> Reply {
+        Reply::error(if self.run.sandbox.state.holds_expiry() {
+            proto::migration::READ_ONLY
+        } else {
+            READ_ONLY
+        })
     }
 
     fn dump(&mut self, key: &Bytes) -> Reply {
@@ -89,7 +97,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
 
     fn restore(&mut self, argv: &[Bytes]) -> Result<Reply, Reply> {
         if !self.script.may_write {
-            return Err(Reply::error(READ_ONLY));
+            return Err(self.read_only_error());
         }
         self.charge(DUMPED_BYTE_UNITS * argv[3].len() as u64)?;
         let Restore { absent, commands } = restore::parse(self.database, argv)?;

@@ -137,6 +137,12 @@ impl Sandbox {
         Sandbox::on(state, protocol)
     }
 
+    /// This empty sandbox, with or without a hold on expiry.
+    pub(crate) fn holding_expiry(mut self, is_held: bool) -> Sandbox {
+        self.state.hold_expiry(is_held);
+        self
+    }
+
     /// A sandbox on this state, at its time.
     pub(crate) fn on(state: ShardState, protocol: u8) -> Sandbox {
         Sandbox {

@@ -99,7 +99,8 @@ impl Run<'_> {
     fn placeholder(&mut self, step: &Step) -> Reply {
         reached(Mark::PlaceholderUsed);
         self.lacks_reply = true;
-        let mut empty = Sandbox::empty(self.sandbox.at, self.sandbox.protocol);
+        let mut empty = Sandbox::empty(self.sandbox.at, self.sandbox.protocol)
+            .holding_expiry(self.sandbox.state.holds_expiry());
         empty.call(None, &Call::of(step.clone()), usize::MAX).map_or(Reply::Nil, |result| result.reply)
     }
 

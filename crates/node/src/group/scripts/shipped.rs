@@ -15,8 +15,8 @@ use storage::state::{ItemRef, ShardState, decode_item};
 
 impl Sandbox {
     /// A sandbox with a clone of one item, which shares its memory.
-    pub(crate) fn with_item(key: &Bytes, item: ItemRef<'_>, at: Timestamp) -> Sandbox {
-        let mut sandbox = Sandbox::empty(at, Versions::SHIPPED_CALLS);
+    pub(crate) fn with_item(key: &Bytes, item: ItemRef<'_>, at: Timestamp, holds_expiry: bool) -> Sandbox {
+        let mut sandbox = Sandbox::empty(at, Versions::SHIPPED_CALLS).holding_expiry(holds_expiry);
         sandbox.state.load(key, item.to_item());
         sandbox
     }

@@ -115,9 +115,12 @@ fn visible(
     now: Timestamp,
 ) -> ShardState {
     let mut state = ShardState::sparse(now);
+    state.hold_expiry(shard.state.holds_expiry());
     let committed = keys.iter().filter(|key| !has_view(views, key)).map(|key| (*key, shard.state.get(key)));
     for (key, item) in committed.chain(views.iter().map(|(key, view)| (*key, view.item()))) {
-        if let Some(item) = item.filter(|item| item.expires_at_ms().is_none_or(|at| at > now.wall_ms())) {
+        if let Some(item) =
+            item.filter(|item| item.expires_at_ms().is_none_or(|at| at > state.expired_by_ms(now)))
+        {
             state.put(key, item.to_item());
         }
     }

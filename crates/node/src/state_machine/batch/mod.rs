@@ -312,7 +312,7 @@ impl Batches {
         for key in prepared.locks.named().iter().filter(|key| !prepared.saved.contains_key(*key)) {
             let Some(expiry_ms) = state.get(key).and_then(ItemRef::changes_at_ms) else { continue };
             let is_noticed = prepared.next_expiry_ms.is_some_and(|next_ms| next_ms <= expiry_ms);
-            assert!(is_noticed, "a locked item could expire without being saved");
+            assert!(is_noticed || state.holds_expiry(), "a locked item could expire without being saved");
         }
     }
 }

@@ -59,7 +59,11 @@ impl ShardMachine {
         let is_written_here = self.state.get(key).is_some_and(|item| item.version == at);
         let item = match copies.get(key) {
             Some(item) if is_written_here || item.version == copies.last() => item,
-            Some(item) if self.state.get(key).is_none() && !has_expired(item, at) => item,
+            Some(item)
+                if self.state.get(key).is_none() && !has_expired(item, self.state.expired_by_ms(at)) =>
+            {
+                item
+            }
             Some(_) => return,
             None if self.state.get(key).is_none() => return,
             None => {
@@ -86,7 +90,7 @@ impl ShardMachine {
         if let Some(version) = modified_at {
             self.state.set_modified_at(key, version);
         }
-        if has_expired(item, at) {
+        if has_expired(item, self.state.expired_by_ms(at)) {
             self.state.note_absence(key, at);
             self.batches.expired_ms = at.wall_ms();
         }
@@ -104,8 +108,8 @@ impl ShardMachine {
     }
 }
 
-fn has_expired(item: ItemRef<'_>, at: Timestamp) -> bool {
-    item.expires_at_ms().is_some_and(|ms| ms <= at.wall_ms())
+fn has_expired(item: ItemRef<'_>, by_ms: u64) -> bool {
+    item.expires_at_ms().is_some_and(|ms| ms <= by_ms)
 }
 
 fn with_version(item: ItemRef<'_>, version: Timestamp) -> Item {

@@ -36,6 +36,7 @@ impl<'a> Trial<'a> {
         let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
         let mut copies =
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
+        copies.hold_expiry(shard.state.holds_expiry());
         if shard.state.records_births() {
             copies.record_births();
             copies.use_later_kinds();
@@ -128,7 +129,9 @@ impl ShardMachine {
     pub(crate) fn vote(&self) -> Option<Vote> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
-        let is_live = |item: &ItemRef<'_>| item.expires_at_ms().is_none_or(|ms| ms > part.time.wall_ms());
+        let is_live = |item: &ItemRef<'_>| {
+            item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(part.time))
+        };
         let version = |key: &Bytes| Some(prepared.original(&self.state, key).filter(is_live)?.version);
         let changed = (0..).zip(&part.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
         let mut vote = Vote {
@@ -210,7 +213,7 @@ impl ShardMachine {
     fn has_changed(&self, prepared: &PreparedPart, watch: &Watch) -> bool {
         match (prepared.original(&self.state, &watch.key), watch.version) {
             (Some(item), Some(version)) => {
-                let time_ms = prepared.part.time.wall_ms();
+                let time_ms = self.state.expired_by_ms(prepared.part.time);
                 !item.is_unmodified_since(version) || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
             }
             (None, None) => {

@@ -194,6 +194,11 @@ impl Handoff {
         self.begin(|responder| Call::RunOn { node, words, route, responder })
     }
 
+    /// The same for other threads of the node, which may block.
+    pub(crate) fn into_relay(self) -> crate::backup::rdb_jobs::Relay {
+        Box::new(move |node, words| self.run_on(node, words, Route::Links).blocking_recv().ok())
+    }
+
     /// Hands a request to the core. `name` is its label in the metrics.
     pub(crate) async fn data(&self, name: &'static str, request: Request) -> Completion {
         let responder = self.call(|responder| Call::Data { name, request, responder }).await;
@@ -340,11 +345,18 @@ impl Calls {
     pub(crate) fn submit(
         &mut self,
         name: &'static str,
-        request: Request,
+        mut request: Request,
         responder: oneshot::Sender<Completion>,
         core: &mut Core,
         now: Now,
     ) {
+        if core.migration().is_migrating() && !request.command.restrict_to_reads() {
+            let outcome = Outcome::Done {
+                reply: Reply::error(proto::migration::READ_ONLY),
+                certificate: Default::default(),
+            };
+            return drop(responder.send((outcome, Achieved::default())));
+        }
         self.request_count += 1;
         let (connection, level) = (foreign_connection(self.request_count), request.ladder.strongest());
         let blocks = matches!(&request.command, proto::command::Command::Changes(watch) if watch.blocks());
@@ -381,7 +393,7 @@ impl Calls {
                         status: &node.status(now),
                         faults: &self.faults,
                         conflict_file: ConflictFileStatus::of(&self.metrics),
-                        process: ProcessStatus::of(&self.metrics),
+                        process: ProcessStatus::of(&self.metrics, node.first().migration()),
                         security: self.security.status(),
                     };
                     drop(responder.send(serde_json::to_string(&status).ok()));
@@ -494,7 +506,7 @@ impl Calls {
                 status: &status,
                 faults: &self.faults,
                 conflict_file: ConflictFileStatus::of(&self.metrics),
-                process: ProcessStatus::of(&self.metrics),
+                process: ProcessStatus::of(&self.metrics, status.migration),
                 security: self.security.status(),
             },
             &self.metrics,

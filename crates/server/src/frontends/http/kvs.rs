@@ -312,6 +312,9 @@ pub(super) fn unexpected(reply: Reply) -> Problem {
         Reply::Error(text) if text.starts_with("WRONGTYPE") => {
             Problem::new(StatusCode::CONFLICT, "wrong_type", text)
         }
+        Reply::Error(text) if text.starts_with("READONLY") => {
+            Problem::new(StatusCode::CONFLICT, "read_only", text)
+        }
         Reply::Error(text) => Problem::bad_request("refused", text),
         other => Problem::new(
             StatusCode::INTERNAL_SERVER_ERROR,

@@ -273,6 +273,16 @@ impl RespFrontend {
             Family::Server(ServerCommand::Debug) => {
                 Dispatch::Reply(debug::run(argv, self.shared.faults.allowed, core, others))
             }
+            Family::Server(ServerCommand::QuartetMigration) => {
+                Dispatch::Reply(self.migration_command(connection, argv, core))
+            }
+            Family::Server(ServerCommand::QuartetFeed) => {
+                self.feed_command(connection, argv, meta, core, now)
+            }
+            Family::Server(ServerCommand::ReplConf) => {
+                Dispatch::Reply(connection.session_mut().sync.set(&argv[1..]))
+            }
+            Family::Server(ServerCommand::Sync) => self.begin_rdb_transfer(connection, core, now),
             Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
                 self.change_users(connection, command, argv, meta, core, now)
@@ -368,24 +378,7 @@ impl RespFrontend {
         }
         connection.fill(&mut parsed.request, now.mono);
         let awaited = match &parsed.request.command {
-            Command::Watch { .. } if connection.session().transaction.is_open() => {
-                return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
-            }
-            Command::Watch { keys } => {
-                return match self.submit_linearizable(
-                    connection,
-                    parsed.request.command.clone(),
-                    meta,
-                    core,
-                    now,
-                ) {
-                    Ok(request) => {
-                        connection.await_reply(request, Awaited::Versions { keys: keys.clone() });
-                        Dispatch::NoReply
-                    }
-                    Err(rejection) => Dispatch::Reply(rejection),
-                };
-            }
+            Command::Watch { keys } => return self.watch_keys(connection, keys.clone(), meta, core, now),
             // Later commands do not start until it completes.
             Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
             Command::Changes(watch) if !watch.blocks() => Some(Awaited::Attempt),
@@ -414,6 +407,26 @@ impl RespFrontend {
             }
             Err(rejection) => Dispatch::Reply(rejection),
         }
+    }
+
+    /// WATCH of keys with these stored names.
+    pub(super) fn watch_keys(
+        &mut self,
+        connection: &mut Connection,
+        keys: Vec<Bytes>,
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        if connection.session().transaction.is_open() {
+            return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
+        }
+        let submitted =
+            self.submit_linearizable(connection, Command::Watch { keys: keys.clone() }, meta, core, now);
+        submitted.map_or_else(Dispatch::Reply, |request| {
+            connection.await_reply(request, Awaited::Versions { keys });
+            Dispatch::NoReply
+        })
     }
 
     /// Submits a command at the linearizable level, ignoring the connection's level.
@@ -462,6 +475,12 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
+        if core.migration().is_migrating()
+            && !connection.session().is_feed
+            && !parsed.request.command.restrict_to_reads()
+        {
+            return Err(Reply::error(proto::migration::READ_ONLY));
+        }
         if let Some(account) = &connection.session().account {
             account.sign(&mut parsed.request);
         }

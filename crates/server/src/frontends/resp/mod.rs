@@ -183,6 +183,10 @@ pub(crate) struct RespFrontend {
     monitors: Vec<ConnectionId>,
     /// Their lines, until the end of the command or of the flush.
     monitor_lines: Vec<String>,
+    /// The clients of SYNC.
+    rdb_transfers: BTreeMap<ConnectionId, commands::rdb_transfer::RdbTransfer>,
+    /// The stage of migration at the last flush.
+    migration: proto::migration::Stage,
     /// Rate-limits log lines about rejected clients.
     throttle: Throttle,
     /// Fault commands that arrived since the last turn.
@@ -242,6 +246,8 @@ impl RespFrontend {
             rolled_back: Vec::new(),
             monitors: Vec::new(),
             monitor_lines: Vec::new(),
+            rdb_transfers: BTreeMap::new(),
+            migration: core.migration(),
             throttle: Throttle::default(),
             fault_commands: Vec::new(),
             admin_requests: Vec::new(),
@@ -342,6 +348,7 @@ impl RespFrontend {
         if self.has_rollbacks() {
             self.finish_rollbacks(core, now);
         }
+        self.follow_migration(core, now);
         self.flush_invalidations(core, now);
         self.release_messages(now.mono);
         self.uncork_due(now.mono);
@@ -416,6 +423,9 @@ impl RespFrontend {
         let n = connection.write(&mut **transport, now.mono);
         self.shared.counts.output_bytes += n as u64;
         self.tally.output_bytes += n as u64;
+        if !self.rdb_transfers.is_empty() {
+            self.continue_rdb_transfer(connection, now.mono);
+        }
     }
 
     /// Puts a connection back after its turn and queues the next turn if needed, or closes it.
@@ -482,6 +492,7 @@ impl RespFrontend {
             self.shared.metrics.http_exchanges.dec();
         }
         self.shared.counts.error_replies += connection.report_errors(&mut self.shared.command_stats.errors);
+        self.rdb_transfers.remove(&connection.id());
         self.audit_closed(connection.id());
         self.stop_tracking(connection.id());
         core.step(now, Input::ConnectionClosed { connection: connection.id() });
@@ -499,6 +510,7 @@ impl RespFrontend {
     fn sweep(&mut self, core: &mut Core, now: Now) {
         self.listeners.retry_all();
         self.forget_monitors();
+        self.announce_rdb_files(now.mono);
         self.shared.hot_keys.poll(now.mono);
         // This finds the paused clients that have disconnected.
         self.retry_paused(core, now);

@@ -74,6 +74,7 @@ pub(super) fn needs_other_workers(row: &Row) -> bool {
                 | ServerCommand::CommandList
                 | ServerCommand::ConfigGet
                 | ServerCommand::Help
+                | ServerCommand::QuartetFeed
                 | ServerCommand::Role
                 | ServerCommand::Time
         ),

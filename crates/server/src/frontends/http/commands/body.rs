@@ -139,7 +139,13 @@ fn needs_connection(row: &Row) -> bool {
             ClientKill | ClientList | ClientPause | ClientUnblock | ClientUnpause | Echo | Help | Ping,
         ) => false,
         Family::Connection(_) | Family::Transaction(_) | Family::Subscription(_) | Family::Wrapper => true,
-        Family::Server(command) => command == ServerCommand::Monitor,
+        Family::Server(command) => matches!(
+            command,
+            ServerCommand::Monitor
+                | ServerCommand::QuartetMigration
+                | ServerCommand::ReplConf
+                | ServerCommand::Sync
+        ),
         _ => matches!(row.name, "watch" | "session|resume"),
     }
 }

@@ -65,6 +65,7 @@ fn aborted(cause: &str) -> Problem {
 fn problem(error: &str) -> Problem {
     let (status, code) = match error.split(' ').next().unwrap_or_default() {
         "NOPERM" => (StatusCode::FORBIDDEN, "forbidden"),
+        "READONLY" => (StatusCode::CONFLICT, "read_only"),
         "LEVEL" => (StatusCode::BAD_REQUEST, "level"),
         "NOQUORUM" | "CLUSTERDOWN" => (StatusCode::SERVICE_UNAVAILABLE, "no_quorum"),
         "BEHIND" => (StatusCode::SERVICE_UNAVAILABLE, "behind"),

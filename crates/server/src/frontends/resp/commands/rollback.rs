@@ -44,8 +44,8 @@ struct Settings {
 
 impl Settings {
     fn of(session: &Session) -> Settings {
-        // Without `..`, so that a new field does not compile until it is handled here. MONITOR
-        // cannot run in a transaction.
+        // Without `..`, so that a new field does not compile until it is handled here. The commands
+        // for the last three cannot run in a transaction.
         let Session {
             version,
             is_no_touch,
@@ -61,6 +61,8 @@ impl Settings {
             subscriptions: _,
             transaction: _,
             is_monitor: _,
+            is_feed: _,
+            sync: _,
         } = *session;
         Settings {
             version,

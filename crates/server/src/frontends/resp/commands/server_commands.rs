@@ -82,12 +82,13 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
                 status: &status,
                 faults,
                 conflict_file,
-                process: ProcessStatus::of(&context.shared.metrics),
+                process: ProcessStatus::of(&context.shared.metrics, status.migration),
                 security: context.shared.security.status(),
             })
         }
         ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
         ServerCommand::QuartetBackup => backup::run(argv, context),
+        ServerCommand::QuartetFeed => super::migration::record_lag(argv, context),
         ServerCommand::QuartetTrace => trace(argv, context),
         ServerCommand::QuartetSettings if argv.len() == 2 => json(&members::settings(context.node().first())),
         ServerCommand::QuartetMember | ServerCommand::QuartetPlan | ServerCommand::QuartetSettings => {
@@ -112,6 +113,9 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),
         ServerCommand::Debug
         | ServerCommand::HotKeys
+        | ServerCommand::QuartetMigration
+        | ServerCommand::ReplConf
+        | ServerCommand::Sync
         | ServerCommand::QuartetDoctor
         | ServerCommand::QuartetFault
         | ServerCommand::QuartetRelay => misrouted(row),

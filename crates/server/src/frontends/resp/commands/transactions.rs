@@ -163,7 +163,7 @@ impl Transaction {
             | Family::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset) => false,
             Family::Data(_) => row.name != "watch",
             // Their handlers translate them, and queue the result.
-            Family::Payload(_) | Family::Scripts(_) => false,
+            Family::Payload(_) | Family::Scripts(_) | Family::Server(ServerCommand::QuartetFeed) => false,
             _ => true,
         };
         self.queue.is_some() && is_kept

@@ -272,7 +272,7 @@ impl Connection {
         let is_due = match self.wait {
             Wait::Nothing => true,
             Wait::NewSession => self.pipeline.is_empty(),
-            Wait::Reply(..) | Wait::Parked => false,
+            Wait::Reply(..) | Wait::Parked | Wait::File => false,
         };
         is_due
             && self.phase == Phase::Open

@@ -1,6 +1,7 @@
 //! The state that a client's commands set for its later ones.
 
 use super::rejected::Rejections;
+use crate::frontends::resp::commands::rdb_transfer::SyncOptions;
 use crate::frontends::resp::commands::transactions::Transaction;
 use crate::security::users::Account;
 use bytes::Bytes;
@@ -54,4 +55,8 @@ pub(crate) struct Session {
     pub subscriptions: BTreeSet<Subscription>,
     /// MONITOR.
     pub is_monitor: bool,
+    /// QUARTET MIGRATION ATTACH.
+    pub is_feed: bool,
+    /// REPLCONF.
+    pub sync: SyncOptions,
 }

@@ -6,10 +6,12 @@ use super::Connection;
 use super::blocked::Blocked;
 use super::input::{ParsedCommand, Progress};
 use super::rejected::Setting;
+use super::stream::ClientSide;
 use crate::frontends::resp::ScriptCache;
 use bytes::Bytes;
 use proto::ids::RequestId;
 use proto::outcome::Outcome;
+use proto::time::Mono;
 
 #[derive(Debug, Default)]
 pub(super) enum Wait {
@@ -21,6 +23,8 @@ pub(super) enum Wait {
     Parked,
     /// After RESET: the end of all earlier commands, so that the core can drop the session.
     NewSession,
+    /// After SYNC: no command starts again.
+    File,
 }
 
 /// The kind of request whose reply the connection's next command waits for.
@@ -87,6 +91,19 @@ impl Connection {
     pub(crate) fn unpark(&mut self) {
         debug_assert!(matches!(self.wait, Wait::Parked));
         self.wait = Wait::Nothing;
+    }
+
+    /// Dedicates the connection to a file.
+    pub(crate) fn await_file(&mut self) {
+        debug_assert!(matches!(self.wait, Wait::Nothing) && self.pipeline.is_empty());
+        self.wait = Wait::File;
+    }
+
+    /// Sends bytes of that file, or closes the connection if its client has gone.
+    pub(crate) fn send_file_part(&mut self, bytes: Bytes, now: Mono) {
+        debug_assert!(matches!(self.wait, Wait::File));
+        (self.last_command, self.last_read) = (now, now);
+        if self.client == ClientSide::Gone { self.close() } else { self.out.push_shared(bytes) }
     }
 
     /// Lets the next command begin a new session.

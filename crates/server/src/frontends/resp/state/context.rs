@@ -8,6 +8,7 @@ use super::latency::Latency;
 use super::rates::Rates;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
+use crate::backup::rdb_jobs::RdbJobs;
 use crate::faults::FaultView;
 use crate::frontends::resp::commands::backup::Backups;
 use crate::frontends::resp::commands::pause::Pause;
@@ -66,6 +67,8 @@ pub(crate) struct Shared {
     pub security: Arc<Security>,
     /// SENTINEL.
     pub sentinel: Arc<Sentinel>,
+    /// SYNC.
+    pub rdb_jobs: Arc<RdbJobs>,
     /// CONFIG.
     pub settings: Settings,
     /// The maximum number of clients, across all frontends.
@@ -117,6 +120,7 @@ pub(crate) struct Shared {
 pub(crate) struct Common {
     pub security: Arc<Security>,
     pub sentinel: Arc<Sentinel>,
+    pub rdb_jobs: Arc<RdbJobs>,
     pub metrics: Arc<Metrics>,
     pub settings: Settings,
     pub slow_log: SlowLog,
@@ -132,6 +136,7 @@ impl Shared {
         Shared {
             security: common.security,
             sentinel: common.sentinel,
+            rdb_jobs: common.rdb_jobs,
             metrics: common.metrics,
             settings: common.settings,
             slow_log: common.slow_log,

@@ -117,6 +117,11 @@ impl Node {
         security.load_users(&core.metadata().users);
         let shared = Shared::new(Common {
             security,
+            rdb_jobs: crate::backup::rdb_jobs::RdbJobs::new(
+                config.data.clone(),
+                Box::new(|_, _| None),
+                metrics.clone(),
+            ),
             sentinel: Arc::new(Sentinel::new(&config)),
             metrics,
             slow_log: SlowLog::new(&settings),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
 use proto::commands::{FunctionCommand, StoredCall, help};
-use proto::database::Database;
+use proto::database::{Database, LIBRARIES};
 use proto::glob;
 use proto::limits::{MAX_RESTORED_LIBRARIES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{HashRead, Read};
@@ -26,8 +26,6 @@ use rdb::{Damaged, Input, Text};
 use scripts::{Library, load_library};
 
 const UNKNOWN: &str = "ERR Function not found";
-/// The hash with the text of each library.
-const LIBRARIES: &[u8] = b"libraries";
 /// The hash with a script for each function. Its first byte is `w` if the function may write.
 const FUNCTIONS: &[u8] = b"functions";
 

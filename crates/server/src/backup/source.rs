@@ -4,15 +4,12 @@
 //! read from a node that has it. If that node fails, or the file does not verify, the shard is read
 //! again from another node.
 
-use super::node::{Node, ShardSnapshot, SnapshotError, State};
-use crate::connect::access::Access;
-use crate::connect::view::View;
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
+use super::member::{Link, Node, ShardSnapshot, State};
+use super::{Manifest, ShardFile, checksum};
 use proto::hlc::Timestamp;
-use server::backup::{Manifest, ShardFile, checksum};
 use std::collections::BTreeMap;
-use std::io::{BufWriter, Write};
+use std::fs::File;
+use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -22,8 +19,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The nodes have their snapshots within this long after the chosen time.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Why a snapshot could not be taken or read.
+#[derive(Debug)]
+pub enum SourceError {
+    /// Nodes have not replied.
+    Unreachable(String),
+    /// A node or the local disk has returned an error.
+    Rejected(String),
+}
+
+/// The directory of a fetched file.
+#[derive(Clone, Copy, Debug)]
+pub enum Place<'a> {
+    /// The file is durable there, and gets a checksum.
+    Named(&'a Path),
+    /// It disappears when it is closed.
+    Unnamed(&'a Path),
+}
+
 /// The nodes and their snapshots.
-pub(super) struct Source {
+pub struct Source {
     cluster: String,
     at: Timestamp,
     nodes: Vec<Node>,
@@ -32,42 +47,41 @@ pub(super) struct Source {
     unreachable: Option<String>,
 }
 
+impl std::fmt::Debug for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Source").field("at", &self.at).finish_non_exhaustive()
+    }
+}
+
 impl Source {
-    /// Has all nodes take a snapshot as of one time.
-    pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
-        let view = View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
-            .map_err(Failure::bad_input)?;
-        let nodes = Node::all_up(access, &view)?;
-        let mut source = Source {
-            cluster: view.cluster,
-            at: Timestamp::ZERO,
-            nodes,
-            states: Vec::new(),
-            unreachable: None,
-        };
+    /// Has all nodes take a snapshot as of one time. It needs two links to each.
+    ///
+    /// # Errors
+    /// Some shard has no snapshot.
+    pub fn begin(cluster: String, links: Vec<[Box<dyn Link>; 2]>) -> Result<Source, SourceError> {
+        let nodes = links.into_iter().map(Node::new).collect();
+        let mut source =
+            Source { cluster, at: Timestamp::ZERO, nodes, states: Vec::new(), unreachable: None };
         for _ in 0..MAX_ATTEMPTS {
             if source.take_snapshot()? && source.is_settled() {
                 return Ok(source);
             }
         }
         let cause = source.unreachable.take().map(|why| format!(" ({why})")).unwrap_or_default();
-        Err(Failure::new(
-            Exit::Unreachable,
-            format!(
-                "no reachable node has the current state of some shard{cause}; check `quartet status`, and try again"
-            ),
-        ))
+        Err(SourceError::Unreachable(format!(
+            "no reachable node has the current state of some shard{cause}; check `quartet status`, and try again"
+        )))
     }
 
     /// Has the first node that replies choose a new time, and sends it to the others in parallel,
     /// so that a hanging node cannot make them miss it. Returns whether any node replied.
-    fn take_snapshot(&mut self) -> Result<bool, Failure> {
+    fn take_snapshot(&mut self) -> Result<bool, SourceError> {
         self.nodes.iter_mut().for_each(Node::release);
         self.unreachable = None;
         let mut note = |kept| match kept {
             Ok(at) => Ok(Some(at)),
-            Err(SnapshotError::Rejected(why)) => Err(Failure::new(Exit::Rejected, why)),
-            Err(SnapshotError::Unreachable(why)) => {
+            Err(SourceError::Rejected(why)) => Err(SourceError::Rejected(why)),
+            Err(SourceError::Unreachable(why)) => {
                 self.unreachable = Some(why);
                 Ok(None)
             }
@@ -113,13 +127,13 @@ impl Source {
     }
 
     /// All shards that some node has, in order.
-    pub(super) fn shards(&self) -> Vec<ShardSnapshot> {
+    pub fn shards(&self) -> Vec<ShardSnapshot> {
         let by_number: BTreeMap<u32, &ShardSnapshot> = self.kept().map(|kept| (kept.shard, kept)).collect();
         by_number.into_values().cloned().collect()
     }
 
     /// The manifest, without its files.
-    pub(super) fn manifest(&self) -> Manifest {
+    pub fn manifest(&self) -> Manifest {
         let unresolved = self.unresolved();
         let answered = self.states.iter().filter(|state| state.count > 0);
         let newest = answered.max_by_key(|state| state.metadata_index).expect("some node has shards");
@@ -136,12 +150,15 @@ impl Source {
     }
 
     /// Writes and verifies the file of a shard. Calls `progress` with the size of each chunk.
-    pub(super) fn fetch(
+    ///
+    /// # Errors
+    /// No node could send it, or the disk has failed.
+    pub fn fetch(
         &mut self,
         shard: u32,
-        dir: &Path,
+        place: Place<'_>,
         mut progress: impl FnMut(u64),
-    ) -> Result<ShardFile, Failure> {
+    ) -> Result<(ShardFile, File), SourceError> {
         let mut why = "no node has it".to_owned();
         // Shards are spread over the nodes in turn. Nodes that have failed are tried last.
         let count = self.nodes.len();
@@ -157,16 +174,18 @@ impl Source {
             let mut file =
                 ShardFile { shard, first_slot, last_slot, index, keys, bytes: 0, checksum, digest };
             let node = &mut self.nodes[node];
-            match read(node, self.at, &mut file, dir, &mut progress) {
-                Ok(()) => return Ok(file),
+            match read(node, self.at, &mut file, place, &mut progress) {
+                Ok(opened) => return Ok((file, opened)),
                 Err(ReadError::Local(failure)) => return Err(failure),
                 Err(ReadError::Remote(text)) => {
                     why = format!("node {}: {text}", node.id());
-                    let _best_effort = std::fs::remove_file(dir.join(file.name()));
+                    if let Place::Named(dir) = place {
+                        let _best_effort = std::fs::remove_file(dir.join(file.name()));
+                    }
                 }
             }
         }
-        Err(Failure::new(Exit::Unreachable, format!("cannot read shard {shard}: {why}; try again")))
+        Err(SourceError::Unreachable(format!("cannot read shard {shard}: {why}; try again")))
     }
 
     /// Counts the tentative writes that were accepted but unresolved at the snapshot time. Replicas
@@ -185,7 +204,7 @@ impl Source {
 /// Why a shard was not read completely.
 enum ReadError {
     /// A local failure, which ends the backup.
-    Local(Failure),
+    Local(SourceError),
     /// The node failed; another one may succeed.
     Remote(String),
 }
@@ -195,24 +214,31 @@ fn read(
     node: &mut Node,
     at: Timestamp,
     file: &mut ShardFile,
-    dir: &Path,
+    place: Place<'_>,
     progress: &mut impl FnMut(u64),
-) -> Result<(), ReadError> {
+) -> Result<File, ReadError> {
+    let (Place::Named(dir) | Place::Unnamed(dir)) = place;
     let path = dir.join(file.name());
-    let here = |error: std::io::Error| ReadError::Local(super::failed(&path, &error));
-    // Never an existing file: it could be a hard link into an earlier backup.
-    let created = server::private::file_options().write(true).create_new(true).open(&path);
-    let (mut out, mut offset) = (BufWriter::new(created.map_err(here)?), 0);
+    let here = |error| ReadError::Local(SourceError::Rejected(format!("{}: {error}", path.display())));
+    let created = match place {
+        // Never an existing file: it could be a hard link into an earlier backup.
+        Place::Named(_) => crate::private::file_options().read(true).write(true).create_new(true).open(&path),
+        Place::Unnamed(_) => tempfile::tempfile_in(dir),
+    };
+    let mut out = created.map_err(here)?;
     loop {
-        let bytes = node.read(at, file.shard, offset).map_err(ReadError::Remote)?;
+        let bytes = node.read(at, file.shard, file.bytes).map_err(ReadError::Remote)?;
         if bytes.is_empty() {
             break;
         }
         out.write_all(&bytes).map_err(here)?;
-        offset += bytes.len() as u64;
+        file.bytes += bytes.len() as u64;
         progress(bytes.len() as u64);
     }
-    out.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)?;
-    (file.checksum, file.bytes) = checksum(&path).map_err(here)?;
-    file.check_blocks(dir).map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))
+    if matches!(place, Place::Named(_)) {
+        (file.checksum, _) = out.sync_all().and_then(|()| checksum(&path)).map_err(here)?;
+    }
+    file.check_blocks(&out)
+        .map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))?;
+    Ok(out)
 }

@@ -3,14 +3,10 @@
 //! A node releases a snapshot whose lease is not renewed. Reading a shard from another node,
 //! uploading and verifying can all outlast the lease, so a thread renews it until the backup ends.
 
-use crate::connect::Member;
-use crate::connect::access::Access;
-use crate::connect::reply::json_of;
-use crate::connect::view::View;
-use crate::terminal::exit::Failure;
+use super::source::SourceError;
 use proto::hlc::Timestamp;
 use proto::limits::BACKUP_LEASE_MS;
-use quartet_client::Reply;
+use proto::reply::Reply;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
@@ -18,8 +14,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// A node is unreachable after this long without a reply.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const RENEW_INTERVAL: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
 
 /// The reply to `QUARTET BACKUP STATE`.
@@ -42,8 +36,9 @@ pub(super) struct State {
 
 /// One shard in that reply.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct ShardSnapshot {
-    pub(super) shard: u32,
+pub struct ShardSnapshot {
+    /// The shard.
+    pub shard: u32,
     pub(super) first_slot: u16,
     pub(super) last_slot: u16,
     at: u64,
@@ -52,21 +47,28 @@ pub(super) struct ShardSnapshot {
     pub(super) index: u64,
     #[serde(default)]
     pub(super) keys: u64,
+    /// As in [`ShardFile`](super::ShardFile).
     #[serde(default)]
-    pub(super) digest: String,
+    pub digest: String,
     /// Tentative writes on this replica that were unresolved at the time of the snapshot.
     #[serde(default)]
     pub(super) left_out: u64,
 }
 
-/// Why a node did not take a snapshot.
-pub(super) enum SnapshotError {
-    Unreachable(String),
-    Rejected(String),
+/// A way to run commands on one member.
+pub trait Link: Send {
+    /// The member's ID.
+    fn node(&self) -> u64;
+
+    /// Runs an idempotent command.
+    ///
+    /// # Errors
+    /// Why the member has not replied.
+    fn send(&mut self, words: &[&[u8]]) -> Result<Reply, String>;
 }
 
 pub(super) struct Node {
-    member: Member,
+    link: Box<dyn Link>,
     /// A second connection to the same node, for the thread that renews the lease.
     lease_connection: Option<Arc<Mutex<Node>>>,
     /// Whether the latest command got a reply.
@@ -76,35 +78,29 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// All nodes that are up.
-    pub(super) fn all_up(access: &Access, view: &View) -> Result<Vec<Node>, Failure> {
+    pub(super) fn new([link, for_lease]: [Box<dyn Link>; 2]) -> Node {
         let node =
-            |member, lease_connection| Node { member, lease_connection, is_reachable: true, renewal: None };
-        let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
-        Ok(pairs
-            .map(|(member, lease_connection)| {
-                node(member, Some(Arc::new(Mutex::new(node(lease_connection, None)))))
-            })
-            .collect())
+            |link, lease_connection| Node { link, lease_connection, is_reachable: true, renewal: None };
+        node(link, Some(Arc::new(Mutex::new(node(for_lease, None)))))
     }
 
     pub(super) fn id(&self) -> u64 {
-        self.member.id
+        self.link.node()
     }
 
     /// Has the node hold a snapshot as of this time, or a time that it chooses, until
     /// [`Node::release`]. Returns the time.
-    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, SnapshotError> {
+    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, SourceError> {
         let time: Vec<u64> = at.iter().map(|at| at.0).collect();
         let reply = self.command("KEEP", &time);
         let with_node = |text: String| format!("node {}: {text}", self.id());
         let at = match reply {
             Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
-            Ok(Reply::Error(text)) => return Err(SnapshotError::Rejected(with_node(text))),
+            Ok(Reply::Error(text)) => return Err(SourceError::Rejected(with_node(text))),
             Ok(other) => {
-                return Err(SnapshotError::Unreachable(with_node(format!("unexpected reply {other:?}"))));
+                return Err(SourceError::Unreachable(with_node(format!("unexpected reply {other:?}"))));
             }
-            Err(why) => return Err(SnapshotError::Unreachable(with_node(why))),
+            Err(why) => return Err(SourceError::Unreachable(with_node(why))),
         };
         let lease_connection = self.lease_connection.clone().expect("a lease connection starts no backup");
         let (stop, stopped) = sync_channel(0);
@@ -132,9 +128,8 @@ impl Node {
 
     /// Returns the node's snapshots as of this time; empty if it does not reply.
     pub(super) fn state(&mut self, at: Timestamp) -> State {
-        let reply = self.command_at("STATE", &[], at).ok();
-        let mut state: State =
-            reply.and_then(|reply| serde_json::from_str(json_of(&reply).ok()?).ok()).unwrap_or_default();
+        let Ok(Reply::Bulk(json)) = self.command_at("STATE", &[], at) else { return State::default() };
+        let mut state: State = serde_json::from_slice(&json).unwrap_or_default();
         state.shards.retain(|kept| kept.at == at.0);
         state
     }
@@ -160,9 +155,9 @@ impl Node {
     }
 
     fn call(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
-        let reply = self.member.call(words, REPLY_TIMEOUT);
+        let reply = self.link.send(words);
         self.is_reachable = reply.is_ok();
-        reply.map_err(|error| error.message)
+        reply
     }
 }
 

@@ -4,7 +4,13 @@
 //! point in time, and `manifest.json`, which is written last. [`restore()`] creates one node's data
 //! directory from it. That node is a new cluster with a new id, which other nodes then join.
 //!
-//! [`Files`] locates the files. The `backup` command fetches them from the nodes.
+//! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
+//! `rdb_export` converts them to an RDB file, and `rdb_jobs` does that for `SYNC`.
+
+pub mod member;
+pub mod rdb_export;
+pub(crate) mod rdb_jobs;
+pub mod source;
 
 use crate::disk::DataDirDisk;
 use crate::disk::restore_target::Target;
@@ -25,6 +31,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::disk::{Disk, DiskError};
@@ -104,15 +111,15 @@ impl ShardFile {
     /// The file is missing or damaged.
     pub fn check(&self, dir: &Path) -> Result<(), String> {
         self.compare_checksum(dir)?;
-        self.check_blocks(dir)
+        self.check_blocks(&self.open(dir)?)
     }
 
-    /// Like [`ShardFile::check`], for a file whose checksum has just been computed.
-    ///
-    /// # Errors
-    /// The file is missing or damaged.
-    pub fn check_blocks(&self, dir: &Path) -> Result<(), String> {
-        snapshot::check_blocks(&mut ReadOnly(dir), self.group(), LogIndex(self.index)).map_err(described)
+    fn check_blocks(&self, file: &File) -> Result<(), String> {
+        snapshot::check_blocks(&mut ReadOnly(file), self.group(), LogIndex(self.index)).map_err(described)
+    }
+
+    fn open(&self, dir: &Path) -> Result<File, String> {
+        File::open(dir.join(self.name())).map_err(|error| error.to_string())
     }
 
     fn compare_checksum(&self, dir: &Path) -> Result<(), String> {
@@ -317,7 +324,7 @@ fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, Se
     let rejected =
         |why: String| ServerError::new(format!("{place}: {why}; nothing was restored, use another backup"));
     file.compare_checksum(&dir).map_err(rejected)?;
-    snapshot::read(&mut ReadOnly(&dir), file.group(), LogIndex(file.index))
+    snapshot::read(&mut ReadOnly(&file.open(&dir).map_err(rejected)?), file.group(), LogIndex(file.index))
         .map_err(|error| rejected(described(error)))
 }
 
@@ -366,13 +373,15 @@ pub fn restore(
 }
 
 /// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
-/// The new cluster has regions of its own.
+/// The new cluster has regions of its own, and is not the target of a migration.
 fn setting_changes(
     manifest: &Manifest,
     set: &BootstrapSet,
 ) -> Result<(Vec<Change>, MetadataState), ServerError> {
     let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
-    let is_restored = |name: &str| ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS].contains(&name);
+    let is_restored = |name: &str| {
+        ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS, proto::migration::SETTING].contains(&name)
+    };
     for (name, value) in manifest.settings.iter().filter(|(name, _)| is_restored(name)) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };
         if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
@@ -449,12 +458,12 @@ fn bootstrap_set(id: u128, manifest: &Manifest, options: Options) -> BootstrapSe
     }
 }
 
-/// A read-only `Disk` over a directory.
-struct ReadOnly<'a>(&'a Path);
+/// A read-only `Disk` with one file, under any name.
+struct ReadOnly<'a>(&'a File);
 
 impl ReadOnly<'_> {
     fn rejected(&self) -> DiskError {
-        let (place, message) = (self.0.display().to_string(), "a backup is read-only".to_owned());
+        let (place, message) = ("a backup".to_owned(), "it is read-only".to_owned());
         DiskError { place, message, full: false, sync: false }
     }
 
@@ -474,19 +483,13 @@ impl Disk for ReadOnly<'_> {
     }
 
     fn len_bytes(&mut self, file: &str) -> Result<Option<u64>, DiskError> {
-        match std::fs::metadata(self.0.join(file)) {
-            Ok(found) => Ok(Some(found.len())),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(ReadOnly::failed(file)(error)),
-        }
+        Ok(Some(self.0.metadata().map_err(ReadOnly::failed(file))?.len()))
     }
 
     fn read(&mut self, file: &str, offset: u64, len_bytes: u64) -> Result<Bytes, DiskError> {
-        use std::io::{Seek, SeekFrom};
-        let mut opened = File::open(self.0.join(file)).map_err(ReadOnly::failed(file))?;
-        opened.seek(SeekFrom::Start(offset)).map_err(ReadOnly::failed(file))?;
-        let mut bytes = Vec::new();
-        opened.take(len_bytes).read_to_end(&mut bytes).map_err(ReadOnly::failed(file))?;
+        let mut bytes =
+            vec![0; self.len_bytes(file)?.unwrap_or(0).saturating_sub(offset).min(len_bytes) as usize];
+        self.0.read_exact_at(&mut bytes, offset).map_err(ReadOnly::failed(file))?;
         Ok(bytes.into())
     }
 

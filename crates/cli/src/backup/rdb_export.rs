@@ -1,0 +1,65 @@
+//! `export --rdb`: writes a backup, taken now or stored, as an RDB file for Redis or Valkey.
+
+use super::repository;
+use crate::arguments::Export;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::progress::{Progress, and_libraries, keys};
+use crate::terminal::time;
+use crate::transfer::quoted;
+use server::backup::rdb_export::{ExportError, Exported, RdbExport, Selection};
+use std::io::{self, IsTerminal};
+use std::os::unix::ffi::OsStrExt;
+
+pub(crate) fn run(arguments: &Export, mut progress: Progress) -> Result<Exit, Failure> {
+    let Export { prefixes, db, version, slots, from, access, .. } = arguments;
+    if io::stdout().is_terminal() {
+        return Err(Failure::bad_input(
+            "an RDB file is binary; redirect it, as in `quartet export --rdb > dump.rdb`",
+        ));
+    }
+    let has_libraries = prefixes.is_empty() && (db.is_none() || slots.is_some());
+    let mut selection =
+        Selection { database: *db, slots: slots.clone(), has_libraries, ..Selection::default() };
+    if !prefixes.is_empty() {
+        selection.prefixes = prefixes.iter().map(|prefix| prefix.as_bytes().to_vec()).collect();
+    }
+    let export = || RdbExport::new(io::stdout().lock(), version.unwrap_or_default(), selection);
+    let show = |done: Exported| progress.show(format_args!("{} exported", keys(done.keys)));
+    let done = match from {
+        Some(location) => {
+            repository::find(location).map(|(mut files, _)| export().of_backup(&mut *files, show))
+        }
+        None => super::snapshot(access)
+            .map(|mut source| export().of_cluster(&mut source, &std::env::temp_dir(), show)),
+    };
+    let Exported { at, keys: count, libraries, unresolved } = done?.map_err(failure_of)?;
+    progress.eprint(format_args!(
+        "{} exported{}, as of {}",
+        keys(count),
+        and_libraries(libraries),
+        time::utc(at)
+    ));
+    if unresolved > 0 {
+        let why = format!(
+            "the file is valid, but lacks {unresolved} causal or eventual writes that were unresolved at that time; stop the writers and export again"
+        );
+        return Err(Failure::new(Exit::Rejected, why));
+    }
+    Ok(Exit::Done)
+}
+
+fn failure_of(error: ExportError) -> Failure {
+    let why = match error {
+        ExportError::FieldExpiry(key) => format!(
+            "{} has fields that expire, which Redis and Valkey store differently; add --for redis-7.4 or --for valkey-9",
+            quoted(&key)
+        ),
+        ExportError::Numbered(database) => {
+            format!(
+                "database {database} has keys, but a Redis Cluster has only database 0; add --db 0 to leave them out"
+            )
+        }
+        ExportError::Io(error) => return error.into(),
+    };
+    Failure::new(Exit::Rejected, format!("the file is incomplete: {why}"))
+}

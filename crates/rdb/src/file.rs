@@ -1,0 +1,114 @@
+//! Writes an RDB file as a stream, so that values of any size need no buffer.
+
+use crate::output::{LIBRARY, Output, ValueType};
+use crate::{Dialect, crc};
+use std::io::{self, Write};
+use std::str::FromStr;
+
+const EXPIRY_MS: u8 = 0xfc;
+const DATABASE: u8 = 0xfe;
+const END: u8 = 0xff;
+
+/// The version of a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FileVersion {
+    /// For Redis 7.0 and later, and every Valkey. It has no field expiries.
+    #[default]
+    Common,
+    /// For Redis 7.4 and later.
+    Redis74,
+    /// For Valkey 9 and later.
+    Valkey9,
+}
+
+impl FileVersion {
+    /// How it encodes field expiries, if it can.
+    pub fn field_expiries(self) -> Option<Dialect> {
+        match self {
+            FileVersion::Common => None,
+            FileVersion::Redis74 => Some(Dialect::Redis),
+            FileVersion::Valkey9 => Some(Dialect::Valkey),
+        }
+    }
+}
+
+/// The newest version that a server such as `redis-7.4` or `valkey-9` reads.
+impl FromStr for FileVersion {
+    type Err = &'static str;
+
+    fn from_str(server: &str) -> Result<FileVersion, &'static str> {
+        let (name, version) = server.split_once('-').unwrap_or_default();
+        let numbers: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
+        match (name, &numbers.unwrap_or_default()[..]) {
+            ("redis", [(8..), ..] | [7, (4..), ..]) => Ok(FileVersion::Redis74),
+            ("valkey", [(9..), ..]) => Ok(FileVersion::Valkey9),
+            ("redis" | "valkey", [(7..), ..]) => Ok(FileVersion::Common),
+            _ => Err("expected a server and its version from 7 on, such as redis-7.4, redis-8 or valkey-9"),
+        }
+    }
+}
+
+/// A file that is being written. After an error it writes nothing more, so the file lacks its end.
+#[derive(Debug)]
+pub struct FileWriter<W> {
+    to: W,
+    checksum: u64,
+    database: Option<u8>,
+    error: Option<io::Error>,
+}
+
+impl<W: Write> FileWriter<W> {
+    /// Begins a file.
+    pub fn new(to: W, version: FileVersion) -> FileWriter<W> {
+        let mut file = FileWriter { to, checksum: 0, database: None, error: None };
+        file.raw(match version {
+            FileVersion::Common => b"REDIS0010",
+            FileVersion::Redis74 => b"REDIS0012",
+            FileVersion::Valkey9 => b"VALKEY080",
+        });
+        file
+    }
+
+    /// Adds a function library.
+    pub fn library(&mut self, source: &[u8]) {
+        self.raw(&[LIBRARY]);
+        self.text(source);
+    }
+
+    /// Begins a key. Its value must follow.
+    pub fn key(&mut self, database: u8, key: &[u8], expires_at_ms: Option<u64>, kind: ValueType) {
+        if self.database.replace(database) != Some(database) {
+            self.raw(&[DATABASE]);
+            self.number(database.into());
+        }
+        if let Some(at_ms) = expires_at_ms {
+            self.raw(&[EXPIRY_MS]);
+            self.raw(&i64::try_from(at_ms).unwrap_or(i64::MAX).to_le_bytes());
+        }
+        self.raw(&[kind as u8]);
+        self.text(key);
+    }
+
+    /// The first error so far.
+    pub fn error(&self) -> Option<&io::Error> {
+        self.error.as_ref()
+    }
+
+    /// Ends the file with its checksum.
+    ///
+    /// # Errors
+    /// The first error of any write.
+    pub fn end(mut self) -> io::Result<()> {
+        self.raw(&[END]);
+        self.raw(&self.checksum.to_le_bytes());
+        self.error.map_or_else(|| self.to.flush(), Err)
+    }
+}
+
+impl<W: Write> Output for FileWriter<W> {
+    fn raw(&mut self, bytes: &[u8]) {
+        if self.error.is_none() {
+            (self.checksum, self.error) = (crc(self.checksum, bytes), self.to.write_all(bytes).err());
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Writes the RDB file of the whole cluster on a thread, for `SYNC`.
+//!
+//! The thread reads the shards as `quartet backup` does, by relayed commands. Its files are in the
+//! data directory and have no names, so they disappear with the job or the process.
+
+use super::member::Link;
+use super::rdb_export::{ExportError, RdbExport, Selection};
+use super::source::{Source, SourceError};
+use crate::disk::free_bytes;
+use bytes::Bytes;
+use observe::metrics::Metrics;
+use proto::ids::NodeId;
+use proto::limits::MAX_RDB_TRANSFERS;
+use proto::reply::Reply;
+use rdb::file::FileVersion;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+/// The disk space that a file leaves to the node.
+const RESERVED_BYTES: u64 = 1024 * 1024 * 1024;
+
+/// Runs a command on a member, and blocks until its reply. `None` if this node is stopping.
+pub(crate) type Relay = Box<dyn Fn(NodeId, Vec<Bytes>) -> Option<Reply> + Send + Sync>;
+
+/// What the jobs of one node share.
+pub(crate) struct RdbJobs {
+    data_dir: PathBuf,
+    relay: Relay,
+    metrics: Arc<Metrics>,
+}
+
+impl std::fmt::Debug for RdbJobs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RdbJobs").finish_non_exhaustive()
+    }
+}
+
+/// One of the node's `MAX_RDB_TRANSFERS`. The job and its thread share it.
+#[derive(Debug)]
+struct Permit(Arc<RdbJobs>);
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.0.metrics.rdb_transfers.dec();
+    }
+}
+
+/// A file that is being written or sent. Dropping it stops the thread.
+#[derive(Debug)]
+pub(crate) struct RdbJob {
+    thread: Option<JoinHandle<Result<File, String>>>,
+    _permit: Arc<Permit>,
+}
+
+impl RdbJob {
+    /// The file, or why there is none. It is returned once, when the thread has ended.
+    pub(crate) fn take_file(&mut self) -> Option<Result<File, String>> {
+        let ended = self.thread.take_if(|thread| thread.is_finished())?.join();
+        Some(ended.unwrap_or_else(|_| Err("its thread has panicked".to_owned())))
+    }
+}
+
+impl RdbJobs {
+    pub(crate) fn new(data_dir: PathBuf, relay: Relay, metrics: Arc<Metrics>) -> Arc<RdbJobs> {
+        Arc::new(RdbJobs { data_dir, relay, metrics })
+    }
+
+    /// Begins a file with the data of these members, or returns the error for the client.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        members: Vec<NodeId>,
+        selection: Selection,
+    ) -> Result<RdbJob, Reply> {
+        let (earlier, permit) = (self.metrics.rdb_transfers.inc(), Arc::new(Permit(self.clone())));
+        if earlier >= MAX_RDB_TRANSFERS as i64 {
+            return Err(Reply::error(format!(
+                "TRYAGAIN this node is already sending {MAX_RDB_TRANSFERS} RDB files"
+            )));
+        }
+        let (builder, shared) = (std::thread::Builder::new().name("quartet-rdb".to_owned()), permit.clone());
+        match builder.spawn(move || write(&shared, &members, &selection)) {
+            Ok(thread) => Ok(RdbJob { thread: Some(thread), _permit: permit }),
+            Err(error) => Err(Reply::error(format!("TRYAGAIN cannot start a thread: {error}"))),
+        }
+    }
+}
+
+/// The client cannot name its server, so the file gets the oldest version that holds the data.
+fn write(permit: &Arc<Permit>, members: &[NodeId], selection: &Selection) -> Result<File, String> {
+    let link = |node: NodeId| -> Box<dyn Link> { Box::new(Relayed { jobs: permit.0.clone(), node }) };
+    let links = members.iter().map(|node| [link(*node), link(*node)]).collect();
+    let text = |(SourceError::Unreachable(why) | SourceError::Rejected(why))| why;
+    let (mut source, dir) = (Source::begin(String::new(), links).map_err(text)?, &permit.0.data_dir);
+    let mut version = FileVersion::Common;
+    loop {
+        let file = tempfile::tempfile_in(dir).map_err(|error| error.to_string())?;
+        match RdbExport::new(Guarded { file: &file, permit }, version, selection.clone()).of_cluster(
+            &mut source,
+            dir,
+            |_| {},
+        ) {
+            Ok(_) => return Ok(file),
+            Err(ExportError::FieldExpiry(_)) => version = FileVersion::Redis74,
+            Err(ExportError::Io(error)) => return Err(text(error)),
+            Err(ExportError::Numbered(_)) => unreachable!("no slots are selected"),
+        }
+    }
+}
+
+/// A file that fails when its client has gone, or before it fills the node's disk.
+struct Guarded<'a> {
+    file: &'a File,
+    permit: &'a Arc<Permit>,
+}
+
+impl Write for Guarded<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if Arc::strong_count(self.permit) == 1 {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        if free_bytes(&self.permit.0.data_dir).is_some_and(|free| free < RESERVED_BYTES) {
+            return Err(io::Error::other("the node's disk has too little space; use `quartet export --rdb`"));
+        }
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct Relayed {
+    jobs: Arc<RdbJobs>,
+    node: NodeId,
+}
+
+impl Link for Relayed {
+    fn node(&self) -> u64 {
+        self.node.0
+    }
+
+    fn send(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
+        match (self.jobs.relay)(self.node, words.iter().map(|word| Bytes::copy_from_slice(word)).collect()) {
+            None => Err("this node is stopping".to_owned()),
+            Some(Reply::Error(text)) if text.starts_with("UNREACHABLE ") => Err(text),
+            Some(reply) => Ok(reply),
+        }
+    }
+}

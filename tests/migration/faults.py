@@ -1,0 +1,174 @@
+"""Cases in which a follower, `finish`, a node or the source fails."""
+
+import itertools
+import json
+import os
+import socket
+import threading
+import time
+from contextlib import suppress
+from random import Random
+
+import topologies
+from resp import words
+from rig import DEADLINE, OPTIONS, PORTS, frozen, until, url
+
+
+def counted(number):
+    """Commands that show if one is lost or repeated."""
+    return [words("MULTI"), words("INCR", "count"), words("RPUSH", "list", number), words("EXEC")]
+
+
+def assert_equal(source, target):
+    checks = [words("GET", "count"), words("LRANGE", "list", 0, -1), words("DBSIZE")]
+    assert target.pipeline(checks) == source.pipeline(checks) and not source.require("GET", "count").is_nil
+
+
+def killed_followers(rig):
+    source, target, random = rig.source(), rig.cluster("--nodes", "5", cores=2), Random(1)
+    rig.follow(source).kill()
+    with rig.writing(source, counted):
+        for _ in range(32):
+            for follower in [rig.start_follower(source), rig.start_follower(source)]:
+                time.sleep(random.random() / 3)
+                follower.kill()
+                follower.wait()
+            count, length = target.pipeline([words("MULTI"), words("GET", "count"), words("LLEN", "list"), words("EXEC")])[3].items
+            assert int(count.data or 0) == int(length.data)
+        sequencer = rig.nodes[json.loads(target.require("QUARTET", "STATUS").data)["shards"][0]["leader"] - 1]
+        follower, rig.target = rig.follow(source, "--at", sequencer["resp"]), rig.node(sequencer["id"] % 5)
+        with frozen(sequencer["pid"]):
+            rig.drain(source, follower)
+        rig.migrate("verify", source)
+        rig.migrate("finish", source)
+    assert_equal(source, target)
+    assert source.info("stats", "sync_full") == "1"
+
+
+def tripwire(rig, address, on_request):
+    """A proxy that reports each request after forwarding it."""
+    listener = rig.enter_context(socket.create_server(("127.0.0.1", 0)))
+
+    def copy(start, end, then):
+        with suppress(OSError), start:
+            while data := start.recv(65536):
+                end.sendall(data)
+                then()
+            end.shutdown(socket.SHUT_WR)
+
+    def serve():
+        with suppress(OSError):
+            while True:
+                client, server = listener.accept()[0], socket.create_connection(address)
+                for each in (client, server):
+                    each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                for arguments in ((client, server, on_request), (server, client, lambda: None)):
+                    threading.Thread(target=copy, args=arguments, daemon=True).start()
+
+    threading.Thread(target=serve, daemon=True).start()
+    return "{}:{}".format(*listener.getsockname())
+
+
+def killed_finish(rig):
+    """Kills `finish` after its first request, then after its second, and so on."""
+    source, target = rig.source("--min-replicas-max-lag", 0), rig.cluster()
+    started, states = threading.Lock(), set()
+
+    def on_request():
+        with started:
+            if next(requests) == limit:
+                finish.kill()
+
+    at_source, at_target = (tripwire(rig, server.socket.getpeername(), on_request) for server in (source, target))
+    for aborts in (True, False):
+        target.require("FLUSHALL")
+        follower = rig.follow(source)
+        for limit in itertools.count():
+            with started:
+                requests = itertools.count()
+                finish = rig.spawn(rig.binary, "migrate", "finish", f"redis://{at_source}", "--at", at_target, *DEADLINE)
+            assert finish.wait() in (0, -9), finish.log.read_text()
+            state = not target.call("DEL", "nothing").is_error, not source.pipeline(counted(limit))[3].is_error
+            states.add(state)
+            if finish.returncode == 0 or aborts and state == (False, False):
+                break
+        if aborts:
+            rig.migrate("abort", source)
+            assert source.require("CONFIG", "GET", "min-replicas-*").leaves()[1::2] == [b"0", b"0"]
+        rig.ended(follower, 3 if aborts else 0)
+    assert states == {(False, True), (False, False), (True, False)}
+    assert_equal(source, target)
+
+
+def failed_finish(rig):
+    """A difference that shows only after the source's writes have stopped."""
+    source, target = rig.source(), rig.cluster()
+    source.require("FUNCTION", "LOAD", topologies.LIBRARY)
+    rig.follow(source)
+    target.pipeline([words("QUARTET", "MIGRATION", "ATTACH"), words("FUNCTION", "FLUSH")])
+    assert "has its former settings" in rig.migrate("finish", source, code=3)
+    source.require("FUNCTION", "LOAD", "REPLACE", topologies.LIBRARY)
+    rig.migrate("finish", source)
+
+
+def full_spool(rig):
+    source, target = rig.source(), rig.cluster()
+    follower, value = rig.follow(source, "--spool-size", "64k"), os.urandom(100_000)
+    for copies, limit in ((1, "0"), (2, "1mb")):
+        source.require("CONFIG", "SET", "repl-backlog-size", "16kb", "client-output-buffer-limit", f"replica {limit} 0 0")
+        with frozen(*(node["pid"] for node in rig.nodes)):
+            for number in range(600):
+                source.pipeline([words("SET", "large", value), *counted(number)])
+            source.pipeline([words("SET", f"once:{copies}", 1), words("DEL", f"once:{copies - 1}")])
+        rig.drain(source, follower)
+        rig.drain(source, follower)
+        assert_equal(source, target)
+        assert source.info("stats", "sync_full") == str(copies)
+    source.require("CONFIG", "SET", "rdb-key-save-delay", 5_000_000)
+    source.require("DEBUG", "CHANGE-REPL-ID")
+    until(lambda: source.require("CLIENT", "KILL", "TYPE", "replica") and follower.poll() is not None, "the follower gives up")
+    assert "third time" in rig.ended(follower, 3)
+
+
+def sentinel_failover(rig):
+    old, target = rig.source(), rig.cluster()
+    address = rig.replica(old).socket.getpeername()
+    sentinel = rig.connect(rig.enter_context(topologies.redis_sentinel(rig.program, PORTS, old.socket.getpeername())))
+    sentinel.require("SENTINEL", "SET", "mymaster", "down-after-milliseconds", 2000)
+    follower = rig.follow(sentinel)
+    old.pipeline([command for number in range(500) for command in counted(number)] + [words("WAIT", 2, 0)])
+    with frozen(int(old.info("server", "process_id"))):
+        until(lambda: sentinel.require("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").leaves()[1] == b"%d" % address[1], "it fails over")
+        new = rig.connect(address)
+        with rig.writing(new, counted):
+            rig.drain(new, follower)
+            rig.migrate("verify", sentinel, "--sentinel", "mymaster")
+            assert url(new).removeprefix("redis://") in rig.migrate("finish", sentinel)
+        assert new.info("stats", "sync_full") == "0"
+    assert_equal(new, target)
+
+
+def three_primaries(rig):
+    nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program, PORTS, OPTIONS))]
+    target, keys = rig.cluster(), [f"key:{number}" for number in range(900)]
+
+    def increment(keys):
+        for node in nodes:
+            node.pipeline([words("INCR", key) for key in keys])
+
+    increment(keys)
+    assert "cluster-node-scope" in rig.migrate("check", nodes[0])
+    follower = rig.follow(nodes[0])
+    nodes[1].require("FLUSHALL")
+    increment(keys[:300])
+    topologies.functions_at_all_primaries(nodes)
+    rig.migrate("verify", nodes[2])
+    assert int(target.require("DBSIZE").data) == sum(int(node.require("DBSIZE").data) for node in nodes) > 600
+    nodes[0].require("CLUSTER", "SETSLOT", 1, "MIGRATING", nodes[1].require("CLUSTER", "MYID").data)
+    assert "slots" in rig.ended(follower, 3) and "slots" in rig.migrate("finish", nodes[0], code=3)
+    nodes[0].require("CLUSTER", "SETSLOT", 1, "STABLE")
+    rig.follow(nodes[1])
+    increment(keys)
+    rig.migrate("finish", nodes[0])
+    assert target.require("MGET", *keys).leaves() == [topologies.at_owner(nodes, "GET", key).data for key in keys]
+    assert all(node.call("FLUSHALL").data.startswith(b"NOREPLICAS") for node in nodes)
