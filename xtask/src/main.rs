@@ -9,6 +9,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool prints its results")]
 
 mod ci;
+mod docs;
 mod files;
 mod licences;
 mod package;
@@ -35,6 +36,7 @@ cargo xtask COMMAND
   package         build a Debian package and a tar file of the release binary, below target/package
   pgo             build a faster binary with profile-guided optimisation: target/pgo/quartet
   package --pgo   package the profile-guided binary
+  docs            build the manual as a searchable site, below target/docs; needs mdbook
   fmt             format all Rust code
 ";
 
@@ -62,6 +64,7 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
             None => package::run(&root, &target, !rest.is_empty()).map(|()| ExitCode::SUCCESS),
         },
         Some("pgo") => pgo::run(&root, &target).map(|_| ExitCode::SUCCESS),
+        Some("docs") => docs::run(&root, &target).map(|()| ExitCode::SUCCESS),
         Some("fmt") => {
             let status = Command::new("cargo").args(["fmt", "--all"]).current_dir(&root).status()?;
             if status.success() { Ok(ExitCode::SUCCESS) } else { bail!("cargo fmt failed") }

@@ -6,11 +6,18 @@
 use super::{Finding, Tree};
 
 const PAGE: &str = "CHANGELOG.md";
+/// Programs require a version of these, so theirs changes only with their interface.
+const LIBRARIES: [&str; 2] = ["client", "quartet-client"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
-    let mut versions: Vec<&str> =
-        tree.workspace.members.iter().map(|package| package.version.as_str()).collect();
+    let mut versions: Vec<&str> = tree
+        .workspace
+        .members
+        .iter()
+        .filter(|package| !LIBRARIES.contains(&package.name.as_str()))
+        .map(|package| package.version.as_str())
+        .collect();
     versions.sort_unstable();
     versions.dedup();
     let [version] = versions[..] else {

@@ -8,6 +8,13 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 #[derive(Debug, Args)]
+pub(crate) struct Database {
+    /// Database of the keys
+    #[arg(long = "db", value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
+    pub(crate) number: u8,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Get {
     /// Keys to read. One key prints its raw value; several print one line each: key, tab, value
     #[arg(required = true, value_name = "KEY")]
@@ -18,6 +25,8 @@ pub(crate) struct Get {
     /// With several keys, end each key and value with a NUL instead of a tab and newline
     #[arg(short = '0', long)]
     pub(crate) null: bool,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
@@ -35,6 +44,8 @@ pub(crate) struct Put {
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
+    pub(crate) database: Database,
+    #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) durability: DurabilityOptions,
@@ -51,6 +62,8 @@ pub(crate) struct Del {
     #[arg(long)]
     pub(crate) prefix: bool,
     #[command(flatten)]
+    pub(crate) database: Database,
+    #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) durability: DurabilityOptions,
@@ -66,6 +79,8 @@ pub(crate) struct Keys {
     /// End each key with a NUL instead of a newline
     #[arg(short = '0', long)]
     pub(crate) null: bool,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -87,6 +102,8 @@ pub(crate) struct Cas {
     #[arg(long)]
     pub(crate) absent: bool,
     #[command(flatten)]
+    pub(crate) database: Database,
+    #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) access: Access,
@@ -99,6 +116,8 @@ pub(crate) struct Incr {
     /// Amount to add; may be negative
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
@@ -114,6 +133,8 @@ pub(crate) struct Append {
     /// Value to append; `-` reads it from stdin
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
@@ -131,8 +152,8 @@ pub(crate) struct Conflicts {
     /// uses each node's HTTP port
     #[arg(long, conflicts_with_all = ["ladder", "session", "max_staleness", "meta"])]
     pub(crate) all: bool,
-    /// With --all: print only the records of this database
-    #[arg(long, value_name = "N", requires = "all", value_parser = clap::value_parser!(u8).range(0..=15))]
+    /// Database of the key [default: 0; with --all, every database]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) db: Option<u8>,
     /// With --all: omit expired writes and duplicates
     #[arg(long, requires = "all")]
@@ -162,9 +183,8 @@ pub(crate) struct Watch {
     /// Exit after this many changes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) count: Option<u64>,
-    /// Database of the keys
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
-    pub(crate) db: u8,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -186,9 +206,6 @@ pub(crate) struct Lock {
     /// Name with which the key's value begins, for those who read or watch it
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,
-    /// Database of the key
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
-    pub(crate) db: u8,
     /// Become the command, as the child of this guard
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) held_by: Option<u32>,
@@ -198,6 +215,8 @@ pub(crate) struct Lock {
     /// Command to run, with the fencing token in $QUARTET_LOCK_TOKEN
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) database: Database,
     #[command(flatten)]
     pub(crate) access: Access,
 }

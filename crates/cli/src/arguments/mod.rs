@@ -3,7 +3,7 @@
 //!
 //! * Options by kind of command: `node`, `data`, `transfer`, `admin`, `members`, `tools` and
 //!   `bench`. The modules `run`, `import` and `migrate` define their own.
-//! * `examples` has the text below the options, and `usage` redacts usage errors.
+//! * `examples` has the text below the options, `groups` their headings, and `usage` redacts errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
 pub(crate) mod admin;
@@ -11,6 +11,7 @@ pub(crate) mod bench;
 pub(crate) mod config_file;
 mod data;
 mod examples;
+mod groups;
 mod members;
 mod node;
 mod sources;
@@ -158,7 +159,7 @@ pub(crate) enum Command {
     /// Inject or heal link faults and node pauses (requires --allow-faults)
     #[command(after_help = examples::FAULT)]
     Fault(Fault),
-    /// Move all replicas off a node, for example before maintenance
+    /// Move all replicas off a node that will be offline for a long time
     #[command(after_help = examples::DRAIN)]
     Drain(Drain),
     /// Drain a node and remove it from the cluster permanently

@@ -35,7 +35,7 @@ pub(super) fn invalid(mut command: Command, why: &str) -> Error {
 
 /// The command, whose help names environment variables without their values.
 fn command<T: Parser>() -> Command {
-    T::command().mut_subcommands(|command| {
+    super::groups::apply(T::command()).mut_subcommands(|command| {
         command
             .mut_args(|option| if option.get_env().is_some() { option.hide_env_values(true) } else { option })
     })
@@ -45,8 +45,8 @@ fn redacted<T: Parser>(error: Error, words: &[OsString]) -> Error {
     if !error.use_stderr() {
         return error;
     }
-    let without_environment =
-        T::command().mut_subcommands(|command| command.mut_args(|option| option.env(None)));
+    let without_environment = super::groups::apply(T::command())
+        .mut_subcommands(|command| command.mut_args(|option| option.env(None)));
     match without_environment.try_get_matches_from(words.iter().map(redacted_word)) {
         Err(again) if again.use_stderr() => again,
         // The error is in a redacted part, or in the environment.

@@ -19,7 +19,12 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
         return super::conflict_files::run(arguments);
     };
     let (command, key) = (operations::conflicts(key.as_bytes()), key.to_string_lossy());
-    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.db.unwrap_or(0),
+        &arguments.consistency,
+        DurabilityOptions::default(),
+    )?;
     let reply = executor.perform(command)?.reply;
     let conflicts = Superseded::read(&reply)
         .ok_or_else(|| Failure::bad_input(format!("unexpected reply from the node: {reply:?}")))?;

@@ -20,11 +20,13 @@ pub(crate) struct Executor {
 impl Executor {
     pub(crate) fn new(
         access: &Access,
+        database: u8,
         consistency: &ConsistencyOptions,
         durability: DurabilityOptions,
     ) -> Result<Executor, Failure> {
         let addresses = connect::addresses(access)?;
         let mut client = Client::new_with(&addresses, connect::connector(access)?, connect::options(access))?
+            .in_database(database)
             .at(consistency.ladder);
         if !consistency.meta {
             // With `--meta`, the first line on stderr is data.

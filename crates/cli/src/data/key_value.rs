@@ -15,7 +15,12 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
-    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        DurabilityOptions::default(),
+    )?;
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
         return match executor.get(key.as_bytes())? {
             Some(value) => keys::print_value(&value).map(|()| Exit::Done),
@@ -100,13 +105,23 @@ pub(crate) fn put(arguments: &Put) -> Result<Exit, Failure> {
         options = options.ttl(ttl);
     }
     let command = operations::set(arguments.key.as_bytes(), &value(&arguments.value)?, &options);
-    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        arguments.durability,
+    )?;
     executor.perform(command)?.took_effect()?;
     Ok(Exit::Done)
 }
 
 pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
-    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        arguments.durability,
+    )?;
     if arguments.prefix && arguments.keys.iter().any(|prefix| prefix.is_empty()) {
         return Err(Failure::bad_input(
             "an empty prefix matches every key; to delete all keys, run FLUSHALL with a Redis client",
@@ -143,7 +158,12 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
         }
     };
     let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
-    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        DurabilityOptions::default(),
+    )?;
     match executor.perform(command)?.took_effect()? {
         true => Ok(Exit::Done),
         false => Err(Failure::new(
@@ -159,14 +179,24 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
 
 pub(crate) fn incr(arguments: &Incr) -> Result<Exit, Failure> {
     let command = operations::incr(arguments.key.as_bytes(), arguments.by);
-    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        arguments.durability,
+    )?;
     let new = executor.perform(command)?.integer()?;
     output::print(format_args!("{new}")).map(|()| Exit::Done)
 }
 
 pub(crate) fn append(arguments: &Append) -> Result<Exit, Failure> {
     let command = operations::append(arguments.key.as_bytes(), &value(&arguments.value)?);
-    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let executor = Executor::new(
+        &arguments.access,
+        arguments.database.number,
+        &arguments.consistency,
+        arguments.durability,
+    )?;
     let length = executor.perform(command)?.integer()?;
     output::print(format_args!("{length}")).map(|()| Exit::Done)
 }

@@ -20,7 +20,7 @@ const PAGE: usize = 1_024;
 const WORKERS: usize = 16;
 
 pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
-    let client = connect::client(&arguments.access)?;
+    let client = connect::client(&arguments.access)?.in_database(arguments.database.number);
     let wanted = arguments.wanted.as_ref().map(|wanted| pattern(wanted.as_bytes()));
     let format = Format::of_stdout(arguments.null);
     each_page(&client, wanted.as_deref(), |keys| {

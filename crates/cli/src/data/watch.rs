@@ -12,7 +12,7 @@ pub(crate) fn run(arguments: &Watch) -> Result<Exit, Failure> {
     let options = if arguments.exact { WatchOptions::key(name) } else { WatchOptions::prefix(name) };
     let options = if arguments.initial { options.initial() } else { options };
     let options = arguments.after.into_iter().fold(options, WatchOptions::after);
-    let client = connect::client(&arguments.access)?.in_database(arguments.db).without_touch();
+    let client = connect::client(&arguments.access)?.in_database(arguments.database.number).without_touch();
     let mut watch = client.watch(options)?;
     let (mut changes, mut is_interrupted) = (0, false);
     while arguments.count != Some(changes) {

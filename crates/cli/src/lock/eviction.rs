@@ -24,7 +24,7 @@ pub(super) fn warn_if_evictable(client: &blocking::Client, arguments: &Lock) {
     let (prefixes, databases) = (words("maxmemory-prefixes"), words("maxmemory-databases"));
     if prefixes.is_empty() && databases.is_empty()
         || prefixes.iter().any(|prefix| arguments.key.as_bytes().starts_with(prefix))
-        || databases.contains(&arguments.db.to_string().into_bytes())
+        || databases.contains(&arguments.database.number.to_string().into_bytes())
     {
         output::eprint(format_args!(
             "quartet: the eviction policy covers this lock's key, so a full node can end the lock; exclude the key with maxmemory-prefixes"

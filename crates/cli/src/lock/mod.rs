@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
     }
     let options = arguments.wait.into_iter().fold(LockOptions::new(arguments.ttl), LockOptions::wait);
     let options = arguments.owner.iter().fold(options, LockOptions::owner);
-    let client = connect::client(&arguments.access)?.in_database(arguments.db);
+    let client = connect::client(&arguments.access)?.in_database(arguments.database.number);
     let Some(mut lock) = client.lock(arguments.key.as_bytes(), &options)? else {
         return Err(Failure::new(Exit::Rejected, "the lock has another holder; the command was not run"));
     };

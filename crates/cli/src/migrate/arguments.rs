@@ -1,4 +1,4 @@
-//! The arguments of `migrate`.
+//! The actions of `migrate` and their options. All name the source and the target in the same way.
 
 use crate::connect::access::Access;
 use crate::import::address::{self, Address, SourceTls};

@@ -174,7 +174,7 @@ impl Comparison {
                 if !is_steady {
                     self.findings.changing.insert(Key { database, name });
                 } else if !self.findings.are_full() {
-                    self.judge(feed, Key { database, name })?;
+                    self.compare_watched(feed, Key { database, name })?;
                 }
             }
         }
@@ -218,7 +218,7 @@ impl Comparison {
     }
 
     /// Compares a key under `WATCH`, because it may change and change back.
-    fn judge(&mut self, feed: usize, key: Key) -> Result<(), Failure> {
+    fn compare_watched(&mut self, feed: usize, key: Key) -> Result<(), Failure> {
         require(self.primaries[feed].1.server(), &[b"WATCH", &key.name])?;
         let found = self.unequal(feed, key.database, std::slice::from_ref(&key.name))?.pop_first();
         let server = self.primaries[feed].1.server();

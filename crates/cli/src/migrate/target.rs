@@ -21,7 +21,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A command waits for at least an election and a new connection.
-const MIN_PATIENCE: Duration = Duration::from_secs(15);
+const MIN_TIMEOUT: Duration = Duration::from_secs(15);
 const KEYS_PER_COMMAND: usize = 256;
 
 /// The outcome of a transaction.
@@ -111,7 +111,7 @@ impl Target {
             return Err(error.into());
         }
         if self.failing_since.get_or_insert_with(Instant::now).elapsed()
-            > self.access.deadline.max(MIN_PATIENCE)
+            > self.access.deadline.max(MIN_TIMEOUT)
         {
             self.failing_since = None;
             if !self.is_patient {
@@ -250,7 +250,7 @@ impl Target {
         let status = self.call(words(&[b"QUARTET", b"STATUS"]))?;
         let mut members =
             Member::all_up(&self.access, &connect::view::View::from_reply(&status).map_err(rejected)?)?;
-        while began.elapsed() < self.access.deadline.max(MIN_PATIENCE) {
+        while began.elapsed() < self.access.deadline.max(MIN_TIMEOUT) {
             if self.is_migrating() != is_migrating {
                 self.call(words(&[b"QUARTET", b"MIGRATION", b"STAGE", next.as_bytes()]))?;
             }

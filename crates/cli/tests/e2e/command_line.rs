@@ -310,3 +310,20 @@ fn a_deadline_is_kept() {
     let attempts = silent.incoming().map_while(Result::ok).count();
     assert!(attempts <= 1, "it made {attempts} attempts");
 }
+
+#[test]
+#[ignore = "ci: starts a cluster"]
+fn every_data_command_takes_a_database() {
+    let cluster = TestCluster::start(1);
+    let run = |line: &str| {
+        let output = cluster.quartet(&line.split(' ').collect::<Vec<_>>());
+        expect_exit(&output, 0);
+        stdout(&output).trim().to_owned()
+    };
+    for line in ["put k 1", "cas k 1 2", "incr k", "append k 4", "conflicts k"] {
+        run(&format!("{line} --db 3"));
+    }
+    assert_eq!(["get k --db 3", "keys --db 3", "keys"].map(run), ["34", "k", ""]);
+    run("del --prefix k --db 3");
+    assert_eq!(run("keys --db 3"), "");
+}

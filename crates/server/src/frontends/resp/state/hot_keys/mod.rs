@@ -1,7 +1,7 @@
 //! `HOTKEYS`: each worker tracks the keys of its clients' commands.
 //!
 //! A command's time and bytes are divided among its keys, and `heaviest` keeps the largest sums.
-//! `report` merges the workers and the nodes. While tracking is off, a command costs one comparison.
+//! `report` merges the workers and the nodes. Without tracking, a command costs one comparison.
 
 mod heaviest;
 mod options;
