@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 data:
   QUARTET_BOOTSTRAP_EXPECT: Mw==
 ---
@@ -43,7 +43,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   annotations:
     argocd.argoproj.io/hook: Skip
 immutable: true
@@ -58,7 +58,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
@@ -78,7 +78,7 @@ metadata:
     app.kubernetes.io/component: nodes
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -99,6 +99,10 @@ spec:
       port: 7001
       targetPort: resp
       appProtocol: tcp
+    - name: sentinel
+      port: 26379
+      targetPort: sentinel
+      appProtocol: tcp
     - name: standalone
       port: 7379
       targetPort: standalone
@@ -113,7 +117,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -129,6 +133,10 @@ spec:
       port: 7001
       targetPort: resp
       appProtocol: tcp
+    - name: sentinel
+      port: 26379
+      targetPort: sentinel
+      appProtocol: tcp
     - name: standalone
       port: 7379
       targetPort: standalone
@@ -142,7 +150,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   replicas: 3
   serviceName: quartet-nodes
@@ -194,7 +202,7 @@ spec:
       containers:
         # There is no stop hook, because a pod cannot distinguish a restart from a scale-down.
         - name: quartet
-          image: "localhost/quartet:0.1.0"
+          image: "localhost/quartet:0.2.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -246,6 +254,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: "spec.nodeName"
+            - name: QUARTET_SENTINEL_PORT
+              value: "26379"
             # This key exists only while the cluster secret is being rotated.
             - name: QUARTET_OLD_CLUSTER_SECRET
               valueFrom:
@@ -276,6 +286,8 @@ spec:
               containerPort: 7201
             - name: resp
               containerPort: 7001
+            - name: sentinel
+              containerPort: 26379
             - name: standalone
               containerPort: 7379
           # The probes need neither TLS nor a login. A large data directory can take minutes to load.
@@ -347,7 +359,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   schedule: "17 3 * * *"
   suspend: false
@@ -393,7 +405,7 @@ spec:
                   value: quartet.$(POD_NAMESPACE).svc.cluster.local:7001
                 - name: QUARTET_CACERT
                   value: /etc/quartet/tls/ca.crt
-              image: "localhost/quartet:0.1.0"
+              image: "localhost/quartet:0.2.0"
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:

@@ -6,6 +6,31 @@ rule_files:
 evaluation_interval: 1m
 
 tests:
+  - name: An alert names its runbook section
+    interval: 1m
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: QuartetClusterUnavailable
+        exp_alerts:
+          - exp_labels: {job: quartet, severity: critical}
+            exp_annotations:
+              summary: &summary Some or all shards have no leader
+              description: &text No node that Prometheus can scrape sees a leader for every shard.
+              runbook_url: docs/operations/monitoring.md#quartetclusterunavailable
+
+  - name: An external label sets the address of the runbooks
+    interval: 1m
+    external_labels: {runbook_base_url: "http://localhost/monitoring.html"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: QuartetClusterUnavailable
+        exp_alerts:
+          - exp_labels: {job: quartet, severity: critical}
+            exp_annotations:
+              summary: *summary
+              description: *text
+              runbook_url: http://localhost/monitoring.html#quartetclusterunavailable
+
   - name: The cluster is unavailable while no node sees all leaders
     interval: 1m
     input_series:
@@ -412,3 +437,12 @@ tests:
         expr: *firing
         exp_samples:
           - {labels: '{alertname="QuartetTlsHandshakesFailing", instance="a"}', value: 1}
+
+  - name: The notes of a healthy cluster fire no alert
+    interval: 1m
+    input_series:
+      - {series: 'quartet_finding{job="quartet", kind="causal_unprotected"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="migrating"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="leaders_spread"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: QuartetHealthCheckFailing, exp_alerts: []}

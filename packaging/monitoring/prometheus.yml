@@ -3,6 +3,9 @@
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
+  # For links in the alerts, enter the address of your copy of docs/operations/monitoring.md.
+  # external_labels:
+  #   runbook_base_url:
 
 rule_files:
   - alerts.yml

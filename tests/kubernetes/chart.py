@@ -40,6 +40,8 @@ VARIANTS = [
 ]
 BAD_VALUES = {
     "ports.http=7001": "same number",
+    "ports.sentinel=7001": "same number",
+    "prometheusRule.runbookBaseUrl=http://localhost/page#section": "runbookBaseUrl",
     "backup.schedule=daily": "schedule",
     "replicas=5": "'replicas' not allowed",
     "image.digest=latest": "digest",
@@ -88,6 +90,24 @@ def test_the_memory_limit_follows_that_of_the_pod() -> None:
     for quantity, limit in {"2Gi": "1024Mi", "1.5Gi": "768Mi", "1G": "476Mi", "4Ti": "2097152Mi"}.items():
         text = render(f"{MANIFEST_VALUES},resources.limits.memory={quantity}")
         expect(f"--memory-limit={limit}\n" in text, f"a pod with {quantity} does not get {limit}")
+
+
+def test_the_sentinel_port_yields_to_earlier_values() -> None:
+    cases = {"replicaCount=3": True, "ports.standalone=26379": False, "ports.sentinel=null": False}
+    for values, is_open in cases.items():
+        text = render(f"{MANIFEST_VALUES},networkPolicy.enabled=true,{values}")
+        for part in ("QUARTET_SENTINEL_PORT", "name: sentinel", "port: sentinel"):
+            expect((part in text) == is_open, f"{part!r} is wrong with {values}")
+
+
+def test_alerts_link_to_their_runbooks() -> None:
+    values, base = f"{MANIFEST_VALUES},prometheusRule.enabled=true", "http://localhost/a.html?b&$1"
+    names = re.findall(r"- alert: (\w+)", ALERTS.read_text())
+    text = render(f"{values},prometheusRule.runbookBaseUrl={base}")
+    urls = re.findall(r"runbook_url: (.*)", text)
+    expect(urls == [f"{base}#{name.lower()}" for name in names], f"the runbooks are {urls}")
+    defaults = render(values).count("$externalLabels.runbook_base_url")
+    expect(defaults == len(names), f"{defaults} alerts use the external label by default")
 
 
 def test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret() -> None:

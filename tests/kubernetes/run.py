@@ -43,6 +43,8 @@ TESTS: list[tuple[str, Test]] = [
     without_files(chart.test_lint),
     without_files(chart.test_bad_values_are_rejected),
     without_files(chart.test_the_memory_limit_follows_that_of_the_pod),
+    without_files(chart.test_the_sentinel_port_yields_to_earlier_values),
+    without_files(chart.test_alerts_link_to_their_runbooks),
     without_files(chart.test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret),
     without_files(chart.test_the_manifest_is_current),
     ("test_compose", compose.test_compose),

@@ -3,12 +3,12 @@
 
 import re
 import sys
-import tomllib
 from collections.abc import Iterator
 
 from package import PACKAGE, ROOT, alerts, panel_queries
 
 RUNBOOKS = "docs/operations/monitoring.md"
+BASE_URL = '{{ or $externalLabels.runbook_base_url "' + RUNBOOKS + '" }}'
 
 
 def documented_series() -> set[str]:
@@ -29,8 +29,6 @@ def unknown_metrics() -> Iterator[str]:
 
 
 def incomplete_alerts() -> Iterator[str]:
-    manifest = tomllib.loads((ROOT / "Cargo.toml").read_text())
-    url = f"{manifest['workspace']['package']['repository']}/blob/main/{RUNBOOKS}"
     page = (ROOT / RUNBOOKS).read_text()
     unit_tests = (PACKAGE / "alerts.test.yml").read_text()
     sections = set(re.findall(r"^### (Quartet\w+)$", page, re.MULTILINE))
@@ -38,11 +36,12 @@ def incomplete_alerts() -> Iterator[str]:
         yield f"{RUNBOOKS}: the section {name} has no alert"
     for name, rule in alerts().items():
         anchor = f"#{name.lower()}"
+        url = f"'{BASE_URL}{anchor}'"
         fields = dict(re.findall(r"^ +(\w+): (.+)$", rule, re.MULTILINE))
         row = f"| [{name}]({anchor}) | {fields.get('severity')} | {fields.get('for', '-')} |"
         needs = {
             "a summary": "summary" in fields,
-            f"the runbook_url {url}{anchor}": fields.get("runbook_url") == url + anchor,
+            f"the runbook_url {url}": fields.get("runbook_url") == url,
             f"a section in {RUNBOOKS}": name in sections,
             f"the row `{row}` in {RUNBOOKS}": row in page,
             "a test in alerts.test.yml": f'alertname="{name}"' in unit_tests,

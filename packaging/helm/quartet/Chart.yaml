@@ -3,6 +3,6 @@ name: quartet
 description: A distributed, Redis-compatible key-value store with a consistency level for every request
 type: application
 version: 0.2.0
-appVersion: 0.1.0
+appVersion: 0.2.0
 kubeVersion: ">=1.27.0-0"
 keywords: [redis, key-value, raft, database]

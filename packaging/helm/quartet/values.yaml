@@ -47,6 +47,7 @@ listen: 0.0.0.0
 ports:
   resp: 7001
   standalone: 7379
+  # Omitted if it is null, or if it is 26379 and another port has that number.
   sentinel: 26379
   http: 7101
   peer: 7201
@@ -197,4 +198,6 @@ serviceMonitor:
 # The alerts of packaging/monitoring. They cover all clusters, so one release per Prometheus is enough.
 prometheusRule:
   enabled: false
+  # The address of your copy of docs/operations/monitoring.md. Each alert appends its #section.
+  runbookBaseUrl: ""
   labels: {}

@@ -1,4 +1,5 @@
 # Prometheus alerts for the job `quartet`. Each has a runbook in docs/operations/monitoring.md.
+# For links, set the external label `runbook_base_url` to the address of your copy of that page.
 #
 # The label `cluster` is optional, and separates several clusters in one job.
 # After a change, run `promtool test rules alerts.test.yml`.
@@ -21,7 +22,7 @@ groups:
         annotations:
           summary: "Some or all shards have no leader"
           description: "No node that Prometheus can scrape sees a leader for every shard."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetclusterunavailable
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetclusterunavailable'
 
       - alert: QuartetRequestsFailing
         # Every stop of a node can cause `closed`.
@@ -35,7 +36,7 @@ groups:
         annotations:
           summary: "Requests fail on {{ $labels.instance }}"
           description: "{{ $value | humanizePercentage }} of the requests fail because the cluster cannot serve them."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetrequestsfailing
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetrequestsfailing'
 
       - alert: QuartetReplicasDiverged
         expr: |
@@ -45,7 +46,7 @@ groups:
         annotations:
           summary: "A replica on {{ $labels.instance }} differs from another"
           description: "Two replicas had different data at the same log index."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetreplicasdiverged
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetreplicasdiverged'
 
       - alert: QuartetNodeUnavailable
         # A member whose target has vanished shows only in its peers' metrics, under its ID.
@@ -61,7 +62,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is down or not ready"
           description: "The node cannot be scraped, /readyz returns 503, or no other node reaches it."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetnodeunavailable
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetnodeunavailable'
 
       - alert: QuartetNodeRestarting
         # Rotating the cluster secret takes two restarts of each node.
@@ -72,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps restarting"
           description: "The node has restarted {{ $value }} times in a short time."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetnoderestarting
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetnoderestarting'
 
       - alert: QuartetShardsUnderReplicated
         # A rolling restart can keep one node or another down for long, so each start resets `for`.
@@ -87,7 +88,7 @@ groups:
         annotations:
           summary: "Shards have too few reachable replicas"
           description: "{{ $value }} shards tolerate fewer failures than configured."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetshardsunderreplicated
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetshardsunderreplicated'
 
       - alert: QuartetRequestsSlow
         # The minimum rate keeps a few expensive commands on an idle node from firing this.
@@ -100,7 +101,7 @@ groups:
         annotations:
           summary: "{{ $labels.level }} requests are slow on {{ $labels.instance }}"
           description: "A tenth of the requests take longer than {{ $value | humanizeDuration }}."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetrequestsslow
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetrequestsslow'
 
       - alert: QuartetDiskSlow
         # The histogram does not have an fsync until it returns.
@@ -113,7 +114,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
           description: "A tenth of the fsyncs of the write-ahead log take over 100 ms, or one hangs."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetdiskslow
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetdiskslow'
 
       - alert: QuartetDiskSpaceLow
         # The write-ahead log can grow by a quarter of the data's weight, for which earlier releases
@@ -128,7 +129,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
           description: "Free space is below 1 GiB plus a quarter of the weight of the node's data, or the node cannot create files."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetdiskspacelow
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetdiskspacelow'
 
       - alert: QuartetMemoryHigh
         expr: |
@@ -140,7 +141,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is near its memory limit"
           description: "The data uses {{ $value | humanizePercentage }} of --memory-limit."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetmemoryhigh
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetmemoryhigh'
 
       - alert: QuartetConnectionLimitReached
         expr: |
@@ -151,7 +152,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects connections"
           description: "The node is at its connection limit."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetconnectionlimitreached
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetconnectionlimitreached'
 
       - alert: QuartetTlsHandshakesFailing
         expr: |
@@ -162,7 +163,7 @@ groups:
         annotations:
           summary: "TLS handshakes fail on {{ $labels.instance }}"
           description: "Clients reject the node's certificate, or the node rejects theirs."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartettlshandshakesfailing
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartettlshandshakesfailing'
 
       - alert: QuartetAuditRecordsDropped
         expr: |
@@ -172,7 +173,7 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} lacks records"
           description: "The node could not write its audit log, or not fast enough."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetauditrecordsdropped
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetauditrecordsdropped'
 
       - alert: QuartetWritesUnresolved
         expr: |
@@ -183,7 +184,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds unresolved writes"
           description: "A causal or eventual write has not been committed for {{ $value | humanizeDuration }}."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetwritesunresolved
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetwritesunresolved'
 
       - alert: QuartetBackupOverdue
         # A restart resets the metric, so this compares the newest backup of two consecutive periods.
@@ -196,15 +197,16 @@ groups:
         annotations:
           summary: "No backup has completed for over a day"
           description: "No node has reported a new backup in 26 hours."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetbackupoverdue
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetbackupoverdue'
 
       - alert: QuartetHealthCheckFailing
-        # The excluded kinds have their own alerts, or are normal during a rolling upgrade.
+        # The excluded kinds have their own alerts, are normal during an upgrade, or are notes.
         expr: |
           max by (job, cluster, kind) (
             quartet_finding{
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
+              kind!~"causal_unprotected|migrating|leaders_spread",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1
@@ -214,4 +216,4 @@ groups:
         annotations:
           summary: "quartet doctor reports {{ $labels.kind }}"
           description: "Run quartet doctor for the affected nodes and the action to take."
-          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartethealthcheckfailing
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartethealthcheckfailing'

@@ -11,7 +11,8 @@ empty volumes. The list does not grow beyond three, so scaling does not restart 
 {{- if lt (sub .Values.terminationGracePeriodSeconds .Values.stopDelaySeconds) 30 }}
 {{- fail "a node needs time to transfer its leaderships; set terminationGracePeriodSeconds at least 30 above stopDelaySeconds" }}
 {{- end }}
-{{- if ne (len .Values.ports) (values .Values.ports | toStrings | uniq | len) }}
+{{- $ports := include "quartet.ports" . | fromYaml }}
+{{- if ne (len $ports) (values $ports | toStrings | uniq | len) }}
 {{- fail "two ports have the same number" }}
 {{- end }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
@@ -140,7 +141,7 @@ spec:
                 fieldRef:
                   fieldPath: {{ quote . }}
             {{- end }}
-            {{- with .Values.ports.sentinel }}
+            {{- with $ports.sentinel }}
             - name: QUARTET_SENTINEL_PORT
               value: {{ quote . }}
             {{- end }}
@@ -172,7 +173,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            {{- range $port, $number := .Values.ports }}
+            {{- range $port, $number := $ports }}
             - name: {{ $port }}
               containerPort: {{ $number }}
             {{- end }}
