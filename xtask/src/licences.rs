@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn another_source_and_a_banned_name_are_found() {
-        let stranger = ThirdParty { source: "git+https://example.invalid/x".into(), ..package("MIT") };
+        let stranger = ThirdParty { source: "git+file:///x".into(), ..package("MIT") };
         assert!(violations(&stranger)[0].contains("only crates.io"));
         let banned = ThirdParty { name: "openssl".into(), ..package("MIT") };
         assert!(violations(&banned)[0].contains("banned"));

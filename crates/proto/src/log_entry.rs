@@ -356,7 +356,7 @@ pub enum LogEntry {
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },
-    /// Holds or releases the expiry of all keys and fields, unless the shard has reached this stage.
+    /// Holds or releases the expiry of keys and fields, unless the shard has reached this stage.
     Migration {
         /// The leader's clock when it proposed.
         proposed: Timestamp,

@@ -312,8 +312,8 @@ fn samples() -> Vec<(String, LogEntry)> {
                 watermarks: Vec::new(),
             },
         ),
-        ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
+        ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
     all.extend(

@@ -3,7 +3,8 @@
 //!
 //! * Options by kind of command: `node`, `data`, `transfer`, `admin`, `members`, `tools` and
 //!   `bench`. The modules `run`, `import` and `migrate` define their own.
-//! * `examples` has the text below the options, `groups` their headings, and `usage` redacts errors.
+//! * `examples` has the text below the options, and `groups` their headings.
+//! * `usage` redacts errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
 pub(crate) mod admin;

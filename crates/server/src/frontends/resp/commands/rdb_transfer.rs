@@ -23,7 +23,7 @@ const NO_STREAM: &str =
     "ERR not supported yet: a replication stream; use `redis-cli --rdb` or `quartet export --rdb`";
 
 /// What a client has set with REPLCONF.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SyncOptions {
     is_file_only: bool,
     omits_keys: bool,

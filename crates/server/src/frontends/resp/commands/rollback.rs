@@ -8,6 +8,7 @@
 //! Invariant: after an EXEC that returns nil or an error, none of these changes remains.
 
 use super::pubsub::subscription_of;
+use super::rdb_transfer::SyncOptions;
 use crate::frontends::resp::connection::rejected::Rejections;
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::client_cache::Mode;
@@ -40,6 +41,8 @@ struct Settings {
     consistency: Consistency,
     rejections: Rejections,
     database: Database,
+    is_feed: bool,
+    sync: SyncOptions,
 }
 
 impl Settings {
@@ -56,13 +59,13 @@ impl Settings {
             consistency,
             rejections,
             database,
+            is_feed,
+            sync,
             account: _,
             users_generation: _,
             subscriptions: _,
             transaction: _,
             is_monitor: _,
-            is_feed: _,
-            sync: _,
         } = *session;
         Settings {
             version,
@@ -74,6 +77,8 @@ impl Settings {
             consistency,
             rejections,
             database,
+            is_feed,
+            sync,
         }
     }
 
@@ -87,6 +92,7 @@ impl Settings {
         session.consistency = self.consistency;
         session.rejections.database(self.rejections.rejects_database());
         session.database = self.database;
+        (session.is_feed, session.sync) = (self.is_feed, self.sync);
     }
 }
 
