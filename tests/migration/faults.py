@@ -111,6 +111,51 @@ def failed_finish(rig):
     rig.migrate("finish", source)
 
 
+def abort_during_finish(rig):
+    """`finish` reaches its decision just after `abort` has let the source accept writes again."""
+    source, target = rig.source(), rig.cluster()
+    observer, waits, lock = rig.connect(source.socket.getpeername()), threading.Event(), threading.Lock()
+    rig.follow(source)
+
+    def rejects_writes():
+        with lock:
+            return observer.require("CONFIG", "GET", "min-replicas-to-write").leaves()[1] == b"999"
+
+    def hold_finish():
+        if rejects_writes():
+            waits.set()
+            until(lambda: not rejects_writes(), "abort has restored the source")
+
+    def hold_abort():
+        if not rejects_writes():
+            finish.wait()
+
+    first, second = (tripwire(rig, target.socket.getpeername(), hold) for hold in (hold_finish, hold_abort))
+    finish = rig.spawn(rig.binary, "migrate", "finish", url(source), "--at", first, *DEADLINE)
+    until(waits.is_set, "finish has stopped the writes")
+    rig.migrate("abort", source, "--at", second)
+    assert "nothing was switched" in rig.ended(finish, 3) and not rejects_writes()
+
+
+def mistakes_at_the_switch(rig):
+    source, target = rig.source(), rig.cluster()
+    source.require("DEBUG", "POPULATE", 2_000)
+    source.require("FUNCTION", "LOAD", topologies.LIBRARY)
+    follower = rig.follow(source)
+    follower.kill()
+    follower.wait()
+    source.pipeline([words("FUNCTION", "FLUSH"), words("DEBUG", "CHANGE-REPL-ID")])
+    assert "replacing the copy" in rig.follow(source).log.read_text()
+    assert not target.require("FUNCTION", "LIST").items
+
+    deleter, numbers = rig.connect(source.socket.getpeername()), itertools.count()
+    at = tripwire(rig, source.socket.getpeername(), lambda: deleter.send([words("GETDEL", f"key:{next(numbers)}")]))
+    assert "still gets writes" in rig.quartet("migrate", "finish", f"redis://{at}", "--writers-stopped", *DEADLINE, code=3)
+    rig.migrate("finish", source)
+    assert "already finished" in rig.migrate("finish", source)
+    assert "not from" in rig.migrate("finish", rig.source(), code=3)
+
+
 def full_spool(rig):
     source, target = rig.source(), rig.cluster()
     follower, value = rig.follow(source, "--spool-size", "64k"), os.urandom(100_000)

@@ -22,7 +22,7 @@ from rig import PROGRAMS, Rig  # noqa: E402
 TESTS = [
     *(contents.round_trip, contents.generated_commands, contents.renewed_keys_applied_late, contents.obstacles, contents.permissions),
     *(faults.killed_followers, faults.killed_finish, faults.failed_finish, faults.full_spool, faults.sentinel_failover),
-    *(faults.three_primaries, queues.there_and_back),
+    *(faults.abort_during_finish, faults.mistakes_at_the_switch, faults.three_primaries, queues.there_and_back),
 ]
 CASES = {case.__name__: case for case in (*TESTS, measure.figures)}
 

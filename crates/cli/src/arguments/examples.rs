@@ -160,7 +160,7 @@ pub(super) const EXPORT: &str = "Examples:
   quartet export --rdb --for valkey-9 > dump.rdb
       Write the data of one point in time as a file that Valkey loads.
 
-An export is not a point-in-time snapshot: each key is read at a different time.";
+JSON lines are not a point-in-time snapshot: each key is read at a different time.";
 
 pub(super) const IMPORT: &str = "Examples:
   quartet import all.jsonl

@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &Export, mut progress: Progress) -> Result<Exit, Fa
 fn failure_of(error: ExportError) -> Failure {
     let why = match error {
         ExportError::FieldExpiry(key) => format!(
-            "{} has fields that expire, which Redis and Valkey store differently; add --for redis-7.4 or --for valkey-9",
+            "{} has fields that expire, which only Redis 7.4, Valkey 9 and later store, and differently; use --for redis-7.4 or --for valkey-9",
             quoted(&key)
         ),
         ExportError::Numbered(database) => {

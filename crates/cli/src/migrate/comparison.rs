@@ -9,6 +9,7 @@ use super::records::{Key, Plan, Position};
 use super::rejected;
 use super::source::{Info, Source, require};
 use super::target::{POLL_INTERVAL, Target};
+use super::writer::check_plan;
 use crate::import::item::Subject;
 use crate::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_MIGRATION_DIFFERENCES, MAX_MIGRATION_UNCHECKED_KEYS};
@@ -60,6 +61,7 @@ impl Comparison {
         let plan = target.plan()?.filter(|plan| target.is_migrating() && !plan.is_finished);
         let plan =
             plan.ok_or_else(|| rejected("no migration is in progress; `quartet migrate follow` begins one"))?;
+        let plan = check_plan(Some(plan.clone()), plan.round)?;
         let (addresses, timeout) = (source.primaries_of(&plan)?, source.timeout);
         let open = |at: String| Reader::open(&source.address(&at), timeout).map(|reader| (at, reader));
         let primaries = addresses.into_iter().map(open).collect::<Result<_, _>>()?;
@@ -93,7 +95,7 @@ impl Comparison {
                 )));
             } else if began.elapsed() > self.timeout {
                 return Err(rejected(format!(
-                    "the cluster has not caught up with {at} within --deadline; check that `quartet migrate follow` is running, and its lag"
+                    "the cluster has not caught up with {at} within --deadline; check that `quartet migrate follow` is running, or raise --deadline above its lag"
                 )));
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -12,6 +12,7 @@ use crate::import::item::{ImportItem, Sink, Subject};
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use crate::transfer::{Content, Part, words};
 use proto::limits::MAX_MIGRATION_COPIES;
 use quartet_client::Bytes;
@@ -193,9 +194,18 @@ impl<'a> Feed<'a> {
         }
         drop(observed);
         let is_first = self.plan.round == 1 && self.writer.position().transactions == 1;
+        if self.writer.position().history.is_some() {
+            output::eprint(format_args!(
+                "the source has restarted, or its backlog has moved on; replacing the copy with the data that it has now"
+            ));
+        }
         self.writer.set_history(None, Mark::default())?;
         if !is_first {
             self.delete_keys(None, Mark::default())?;
+            // The primaries of a cluster share their libraries.
+            if self.plan.feeds.len() == 1 {
+                self.writer.push(0, vec![words(&[b"FUNCTION", b"FLUSH"])], Mark::default())?;
+            }
         }
         match (self.load(Mark::default(), |sink| stream::snapshot(input, sink)), input.get_ref().exhausted())
         {

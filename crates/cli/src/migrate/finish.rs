@@ -8,8 +8,9 @@
 //! 4. It marks the plan as finished. **This decides**: no feed writes afterwards.
 //! 5. It opens the cluster.
 //!
-//! Invariant: the two sides never both accept writes. So the settings are restored only if step 4
-//! is known not to have happened.
+//! Invariant: the two sides never both accept writes. So a command first changes the plan, which
+//! keeps a concurrent `finish` from deciding, and only then restores the settings. If the cluster
+//! fails before step 4, `finish` restores them regardless, because the source is in production.
 
 use super::arguments::{Finish, Sides};
 use super::comparison::{Comparison, describe};
@@ -32,6 +33,7 @@ const QUIET_TIME: Duration = Duration::from_millis(500);
 pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Failure> {
     let mut target = Target::open(&sides.access)?;
     if let Some(plan) = target.plan()?.filter(|plan| plan.is_finished) {
+        require_same_source(sides, &plan, &mut target)?;
         output::eprint(format_args!("the migration from {} was already finished", plan.source));
         return open(&mut target, &plan, None);
     }
@@ -40,7 +42,10 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
     let mut stopped = None;
     let drained = prepare(&mut comparison).and_then(|()| {
         stopped = Some(Instant::now());
-        if *writers_stopped { require_quiet(&mut comparison) } else { stop_writes(&mut comparison) }?;
+        if *writers_stopped {
+            return drain_quiet(&mut comparison, &mut source);
+        }
+        stop_writes(&mut comparison)?;
         drain(&mut comparison, &mut source)
     });
     let Comparison { mut target, plan, .. } = comparison;
@@ -56,19 +61,50 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
             ))
         }
         Ok(Err(failure)) | Err(failure) => {
-            // Another `finish` may have succeeded.
-            if !plan.former_settings.is_empty()
-                && !target.plan().is_ok_and(|now| now.is_some_and(|now| now.is_finished))
-                && restore(sides, &plan)
-            {
-                let forget = |plan: Plan| Plan { former_settings: Default::default(), ..plan };
-                let _harmless = target.change_plan(0, |plan, _| Ok(plan.map(forget)));
+            if !plan.former_settings.is_empty() {
+                reverse(sides, &plan, &mut target)?;
             }
             Err(Failure {
                 message: failure.message.map(|why| format!("{why}; nothing was switched")),
                 ..failure
             })
         }
+    }
+}
+
+/// The source may already be gone, so its name is enough.
+fn require_same_source(sides: &Sides, plan: &Plan, target: &mut Target) -> Result<(), Failure> {
+    if sides.url.as_ref().is_none_or(|url| plan.source.rsplit(' ').next() == Some(&url.at)) {
+        return Ok(());
+    }
+    let mut source = Source::open(sides)?;
+    let at = source.primaries_of(plan)?.swap_remove(0);
+    match Info::of(&mut source.connect(&at)?, "replication")?.continues(&target.position(0)?) {
+        true => Ok(()),
+        false => Err(rejected(format!("the cluster's data is not from {at}, but from {}", plan.source))),
+    }
+}
+
+/// Undoes step 2. Fails if another `finish` has succeeded.
+fn reverse(sides: &Sides, plan: &Plan, target: &mut Target) -> Result<(), Failure> {
+    let mut is_overtaken = |is_restored: bool| {
+        let counted = target.change_plan(0, |mut found, _| {
+            if let Some(found) = found.as_mut().filter(|found| !found.is_finished) {
+                found.reversals += 1;
+                found.former_settings.retain(|_, _| !is_restored);
+            }
+            Ok(found)
+        });
+        counted.is_ok_and(|now| now.is_some_and(|now| now.is_finished))
+    };
+    if is_overtaken(false) {
+        Err(rejected("another `quartet migrate finish` has switched to the cluster"))
+    } else if is_overtaken(restore(sides, plan)) {
+        Err(rejected(
+            "another `quartet migrate finish` has switched to the cluster, but the source accepts writes again; stop the source now",
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -88,16 +124,24 @@ fn require_primaries(comparison: &mut Comparison) -> Result<(), Failure> {
     })
 }
 
-fn require_quiet(comparison: &mut Comparison) -> Result<(), Failure> {
-    let mut writes =
-        || comparison.catch_up_all().map(|all| all.iter().map(|position| position.writes).sum::<u64>());
-    let before = writes()?;
+fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Vec<Position>, Failure> {
+    let before = write_counts(comparison)?;
     std::thread::sleep(QUIET_TIME);
-    if writes()? == before {
-        Ok(())
-    } else {
-        Err(rejected("the source still gets writes, despite --writers-stopped"))
+    let positions = drain(comparison, source);
+    match write_counts(comparison)? == before {
+        true => positions,
+        false => Err(rejected("the source still gets writes, despite --writers-stopped")),
     }
+}
+
+/// Numbers that change with a write, but not with an expiry. In the stream, a client's deletion
+/// looks like an expiry, so the primaries are asked too.
+fn write_counts(comparison: &mut Comparison) -> Result<Vec<u64>, Failure> {
+    let mut counts: Vec<u64> = comparison.catch_up_all()?.iter().map(|position| position.writes).collect();
+    for (_, reader) in &mut comparison.primaries {
+        counts.push(Info::of(reader.server(), "persistence")?.number("rdb_changes_since_last_save"));
+    }
+    Ok(counts)
 }
 
 fn stop_writes(comparison: &mut Comparison) -> Result<(), Failure> {
@@ -232,10 +276,14 @@ pub(super) fn abort(sides: &Sides) -> Result<Exit, Failure> {
             "an interrupted `finish` may have stopped the source's writes; add the source's URL to undo that",
         ));
     }
-    let is_restored = plan.is_none_or(|plan| restore(sides, &plan));
-    target.change_plan(0, |plan, _| {
-        if plan.is_some_and(|plan| plan.is_finished) { Err(too_late()) } else { Ok(None) }
+    // The settings stay in the plan until they are restored.
+    let kept = target.change_plan(0, |plan, _| match plan {
+        Some(plan) if plan.is_finished => Err(too_late()),
+        Some(plan) if !plan.former_settings.is_empty() => Ok(Some(Plan { is_aborted: true, ..plan })),
+        _ => Ok(None),
     })?;
+    let is_restored = kept.is_none_or(|plan| restore(sides, &plan));
+    target.change_plan(0, |_, _| Ok(None))?;
     target.set_migrating(false)?;
     output::print(format_args!(
         "aborted: the cluster accepts writes, and keeps a copy that may be incomplete; FLUSHALL deletes that"

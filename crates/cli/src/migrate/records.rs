@@ -60,6 +60,10 @@ pub(super) struct Plan {
     pub(super) skip: Vec<String>,
     /// By primary, the former values of the settings that `finish` may have changed.
     pub(super) former_settings: BTreeMap<String, Vec<(String, String)>>,
+    /// Grows around each restoring of those settings, so that no `finish` relies on them.
+    pub(super) reversals: u64,
+    /// Set by an `abort` that has yet to restore them.
+    pub(super) is_aborted: bool,
     /// No feed writes once this is set.
     pub(super) is_finished: bool,
 }

@@ -1,4 +1,4 @@
-//! `migrate verify`: compares all keys and libraries in both directions.
+//! `migrate verify`: compares all keys in both directions, and the source's libraries.
 
 use super::arguments::Sides;
 use super::comparison::{Comparison, Findings, describe};

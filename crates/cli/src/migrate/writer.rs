@@ -48,6 +48,9 @@ pub(super) struct Writer {
 pub(super) fn check_plan(plan: Option<Plan>, round: u64) -> Result<Plan, Failure> {
     match plan {
         None => Err(rejected("the migration was aborted")),
+        Some(plan) if plan.is_aborted => Err(rejected(
+            "the migration was aborted; if `quartet migrate abort` was interrupted, run it again",
+        )),
         Some(plan) if plan.is_finished => Err(Failure::new(Exit::Done, "the migration is finished")),
         Some(plan) if plan.round != round => Err(taken_over()),
         Some(plan) => Ok(plan),
@@ -251,5 +254,10 @@ fn is_failure(reply: &Reply) -> bool {
 }
 
 fn not_applied(why: &str) -> Failure {
-    rejected(format!("the cluster rejected a write: {why}; then run `quartet migrate follow` again"))
+    let remedy = match why.starts_with("OOM") {
+        true => "raise the memory limit of its nodes, or empty it with `quartet migrate abort` and FLUSHALL",
+        false => "remove the cause",
+    };
+    let why = why.trim_end_matches('.');
+    rejected(format!("the cluster rejected a write: {why}; {remedy}, and run `quartet migrate follow` again"))
 }
