@@ -26,6 +26,19 @@ def test_a_causal_write_is_read_at_another_node_with_the_echoed_token(cluster):
         same(read.json, {"result": str(count)})
 
 
+def test_the_writes_of_a_pipeline_share_batches(cluster):
+    def batched():
+        lines = [line for node in range(3) for line in ask(cluster.http(node), "GET", "/metrics").body.splitlines()]
+        return sum(float(line.split()[1]) for line in lines if line.startswith(b"quartet_sequencer_requests_total"))
+
+    before = batched()
+    written = post(cluster, [["INCR", f"http:many:{number}"] for number in range(300)], "/pipeline")
+    same(written.json, [{"result": 1}] * 300)
+    read = post(cluster, ["GET", "http:many:299"], node=1, Consistency="causal", upstash_sync_token=written.headers["upstash-sync-token"])
+    same(read.json, {"result": "1"})
+    wait_until(lambda: batched() > before)
+
+
 def test_a_number_keeps_all_its_digits(cluster):
     same(post(cluster, '["INCRBY","http:large",9007199254740993]').body, b'{"result":9007199254740993}')
 
@@ -34,7 +47,7 @@ def test_an_idempotency_key_applies_a_write_once(cluster):
     for node in range(3):
         same(post(cluster, ["INCR", "http:once"], node=node, Idempotency_Key='"first"').json, {"result": 1})
     for node in range(3):
-        both = post(cluster, [["INCR", "http:once"], ["INCR", "http:other"]], "/multi-exec", node, Idempotency_Key='"second"')
+        both = post(cluster, [["INCR", "http:once"], ["INCR", "{http:once}other"]], "/multi-exec", node, Idempotency_Key='"second"')
         same(both.json, [{"result": 2}, {"result": 1}])
     same(post(cluster, [["INCR", "http:once"]] * 2, "/pipeline", Idempotency_Key='"third"').problem(), "bad_idempotency_key")
 

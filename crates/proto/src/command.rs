@@ -400,6 +400,8 @@ pub struct Request {
     pub session: InSession,
     /// Whether the reply includes the session token.
     pub wants_token: bool,
+    /// Whether that token is wanted without the key's version.
+    pub ignores_version: bool,
     /// The deadline in milliseconds. `None` means `DEFAULT_DEADLINE_MS`.
     pub deadline_ms: Option<u64>,
     /// Whether the client named a level. If so, quorum loss is reported as NOQUORUM; otherwise as
@@ -438,6 +440,7 @@ impl Request {
             max_staleness_ms: None,
             session: InSession::Connection,
             wants_token: false,
+            ignores_version: false,
             deadline_ms: None,
             level_chosen: false,
             acks: None,

@@ -186,7 +186,8 @@ fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut Request
         Operation::Together(_) => matches!(planned.scripts, Some(ScriptHash::Main(_))),
     };
     // A batch does not report the version of a key, and has no table of request IDs.
-    let is_plain = !body.wants_token && body.client.is_none() && body.session == InSession::Connection;
+    let wants_version = body.wants_token && !body.ignores_version;
+    let is_plain = !wants_version && body.client.is_none() && body.session == InSession::Connection;
     let can_join = is_plain
         && !retry.as_ref().is_some_and(|retry| retry.is_overtaken)
         && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)

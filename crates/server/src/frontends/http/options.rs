@@ -149,6 +149,7 @@ impl Options {
             max_staleness_ms: self.max_staleness_ms,
             session: self.session.clone(),
             wants_token: true,
+            ignores_version: false,
             touches: true,
             lists_reads: false,
             lists_calls: None,

@@ -51,7 +51,10 @@ impl RespFrontend {
             (_, Some((_, ErrorKind::OutOfMemory))) => Ending::Rejected,
             _ => Ending::Failed,
         };
-        self.shared.command_stats.count_timed(counted, ending, busy);
+        // These are the node's own reads of stored scripts.
+        if !matches!(table()[row].name, "function" | "script") {
+            self.shared.command_stats.count_timed(counted, ending, busy);
+        }
         self.shared.slow_log.record(connection, &table()[row], words, busy);
         self.shared.latency.record(busy);
         self.shared.hot_keys.record(&answered, busy, now.mono);

@@ -79,6 +79,7 @@ impl Exchange {
             request.ladder = self.default_ladder;
         }
         request.client = request.client.take().or(self.request_id.take());
+        request.ignores_version = !request.wants_token;
         request.wants_token |= request.session == InSession::Connection;
         never_block(&mut request.command);
     }

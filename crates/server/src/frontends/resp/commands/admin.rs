@@ -75,7 +75,13 @@ impl RespFrontend {
             Family::Connection(ConnectionCommand::ClientUnblock) => {
                 self.client_unblock(argv, core, others, now)
             }
-            Family::Server(ServerCommand::HotKeys) => Dispatch::Reply(self.hot_keys(argv, others, now)),
+            Family::Server(ServerCommand::HotKeys) => {
+                // The sender has stopped tracking, which this node may have missed.
+                if ["start", "reset"].iter().any(|name| argv[1].eq_ignore_ascii_case(name.as_bytes())) {
+                    self.hot_keys(&["hotkeys", "stop"].map(Bytes::from), others, now);
+                }
+                Dispatch::Reply(self.hot_keys(argv, others, now))
+            }
             _ => Dispatch::NoReply,
         };
         if let Dispatch::Reply(reply) = dispatch {

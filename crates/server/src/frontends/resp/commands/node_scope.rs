@@ -2,8 +2,9 @@
 //! Cluster clients send some commands to every primary, and would otherwise see everything once for
 //! each node.
 //!
-//! The primaries divide the shards into equal ranges. These do not follow the leaders, so that an
-//! election during an iteration omits no key. Any node can read any shard.
+//! The nodes divide the shards into equal ranges, and a primary takes over those of neighbours that
+//! lead nothing. So neither an election nor a failure takes keys from a primary during an
+//! iteration. Any node can read any shard.
 
 use crate::frontends::resp::Mode;
 use crate::frontends::resp::connection::Connection;
@@ -36,8 +37,28 @@ pub(crate) fn applies(connection: &Connection, core: &Core) -> bool {
 fn share(core: &Core) -> Range<u16> {
     let primaries: BTreeSet<NodeId> =
         core.routing().cluster_slots().iter().map(|range| range.leader.node).collect();
-    let boundary = |at: usize| (at * core.routing().map().shards.len() / primaries.len()) as u16;
-    primaries.iter().position(|node| *node == core.node()).map_or(0..0, |at| boundary(at)..boundary(at + 1))
+    let map = core.routing().map();
+    let holders = map.shards.iter().flat_map(|shard| shard.replicas.iter().copied());
+    share_among(
+        core.node(),
+        &holders.chain(primaries.iter().copied()).collect(),
+        &primaries,
+        map.shards.len(),
+    )
+}
+
+fn share_among(
+    me: NodeId,
+    all: &BTreeSet<NodeId>,
+    primaries: &BTreeSet<NodeId>,
+    shards: usize,
+) -> Range<u16> {
+    if !primaries.contains(&me) {
+        return 0..0;
+    }
+    let boundary = |node: &NodeId| (all.range(..node).count() * shards / all.len()) as u16;
+    let start = if primaries.first() == Some(&me) { 0 } else { boundary(&me) };
+    start..primaries.range(me..).nth(1).map_or(shards as u16, boundary)
 }
 
 /// Limits a read of the key space to the node's share. Returns the conversion of its reply.
@@ -74,4 +95,23 @@ pub(crate) fn end_scan(mut page: Vec<Reply>, last: Slot) -> Reply {
 pub(crate) fn is_notification(message: &Reply) -> bool {
     let Reply::Push(words) = message else { return false };
     matches!(&words[..], [.., Reply::Bulk(channel), _] if channel.starts_with(b"__keyspace@") || channel.starts_with(b"__keyevent@"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shares_cover_each_shard_once_and_only_grow_when_nodes_fail() {
+        let all: BTreeSet<NodeId> = (1..=5).map(NodeId).collect();
+        for mask in 1..32 {
+            let up: BTreeSet<NodeId> =
+                all.iter().copied().filter(|node| mask >> (node.0 - 1) & 1 == 1).collect();
+            assert!(all.iter().flat_map(|node| share_among(*node, &all, &up, 32)).eq(0..32), "{up:?}");
+            for node in &up {
+                let share = share_among(*node, &all, &up, 32);
+                assert!(share_among(*node, &all, &all, 32).all(|shard| share.contains(&shard)), "{up:?}");
+            }
+        }
+    }
 }
