@@ -2,7 +2,6 @@
 
 import { asFailure } from './api.js';
 import { decoded, run } from './commands.js';
-import { h } from './dom.js';
 import { bytes, duration } from './format.js';
 import { mayViewCluster } from './identity.js';
 import { Poll } from './poll.js';
