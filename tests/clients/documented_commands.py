@@ -8,6 +8,8 @@ from wire import Error, Wire, encode
 TABLE = "../../docs/reference/commands.md"
 # They change the connection so that the next reply would not come.
 SILENT = {"CLIENT REPLY", "QUIT"}
+# It works only after REPLCONF, and then sends a file. tests/migration covers it.
+TRANSFER = "SYNC"
 
 
 def documented():
@@ -20,7 +22,7 @@ def test_every_documented_command_is_there(cluster):
     names = documented()
     holds(len(names) > 90, f"only {len(names)} commands are found in {TABLE}")
     for name in names:
-        if name in SILENT:
+        if name in SILENT or name == TRANSFER:
             continue
         with Wire(cluster.resp(0)) as wire:
             # Without arguments only FLUSHALL and FLUSHDB would change data, so they get an invalid mode.

@@ -40,16 +40,16 @@ def test_the_writes_of_a_pipeline_share_batches(cluster):
 
 
 def test_a_number_keeps_all_its_digits(cluster):
-    same(post(cluster, '["INCRBY","http:large",9007199254740993]').body, b'{"result":9007199254740993}')
+    same(post(cluster, '["INCRBY","command:large",9007199254740993]').body, b'{"result":9007199254740993}')
 
 
 def test_an_idempotency_key_applies_a_write_once(cluster):
     for node in range(3):
-        same(post(cluster, ["INCR", "http:once"], node=node, Idempotency_Key='"first"').json, {"result": 1})
+        same(post(cluster, ["INCR", "command:once"], node=node, Idempotency_Key='"first"').json, {"result": 1})
     for node in range(3):
-        both = post(cluster, [["INCR", "http:once"], ["INCR", "{http:once}other"]], "/multi-exec", node, Idempotency_Key='"second"')
+        both = post(cluster, [["INCR", "command:once"], ["INCR", "{command:once}other"]], "/multi-exec", node, Idempotency_Key='"second"')
         same(both.json, [{"result": 2}, {"result": 1}])
-    same(post(cluster, [["INCR", "http:once"]] * 2, "/pipeline", Idempotency_Key='"third"').problem(), "bad_idempotency_key")
+    same(post(cluster, [["INCR", "command:once"]] * 2, "/pipeline", Idempotency_Key='"third"').problem(), "bad_idempotency_key")
 
 
 def test_a_bad_body_runs_nothing(cluster):

@@ -191,7 +191,6 @@ def test_missing_options_and_modules_name_an_alternative(cluster: Cluster) -> No
             "XADD s ACKED MAXLEN 9 * a 1",
             "XADD s IDMP p i * a 1",
             "XREADGROUP GROUP g c CLAIM 1 STREAMS s 0",
-            "BITOP DIFF a b c",
             "ZUNION 1 z AGGREGATE COUNT",
         ):
             is_error(wire.do(*line.split()), "ERR not supported yet")

@@ -98,6 +98,16 @@ def renewed_keys_applied_late(rig):
     assert target.require("GET", "overdue").is_nil and observer.require("LPOP", "jobs").data == b"1"
 
 
+def restored_backup(rig):
+    """It has no hold on expiry, so a follower must not resume there."""
+    source, backup, data = rig.source(), str(rig.directory / "backup"), str(rig.directory / "restored")
+    rig.cluster()
+    source.require("SET", "key", 1)
+    rig.follow(source)
+    rig.quartet("backup", backup)
+    assert "migration=" not in rig.quartet("restore", backup, "--data", data)
+
+
 def obstacles(rig):
     source, target = rig.source("--databases", 20), rig.cluster()
     source.pipeline([words("SET", "kept", 1), words("RPUSH", "big:list", b"x" * (9 << 20)), words("SWAPDB", 5, 6)])
@@ -128,8 +138,10 @@ def obstacles(rig):
 
 def permissions(rig):
     source, target = rig.source("--rename-command", "CONFIG", ""), rig.cluster()
-    assert "unknown command 'FEED'" in rig.migrate("follow", source, "--psync-command", "FEED", code=3)
-    assert "without an offset" in rig.migrate("follow", source, "--psync-command", "SYNC", code=3)
+    renamed = rig.source("--rename-command", "PSYNC", "FEED")
+    assert "unknown command 'PSYNC'" in rig.migrate("follow", renamed, code=3)
+    assert "without an offset" in rig.migrate("follow", renamed, "--psync-command", "FEED", code=3)
+    rig.migrate("abort", renamed)
     source.require("ACL", "SETUSER", "default", "-@all", *re.search(r"`(~\* .*)`", GUIDE)[1].replace("+config ", "").split())
     rig.follow(source)
     rig.migrate("verify", source)

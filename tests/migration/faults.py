@@ -171,7 +171,14 @@ def full_spool(rig):
         assert source.info("stats", "sync_full") == str(copies)
     source.require("CONFIG", "SET", "rdb-key-save-delay", 5_000_000)
     source.require("DEBUG", "CHANGE-REPL-ID")
-    until(lambda: source.require("CLIENT", "KILL", "TYPE", "replica") and follower.poll() is not None, "the follower gives up")
+    source.require("CLIENT", "KILL", "TYPE", "replica")
+
+    def break_copy():
+        if source.info("persistence", "rdb_bgsave_in_progress") == "1":
+            source.require("CLIENT", "KILL", "TYPE", "replica")
+        return follower.poll() is not None
+
+    until(break_copy, "the follower gives up")
     assert "third time" in rig.ended(follower, 3)
 
 

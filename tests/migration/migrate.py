@@ -23,6 +23,7 @@ TESTS = [
     *(contents.round_trip, contents.generated_commands, contents.renewed_keys_applied_late, contents.obstacles, contents.permissions),
     *(faults.killed_followers, faults.killed_finish, faults.failed_finish, faults.full_spool, faults.sentinel_failover),
     *(faults.abort_during_finish, faults.mistakes_at_the_switch, faults.three_primaries, queues.there_and_back),
+    contents.restored_backup,
 ]
 CASES = {case.__name__: case for case in (*TESTS, measure.figures)}
 

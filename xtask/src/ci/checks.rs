@@ -107,6 +107,8 @@ fn rust_tests() -> Vec<Step> {
                 // `cargo test` runs the seeds before these.
                 "{target}/debug/sim --from 5 --seeds 4",
                 "{target}/debug/sim --from 9 --seeds 24 --short --cores 4",
+                // A ladder's step ends while the connection waits for a returned request.
+                "{target}/debug/sim --from 7300210 --seeds 1 --short",
             ],
             ..Step::TEST
         },

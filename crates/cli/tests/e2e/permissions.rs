@@ -131,6 +131,23 @@ fn every_route_needs_a_login_and_a_permission() {
                 assert_eq!(statuses, [401, 200, 200]);
                 continue;
             }
+            // Here, the permission depends on the body.
+            if path.starts_with("/redis") {
+                let is_single = !path.ends_with("pipeline") && !path.ends_with("multi-exec");
+                let body: &[u8] = if is_single { br#"["DEL","k"]"# } else { br#"[["DEL","k"]]"# };
+                let path = path
+                    .split('/')
+                    .map(|it| if it.starts_with('{') { "1" } else { it })
+                    .collect::<Vec<_>>()
+                    .join("/");
+                let denials = ["ann:sesame", "bob:sesame", "default:root"].map(|login| {
+                    let headers =
+                        [("Authorization", &*web::basic(login)), ("Content-Type", "application/json")];
+                    web::request(http, &method, &path, &headers, body).text().contains("NOPERM")
+                });
+                assert_eq!((statuses[0], denials), (401, [true, true, false]), "{path}");
+                continue;
+            }
             assert_eq!(statuses[..2], [401, 403], "{method} {path}");
             assert!(![401, 403].contains(&statuses[2]), "{method} {path}");
             if path.ends_with("/k") || method != "GET" {

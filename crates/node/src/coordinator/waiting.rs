@@ -346,6 +346,8 @@ impl Coordinator {
             .map(|(id, _)| *id)
             .collect();
         for id in late {
+            // It may now wait for something else, and a past wake-up would keep the node busy.
+            self.stop_waking(id);
             self.advance(id, now, routing);
         }
     }
