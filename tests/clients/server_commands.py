@@ -1,6 +1,7 @@
 """Commands whose behaviour the differential test cannot compare with Redis."""
 
 import hashlib
+import re
 import select
 import time
 from functools import partial
@@ -196,3 +197,12 @@ def test_missing_options_and_modules_name_an_alternative(cluster: Cluster) -> No
             is_error(wire.do(*line.split()), "ERR not supported yet")
         is_error(wire.do("JSON.GET", "k"), "ERR unknown command 'JSON.GET', because modules are not supported; use")
         same(wire.do("XTRIM", "no stream", "MAXLEN", 9, "KEEPREF"), 0)
+
+
+def test_fetching_a_library_does_not_count_as_a_command(cluster):
+    with Wire(cluster.resp(0)) as wire:
+        wire.do("FUNCTION", "LOAD", "#!lua name=counted\nredis.register_function('counted', function() end)")
+        wire.do("FCALL", "counted", 0)
+        stats = str(wire.do("INFO", "commandstats"))
+        wire.do("FUNCTION", "DELETE", "counted")
+        same(("cmdstat_function|load:calls=" in stats, bool(re.search("cmdstat_function:calls=[1-9]", stats))), (True, False))
