@@ -30,7 +30,7 @@ Cluster.with({ options: process.argv.slice(2) }, (cluster) => withBrowser(async 
     const page = await openPage(browser, `${cluster.url(1)}#/${view}`);
     await see(page, selector);
     await measure(view, pid);
-    await page.close();
+    await page.context().close();
   }
   await measure('no dashboard', pid);
 }));

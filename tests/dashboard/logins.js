@@ -45,7 +45,7 @@ async function applicationUsers(redis, as) {
     await seeRow(page, '#key-list', /^shop:1\|string\|–\|–$/);
     await redis.acl('SETUSER', 'shop', '-scan');
     await see(page, '#key-list', 'This user may not list keys');
-    await page.close();
+    await page.context().close();
   });
 
   await test('a user of another database lands in that database', async () => {
@@ -53,7 +53,7 @@ async function applicationUsers(redis, as) {
     await redis.acl('SETUSER', 'third', 'on', '>sesame', 'allkeys', 'db=3', '+@read');
     const other = await as('third', 'sesame');
     await seeRow(other, '#key-list', /^third\|string\|/);
-    await other.close();
+    await other.context().close();
   });
 }
 
@@ -97,7 +97,7 @@ async function logins(cluster, browser) {
     assert.strictEqual((await fetch(cluster.url(1))).status, 401);
     const page = await as('default', cluster.password);
     await see(page, '#findings h2', 'All health checks pass');
-    await page.close();
+    await page.context().close();
   });
 
   await applicationUsers(redis, as);

@@ -40,7 +40,7 @@ async function fiveNodes(cluster, browser) {
     await see(narrow, '#cluster-name', '<img src=x>\\u{202e}www');
     await seeRow(narrow, '#nodes', complete(5));
     await audit(narrow, 'long-name');
-    await narrow.close();
+    await narrow.context().close();
     await redis.config('SET', 'cluster-name', 'shop-production');
     await see(page, '#cluster-name', `shop-production ${id.slice(0, 8)}`);
     assert.strictEqual(await page.title(), 'shop-production · Cluster · Quartet');

@@ -1,12 +1,16 @@
 // Runs named tests in order, and ends with the line of counts that `cargo xtask ci` reads.
 'use strict';
 
+/** Some calls to the browser have no timeout of their own. */
+const HANG_MS = 600_000;
+
 const counts = { passed: 0, failed: 0 };
 
 async function test(name, body) {
   const started = Date.now();
+  const hang = new Promise((_, reject) => { setTimeout(reject, HANG_MS, new Error('the test hangs')).unref(); });
   try {
-    await body();
+    await Promise.race([body(), hang]);
     counts.passed += 1;
     console.log(`ok ${name} (${((Date.now() - started) / 1000).toFixed(1)} s)`);
   } catch (error) {

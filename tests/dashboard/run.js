@@ -92,7 +92,8 @@ async function otherOrigin(browser, target, redis) {
     }
     const [response] = await Promise.all([page.waitForResponse((each) => each.request().isNavigationRequest()), press(page, 'Send')]);
     assert.deepStrictEqual([response.status(), await redis.exists('forged')], [403, 0]);
-    await page.close();
+    // Chromium can ignore the request to close a page that is still navigating.
+    await page.context().close();
     await fetch(target, request);
     assert.strictEqual(await redis.exists('forged'), 1);
   });

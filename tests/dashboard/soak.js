@@ -243,7 +243,7 @@ async function looks(cluster, browser) {
         await open(page, 'Playground');
         await press(page, 'Heal all');
         await see(page, '#play-replicas .verdict', '3 replicas agree');
-        await page.close();
+        await page.context().close();
       });
     }
   }
