@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 MIB = 1 << 20
+REPLICAS = 3
 
 
 class Fault(Enum):

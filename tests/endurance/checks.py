@@ -23,7 +23,7 @@ COPIES = 8
 
 
 class Finding(NamedTuple):
-    """`subject` has no figures, so that expected failures can match it."""
+    """`subject` has no figures, so that equal findings can be counted."""
 
     subject: str
     detail: str

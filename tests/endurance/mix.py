@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from cases import REPLICAS, Fault
 from client import Client
 from resp import Connection, Reply, words
 from workload import Counters, Defect, Setting, Side, Values, Workload, read_all
@@ -123,6 +124,9 @@ class Carts(Workload):
         super().__init__(setting)
         self.tags = {client: setting.tags(client.node) for client in self.clients}
         self.items = Counters()
+        # An isolated node that lacks shards has no stable reads, so the guide recommends this ladder there.
+        if setting.case.nodes > REPLICAS and setting.case.fault is Fault.CUT_OFF:
+            self.clients[-1].ladder = f"causal {setting.deadline_ms // 2}ms, eventual"
 
     def step(self, client: Client, number: int) -> None:
         tags = self.tags[client]

@@ -2,7 +2,7 @@
 """Runs a mix of applications on clusters of QUARTET_BIN, while one node fails for minutes. It needs root.
 
 The majority must serve without errors after the failover, memory and traffic must stay within the
-bounds of checks.py, and no acknowledged write may be lost. expected.py lists the known failures.
+bounds of checks.py, and no acknowledged write may be lost.
 """
 
 import argparse
@@ -19,33 +19,11 @@ sys.path += [str(Path(__file__).resolve().parent.parent / name) for name in ("di
 
 from cases import CASES, Case
 from cluster import Cluster
-from expected import EXPECTED_FAILURES
 from head_office import HeadOffice
 from scenario import Scenario
 
 # A shorter outage would not outlast the sessions.
 SHORTEST_OUTAGE_S = 15
-
-
-def report(case: Case, findings: dict[str, list[str]]) -> bool:
-    """Prints the findings, given as the details of each subject. Returns whether the case has passed."""
-    expected = [failure for failure in EXPECTED_FAILURES if failure.is_possible(case)]
-    has_passed = True
-    for subject, details in findings.items():
-        if known := next((failure for failure in expected if failure.matches(subject)), None):
-            print(f"  expected: {subject} ({len(details)} times), because {known.behaviour}")
-        else:
-            has_passed = False
-            print(f"  FAILED: {subject} ({len(details)} times)", *dict.fromkeys([details[0], details[-1]]), sep="\n    ")
-    for failure in expected:
-        if any(map(failure.matches, findings)):
-            continue
-        if failure.always(case):
-            has_passed = False
-            print(f"  FAILED: an expected failure has passed; if it is fixed, remove it from expected.py: {failure.behaviour}")
-        else:
-            print(f"  an occasional failure did not occur: {failure.behaviour}")
-    return has_passed
 
 
 def run(binary: Path, case: Case, outage_s: float, deadline_ms: int) -> bool:
@@ -62,7 +40,9 @@ def run(binary: Path, case: Case, outage_s: float, deadline_ms: int) -> bool:
             findings["the case did not finish"].append(traceback.format_exc())
             for node in cluster.nodes:
                 print(f"The end of {node.log.name}:", *node.log.read_text().splitlines()[-20:], sep="\n")
-    return report(case, findings)
+    for subject, details in findings.items():
+        print(f"  FAILED: {subject} ({len(details)} times)", *dict.fromkeys([details[0], details[-1]]), sep="\n    ")
+    return not findings
 
 
 def main() -> int:

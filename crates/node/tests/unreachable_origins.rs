@@ -118,3 +118,51 @@ fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
 fn a_watermark_completed_from_local_shards_only_is_caught() {
     assert_eq!(after_an_unreplicated_write(Planted::FoldOfOwnShards).1, Ok(Reply::OK));
 }
+
+/// A cluster in which no tentative write leaves its origin, and a key that the first node lacks.
+fn without_replication() -> (Cluster, String) {
+    let mut cluster = Cluster::new(5, 16);
+    cluster.ready();
+    cluster.pass(2_000);
+    cluster.lost = Some(Box::new(|message| {
+        matches!(
+            message,
+            Message::ReplicateTentative { .. } | Message::ProposeTentative { .. } | Message::Consensus { .. }
+        )
+    }));
+    let key = key_at(&cluster, "key", &[], 1);
+    (cluster, key)
+}
+
+#[test]
+fn a_session_survives_the_replica_that_dies_while_it_sends_the_sessions_write() {
+    let (mut cluster, key) = without_replication();
+    let line = format!("SET@causal {key} value");
+    let request = cluster.send(0, &line);
+    cluster.pass(20);
+    let origin = cluster.cores.iter().flatten().position(|core| core.held_operations() > 0);
+    cluster.kill(origin.expect("a replica has accepted the write"));
+    cluster.lost = None;
+    let written = reply(cluster.outcome_of(0, request, &line));
+    cluster.pass(1_500);
+    assert_eq!(reply(cluster.outcome(0, &format!("GET@causal {key}"))), Ok(Reply::Nil));
+    assert_eq!(written, Err(ErrorKind::Unknown));
+}
+
+#[test]
+fn a_forwarded_causal_write_succeeds_by_its_deadline_even_if_it_stays_unresolved() {
+    let (mut cluster, key) = without_replication();
+    for deadline_ms in [20, 60, 120, 2_000] {
+        let line = format!("WITH {key} causal DEADLINE {deadline_ms} DO SET {key} value");
+        assert_eq!(reply(cluster.outcome(0, &line)), Ok(Reply::OK), "{line}");
+    }
+}
+
+#[test]
+fn a_forwarded_causal_write_is_acknowledged_as_soon_as_it_is_resolved() {
+    let (mut cluster, key) = without_replication();
+    cluster.lost = None;
+    let sent = cluster.now.wall_ms;
+    assert_eq!(cluster.call(0, &format!("SET@causal {key} value")), Reply::OK);
+    assert!(cluster.now.wall_ms - sent < 25, "it took {} ms", cluster.now.wall_ms - sent);
+}

@@ -25,7 +25,7 @@ use super::estimates::{Estimate, combine_replies};
 use super::overlays::Viewer;
 use super::weak_action::WeakAction;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
-use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
+use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -353,6 +353,7 @@ impl Tentative {
             group: id,
             number,
             required_replicas,
+            needs_delay: DelayedReplies::is_needed(ctx, id, request),
             deadline: request.deadline,
             coordinator,
             answer,

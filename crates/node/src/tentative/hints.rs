@@ -278,6 +278,7 @@ impl Tentative {
             group: id,
             number,
             required_replicas: 1,
+            needs_delay: false,
             deadline: request.deadline,
             coordinator,
             answer,

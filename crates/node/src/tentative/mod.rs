@@ -16,6 +16,7 @@
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for unreachable origins.
+//! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor` and `hint_promises` collect the promises that let a shard forget deletions and
 //!   request IDs.
@@ -36,6 +37,7 @@ mod closed_origins;
 mod context;
 mod copies;
 mod coverage;
+mod delayed_replies;
 mod drafts;
 mod estimates;
 mod gc_floor;
@@ -84,6 +86,7 @@ use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::KeptValue;
 use crate::tentative::watermarks::Watermarks;
+use delayed_replies::DelayedReplies;
 use hints::Hints;
 use own_watermark::OwnWatermark;
 use pending_watermarks::PendingWatermarks;
@@ -112,12 +115,13 @@ enum Pending {
 }
 
 /// The reply to an accepted write. It waits for the journal and for the required replicas.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct PendingReply {
     at: LogIndex,
     group: GroupId,
     number: u64,
     required_replicas: usize,
+    needs_delay: bool,
     deadline: Mono,
     coordinator: CoordinatorId,
     answer: Message,
@@ -151,6 +155,7 @@ pub struct Tentative {
     /// The journal's newest entry in the last closed batch.
     sealed: LogIndex,
     pending_replies: VecDeque<PendingReply>,
+    delayed_replies: DelayedReplies,
 }
 
 /// The tentative write state of one shard.
@@ -232,6 +237,7 @@ impl Tentative {
             pending: VecDeque::new(),
             sealed: LogIndex(0),
             pending_replies: VecDeque::new(),
+            delayed_replies: DelayedReplies::default(),
         };
         let mut numbers = (0, Timestamp::ZERO);
         for (at, kept) in kept {

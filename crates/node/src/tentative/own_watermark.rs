@@ -114,11 +114,11 @@ impl Tentative {
         }
         if resolved > told.1 {
             let watermark = self.watermark(resolved);
-            self.learn_watermark(ctx, watermark);
             let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
             for peer in peers {
                 ctx.outbox.send(peer, Message::Watermark { watermarks: vec![watermark] });
             }
+            self.learn_watermark(ctx, watermark);
         }
     }
 
@@ -147,6 +147,9 @@ impl Tentative {
             ctx.learnt.push(watermark);
             if self.layout.is_first() {
                 ctx.outbox.post_to_all(|| WorkerMessage::Watermark(watermark));
+            }
+            if watermark.origin == self.origin {
+                self.delayed_replies.release(ctx.outbox, ctx.now.mono, watermark.number);
             }
             // Requests that wait for a dot of this origin can continue.
             ctx.dirty.extend(self.shards_with_waiting_requests());

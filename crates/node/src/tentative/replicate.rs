@@ -108,12 +108,13 @@ impl Tentative {
 
     /// Replies to the writes that are on enough replicas. A resolved write is on a quorum.
     pub(super) fn send_ready_replies(&mut self, ctx: &mut TentativeContext<'_>) {
-        let Tentative { pending_replies, shards, journal, origin, .. } = self;
+        let resolved = self.watermarks.newest_of(self.origin);
+        let Tentative { pending_replies, delayed_replies, shards, journal, origin, .. } = self;
         let is_local = |waiting: &mut PendingReply| waiting.required_replicas <= 1;
         while let Some(ready) =
             pending_replies.pop_front_if(|first| first.at <= journal.durable() && is_local(first))
         {
-            ctx.outbox.answer(ready.coordinator, ready.answer);
+            delayed_replies.send(ctx, ready, resolved);
         }
         // They are in journal order.
         if pending_replies.front().is_none_or(|first| first.at > journal.durable()) {
@@ -133,7 +134,7 @@ impl Tentative {
                 reached(Mark::AnswerAwaitsCopies);
             }
             if is_ready {
-                ctx.outbox.answer(waiting.coordinator, waiting.answer.clone());
+                delayed_replies.send(ctx, waiting.clone(), resolved);
             }
             // No acknowledgement can follow for a forgotten shard, so the request times out.
             !is_ready && (holdings.is_some() || waiting.at > journal.durable())

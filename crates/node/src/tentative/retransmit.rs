@@ -99,6 +99,7 @@ impl Tentative {
             }
         }
         self.request_acknowledgements(ctx);
+        self.delayed_replies.release(ctx.outbox, now, self.watermarks.newest_of(self.origin));
         self.query_left_behind(ctx);
         self.complete_watermarks(ctx);
         if std::mem::take(&mut self.owes_numbers) {
