@@ -10,6 +10,7 @@ use crate::connect::view::{NodeView, View};
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use crate::terminal::progress::counted;
 use metadata::Address;
 use std::net::IpAddr;
 
@@ -204,7 +205,7 @@ fn planned(moves: &Moves) -> Vec<String> {
 
 /// Describes how many replicas a node still has to hand over.
 fn left(member: &NodeView) -> String {
-    format!("node {} has {} replicas left", member.id, member.replicas)
+    format!("node {} has {} left", member.id, counted(member.replicas as u64, "replica"))
 }
 
 fn view(access: &Access) -> Result<View, Failure> {

@@ -3,14 +3,15 @@
 use crate::arguments::Rebuild;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use crate::terminal::progress::counted;
 
 pub(crate) fn run(arguments: &Rebuild) -> Result<Exit, Failure> {
     let done =
         server::rebuild::empty(&arguments.data).map_err(|error| Failure::bad_input(error.to_string()))?;
     output::eprint(format_args!(
-        "node {}: moved {} files to {}; delete them once the node is rebuilt",
+        "node {}: moved {} to {}; delete that directory once the node is rebuilt",
         done.node,
-        done.files,
+        counted(done.files as u64, "file"),
         done.aside.display()
     ));
     output::eprint(format_args!(

@@ -57,7 +57,12 @@ impl Drop for Progress {
 
 /// `1 key`, `2 keys`.
 pub(crate) fn keys(count: u64) -> String {
-    if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
+    counted(count, "key")
+}
+
+/// A number with a noun that has a regular plural.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The end of a summary: nothing, `, and 1 function library`, `, and 2 function libraries`.

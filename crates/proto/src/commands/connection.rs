@@ -63,7 +63,7 @@ pub(super) const ROWS: &[Row] = &[
         &["admin", "noscript", "loading", "stale"],
         Family::Connection(ConnectionCommand::ClientKill),
     )
-    .docs("connection", "2.4.0", "Closes client connections on this node.")
+    .docs("connection", "2.4.0", "Closes client connections.")
     .syntax(
         "address | (ID client-id | ADDR address | LADDR address | TYPE (NORMAL | PUBSUB) | USER \
              username | MAXAGE seconds | SKIPME (YES | NO))...",
@@ -74,7 +74,7 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "loading", "stale"],
         Family::Connection(ConnectionCommand::ClientList),
     )
-    .docs("connection", "2.4.0", "Lists the client connections on this node.")
+    .docs("connection", "2.4.0", "Lists the client connections.")
     .syntax("[TYPE (NORMAL | MASTER | REPLICA | PUBSUB)] [ID client-id...]")
     .acl(&["@admin", "@dangerous", "@connection"]),
     Row::new(
@@ -153,7 +153,7 @@ pub(super) const ROWS: &[Row] = &[
         &["admin", "noscript", "loading", "stale"],
         Family::Connection(ConnectionCommand::ClientUnblock),
     )
-    .docs("connection", "5.0.0", "Wakes a blocked client on this node.")
+    .docs("connection", "5.0.0", "Wakes a blocked client.")
     .syntax("client-id [TIMEOUT | ERROR]"),
     Row::new("echo", 2, &["fast", "stale", "loading"], Family::Connection(ConnectionCommand::Echo))
         .docs("connection", "1.0.0", "Returns its argument.")

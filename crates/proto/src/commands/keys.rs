@@ -125,7 +125,7 @@ pub(super) const ROWS: &[Row] = &[
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
     Row::new("object|refcount", 3, &["readonly"], Family::Data(object))
-        .docs("generic", "2.2.3", "Returns 1: values are not shared.")
+        .docs("generic", "2.2.3", "Returns the count that Redis would report.")
         .syntax("key")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),

@@ -50,7 +50,7 @@ impl DataDirLock {
                 Ok(DataDirLock { _file: file })
             }
             Err(TryLockError::WouldBlock) => Err(ServerError::new(format!(
-                "cannot open data directory {}: another node is using it{}; stop that node or use another --data",
+                "cannot open data directory {}: another node is using it{}; stop that node or use another directory",
                 dir.display(),
                 written_process(dir).map(|process| format!(" (process {process})")).unwrap_or_default()
             ))),

@@ -37,6 +37,8 @@ fn readiness(survey: &Survey, found: &mut Vec<Finding>) {
 fn presence(survey: &Survey, found: &mut Vec<Finding>) {
     let members = &survey.first().nodes;
     for member @ Member { id, state, peer, .. } in members {
+        let absence =
+            if state == "never heard" { "has not responded yet".to_owned() } else { format!("is {state}") };
         if member.is_up() {
             if !survey.statuses.contains_key(id) {
                 let why = survey.errors.get(id).map_or("it was not queried", String::as_str);
@@ -61,7 +63,7 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
         } else if let Some(new) = member.replaced_by {
             found.push(Kind::NodeReplaced.finding(
                 [*id],
-                format!("node {id} is {state}, and node {new} now has its address {peer}"),
+                format!("node {id} {absence}, and node {new} now has its address {peer}"),
                 format!(
                     "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`"
                 ),
@@ -69,7 +71,7 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
         } else {
             found.push(Kind::NodeDown.finding(
                 [*id],
-                format!("node {id} is {state}"),
+                format!("node {id} {absence}"),
                 format!("start it, or run `quartet remove {id} --force` if it is permanently lost"),
             ));
         }

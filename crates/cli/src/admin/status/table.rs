@@ -3,6 +3,7 @@
 
 use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
 use crate::terminal::columns::columns;
+use crate::terminal::progress::counted;
 use crate::terminal::values::size;
 use proto::printable::escape;
 
@@ -227,8 +228,8 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     };
     let state = match node.leaving.as_str() {
         "drains" if node.replicas == 0 => format!("{state}, drained"),
-        "drains" => format!("{state}, draining: {} replicas left", node.replicas),
-        "removed" => format!("{state}, removed: {} replicas left", node.replicas),
+        "drains" => format!("{state}, draining: {} left", counted(node.replicas as u64, "replica")),
+        "removed" => format!("{state}, removed: {} left", counted(node.replicas as u64, "replica")),
         _ => state,
     };
     let mut row = vec![node.id.to_string(), state, node.resp.clone(), node.http.clone()];
