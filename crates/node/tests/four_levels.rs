@@ -367,3 +367,22 @@ fn a_partitioned_node_reports_no_leader() {
     assert!(leaders(0).iter().all(|leader| leader.is_some_and(|leader| leader != NodeId(3))));
     assert_eq!(leaders(2), [None; 4]);
 }
+
+#[test]
+fn a_write_steps_down_when_its_rejection_arrives_after_the_end_of_its_step() {
+    let mut cluster = Cluster::new(5, 16);
+    cluster.ready();
+    cluster.delay_ms = 40;
+    cluster.pass(3_000);
+    let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
+    let keys = || (0..100).map(|number| format!("key{number}"));
+    let is_local = |key: &String| routing.replicas(cluster.group_of(key)).contains(&NodeId(1));
+    let (local, remote) = (keys().find(is_local).unwrap(), keys().find(|key| !is_local(key)).unwrap());
+    // The remote shard never reaches the session's time.
+    let stuck = cluster.group_of(&remote);
+    cluster.lost =
+        Some(Box::new(move |message| matches!(message, Message::Consensus { group, .. } if *group == stuck)));
+    assert_eq!(cluster.call(0, &format!("SET {local} value")), Reply::OK);
+    let line = format!("WITH {remote} causal;100ms,eventual DO SET {remote} value");
+    assert_eq!(cluster.call(0, &line), Reply::OK);
+}

@@ -188,6 +188,9 @@ pub struct Coordinator {
     pub(crate) reports_commits: bool,
     /// Completed requests whose observed dots do not fit in their session yet.
     pub(crate) too_wide: BTreeSet<u64>,
+    /// Requests whose ladder step ended while a node had their write. Some may have finished since
+    /// the last tick.
+    held_ladders: BTreeSet<u64>,
     pub(crate) key: TokenKey,
     pub(crate) seed: u64,
     pub(crate) answers: Vec<ClientReply>,
@@ -243,6 +246,7 @@ impl Coordinator {
             has_no_room: false,
             reports_commits: false,
             too_wide: BTreeSet::new(),
+            held_ladders: BTreeSet::new(),
             key,
             seed,
             answers: Vec::new(),

@@ -92,8 +92,8 @@ impl Coordinator {
     }
 
     /// Moves a request to its next ladder step and resends all parts, because a reply has a single
-    /// level. If any node may have a part of a write, the request stays at its step until the
-    /// deadline.
+    /// level. If any node may have a part of a write, the request stays at its step until that
+    /// node rejects it, or until the deadline.
     pub(super) fn step_down(&mut self, id: u64, now: Mono) {
         let is_free = self.in_flight.get(&id).is_some_and(|flight| self.can_withdraw(flight));
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
@@ -101,6 +101,7 @@ impl Coordinator {
             reached(Mark::LadderIsHeld);
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, id));
+            self.held_ladders.extend(flight.ladder_position.has_next().then_some(id));
             return;
         }
         let (channels, mut writes) = (&mut self.channels, Vec::new());
@@ -117,11 +118,24 @@ impl Coordinator {
         self.begin_next_step(id, writes, now);
     }
 
+    /// Steps down the requests whose writes were rejected after the end of their step. Called once
+    /// per tick.
+    pub(crate) fn resume_held_ladders(&mut self, now: Mono) {
+        self.held_ladders.retain(|id| self.in_flight.get(id).is_some_and(|flight| now < flight.deadline));
+        let is_free = |id: &u64| self.can_withdraw(&self.in_flight[id]);
+        for id in self.held_ladders.iter().copied().filter(is_free).collect::<Vec<_>>() {
+            let Some(flight) = self.in_flight.get(&id) else { continue };
+            self.deadlines.remove(&(flight.until, id));
+            self.step_down(id, now);
+        }
+    }
+
     /// Sends a request at its next ladder step. No node has any of its `writes`.
     pub(super) fn begin_next_step(&mut self, id: u64, mut writes: Vec<EntryAction>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let Some(until) = flight.ladder_position.next(now) else { return impossible() };
         reached(Mark::LadderStepsDown);
+        self.held_ladders.remove(&id);
         self.step_downs += 1;
         flight.until = until;
         flight.missing = flight.parts.len();
