@@ -12,7 +12,7 @@ async function applicationUsers(redis, as) {
     await seeRow(page, '#key-list', /^shop:1\|string\|\d+ B\|never$/);
     await see(page, '#key-list', 'Keys that this user may not read are not listed');
     await see(page, '#user', 'shop');
-    assert.deepStrictEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Keys']);
+    assert.deepStrictEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Keys', 'Console']);
     await open(page, 'shop:1');
     await see(page, '#key .value', 'tea');
     await audit(page, 'application');

@@ -126,7 +126,7 @@ class Carts(Workload):
         self.items = Counters()
         # An isolated node that lacks shards has no stable reads, so the guide recommends this ladder there.
         if setting.case.nodes > REPLICAS and setting.case.fault is Fault.CUT_OFF:
-            self.clients[-1].ladder = f"causal {setting.deadline_ms // 2}ms, eventual"
+            self.clients[-1].ladder = "causal, eventual"
 
     def step(self, client: Client, number: int) -> None:
         tags = self.tags[client]

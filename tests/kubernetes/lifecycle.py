@@ -208,6 +208,20 @@ def test_no_procedure_loses_a_write(plane: ControlPlane, directory: Path) -> Non
         check_keys(load.target, backed_up)
 
 
+def test_a_running_cluster_adopts_a_region(plane: ControlPlane, directory: Path) -> None:
+    def regions() -> list[str | None]:
+        return [node.get("region") for node in json.loads(release.quartet("status", "--json"))["nodes"]]
+
+    with new_release(plane, directory, "region") as release:
+        release.install("replicaCount=3")
+        release.wait_for_rollout()
+        keys = release.write_keys()
+        release.upgrade("region=eu-west")
+        release.wait_for_rollout()
+        wait_until("every node to have the region", lambda: regions() == ["eu-west"] * 3)
+        check_keys(release.target(), keys)
+
+
 def test_volumes_can_be_enlarged(plane: ControlPlane, directory: Path) -> None:
     with new_release(plane, directory, "enlarge") as release:
         storage = {"metadata": {"name": "growing"}, "provisioner": "example.com/none", "allowVolumeExpansion": True}

@@ -33,6 +33,11 @@ def extract_released_chart(directory: Path) -> Path:
     return directory / "packaging/helm/quartet"
 
 
+def released_values(values: str) -> str:
+    """Leaves out the value that the released chart does not have."""
+    return ",".join(value for value in values.split(",") if not value.startswith("ports.sentinel="))
+
+
 def released_chart(release: Release) -> Path:
     """Also makes the image tag `released` available."""
     release.kubelet.images["released"] = released_binary()
@@ -44,7 +49,7 @@ def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) 
         define_resources(release.namespace)
         helm = release.namespace.helm
         values = f"{VALUES},image.tag=released,backup.enabled=true,serviceMonitor.enabled=true"
-        helm("install", "quartet", released_chart(release), "--set", values)
+        helm("install", "quartet", released_chart(release), "--set", released_values(values))
         release.wait_for_rollout()
         first = generated_secrets(release)
         with Load(release.target()) as load:
@@ -81,7 +86,7 @@ def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) 
 def test_a_released_manifest_upgrades(plane: ControlPlane, directory: Path) -> None:
     with new_release(plane, directory, "manifest") as release:
         templated = Templated(release, "backup.enabled=true,image.tag=released")
-        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release), "--set", templated.values))
+        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release), "--set", released_values(templated.values)))
         release.kubectl("apply", "--filename=-", stdin=text)
         release.wait_for_rollout()
         keys = release.write_keys()

@@ -66,6 +66,7 @@ TESTS: list[tuple[str, Test]] = [
     with_control_plane(access.test_backups_work_with_a_public_certificate),
     with_control_plane(released.test_a_released_installation_upgrades),
     with_control_plane(released.test_a_released_manifest_upgrades),
+    with_control_plane(lifecycle.test_a_running_cluster_adopts_a_region),
     with_control_plane(lifecycle.test_volumes_can_be_enlarged),
     with_control_plane(lifecycle.test_no_procedure_loses_a_write),
     with_control_plane(lifecycle.test_an_s3_backup_restores_elsewhere),
