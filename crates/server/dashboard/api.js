@@ -13,7 +13,7 @@ let responses = 0;
 
 export const isClosed = () => connection.state === 'closed';
 
-/** From now on, requests never end. That stops all polls, which would open the login prompt. */
+/** From now on, no poll starts and no request ends. A request would open the login prompt. */
 export const closeConnection = () => report('closed');
 
 /** Without the password that the page's own URL can have, which `fetch` would reject. */

@@ -2,7 +2,7 @@
 //
 // A poll has at most one request in flight, and its interval starts when that request ends.
 
-import { asFailure, connection } from './api.js';
+import { asFailure, connection, isClosed } from './api.js';
 
 /** The node records each denied request in its ACL log, so these retries are rare. */
 const FORBIDDEN_RETRY_MS = 60_000;
@@ -50,7 +50,7 @@ export class Poll {
   /** Loads now, unless a request is in flight. */
   async wake() {
     clearTimeout(this.#timer);
-    if (this.#isBusy || document.hidden || !started.has(this)) return;
+    if (this.#isBusy || document.hidden || isClosed() || !started.has(this)) return;
     this.#isBusy = true;
     this.#isOutdated = false;
     const isWanted = () => !this.#isOutdated && started.has(this);
