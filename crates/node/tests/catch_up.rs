@@ -143,3 +143,19 @@ fn a_voter_takes_a_causal_write_while_the_replica_of_its_region_catches_up() {
     assert_eq!(cluster.call(SHOP, "INCR@causal a"), Reply::Int(2));
     assert_eq!(cluster.call(SHOP, "GET@causal a"), text("2"));
 }
+
+#[test]
+fn another_voter_takes_a_causal_write_while_a_voter_catches_up_after_a_partition() {
+    let mut cluster = Cluster::new(3, 2).upgraded();
+    cluster.pass(1_000);
+    cluster.part(&[RESTARTED]);
+    cluster.pass(6_000);
+    cluster.call(0, "SET a 1");
+    lose_appends(&mut cluster, "a");
+    cluster.part(&[]);
+    cluster.pass(500);
+    // The session is now ahead of the node's replica of the other shard.
+    cluster.call(RESTARTED, "SET b 1");
+    assert_eq!(cluster.call(RESTARTED, "INCR@causal a"), Reply::Int(2));
+    assert_eq!(cluster.call(RESTARTED, "GET@causal a"), text("2"));
+}

@@ -44,7 +44,7 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a request waits for the cut, and at most half of its time. After that its coordinator
 /// would ask another replica.
 const CUT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long a write waits for a replica that does not vote, beyond a round trip to its leader.
+/// How long a write waits for a replica that may be catching up, beyond a round trip to its leader.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
@@ -139,14 +139,15 @@ pub(super) struct Turn<'a> {
 }
 
 impl WaitingRequest {
-    /// Whether a replica outside the voter regions has had time to reach a session if it were
+    /// Whether a replica that may be catching up has had time to reach a session if it were
     /// current. After an outage its shards catch up one after another, which can take minutes.
-    fn should_go_to_voter(&self, ctx: &TentativeContext<'_>, id: GroupId) -> bool {
-        let leader =
-            ctx.routing.group_leader(id).map(|(_, leader)| leader).filter(|it| ctx.outbox.may_hand_to(*it));
-        let distance = leader.and_then(|leader| ctx.outbox.round_trips().distance(leader));
-        !ctx.routing.voters(id).contains(&ctx.outbox.me())
-            && distance.is_some_and(|distance| ctx.now.mono - self.arrived >= CATCH_UP_TIMEOUT + distance)
+    fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId) -> bool {
+        let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
+        let (round_trips, waited) = (ctx.outbox.round_trips(), ctx.now.mono - self.arrived);
+        // Each end of a link that was down considers the other to have returned.
+        (round_trips.may_be_catching_up(leader) || !ctx.routing.voters(id).contains(&ctx.outbox.me()))
+            && ctx.outbox.may_hand_to(leader)
+            && round_trips.distance(leader).is_some_and(|distance| waited >= CATCH_UP_TIMEOUT + distance)
     }
 
     /// The time that an eventual write briefly waits for, if a batch has just locked its key. That
@@ -267,7 +268,7 @@ impl Tentative {
                     holds_causal_writes |= is_write;
                 }
                 Err(MissingDependency::Release) => {}
-                Err(MissingDependency::Time(_)) if is_write && waiting.should_go_to_voter(ctx, id) => {
+                Err(MissingDependency::Time(_)) if is_write && waiting.should_go_elsewhere(ctx, id) => {
                     not_taken(ctx, id, &waiting.request, RejectReason::Busy);
                     continue;
                 }
