@@ -159,3 +159,27 @@ fn another_voter_takes_a_causal_write_while_a_voter_catches_up_after_a_partition
     assert_eq!(cluster.call(RESTARTED, "INCR@causal a"), Reply::Int(2));
     assert_eq!(cluster.call(RESTARTED, "GET@causal a"), text("2"));
 }
+
+#[test]
+fn a_causal_write_that_depends_on_the_backlog_waits_for_its_own_replica() {
+    let mut cluster = Cluster::new(3, 2).upgraded();
+    cluster.pass(1_000);
+    cluster.part(&[RESTARTED]);
+    cluster.pass(6_000);
+    cluster.call(0, "SET b 1");
+    cluster.call(RESTARTED, "INCR@causal a");
+    let is_backlog = |message: &Message| {
+        matches!(message, Message::ReplicateTentative { operations, .. } if !operations.is_empty())
+            || matches!(message, Message::ProposeTentative { .. })
+    };
+    lose_appends(&mut cluster, "a");
+    let mut is_append = cluster.lost.take().expect("appends are lost");
+    cluster.lost = Some(Box::new(move |message| is_backlog(message) || is_append(message)));
+    cluster.part(&[]);
+    cluster.pass(500);
+    assert_eq!(cluster.call(RESTARTED, "GET b"), text("1"));
+    let request = cluster.send(RESTARTED, "WITH a causal DEADLINE 5000 DO INCR a");
+    cluster.pass(800);
+    cluster.lost = Some(Box::new(is_backlog));
+    assert_eq!(cluster.reply_to(RESTARTED, request), Reply::Int(2));
+}

@@ -141,12 +141,18 @@ pub(super) struct Turn<'a> {
 impl WaitingRequest {
     /// Whether a replica that may be catching up has had time to reach a session if it were
     /// current. After an outage its shards catch up one after another, which can take minutes.
-    fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId) -> bool {
+    ///
+    /// A session that depends on this origin's backlog would wait elsewhere too.
+    fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId, here: &Tentative) -> bool {
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
         let (round_trips, waited) = (ctx.outbox.round_trips(), ctx.now.mono - self.arrived);
+        let needed = self.request.session.as_ref().map_or(0, |session| session.dots.of(here.origin));
+        let holdings = here.shard(id).map(|shard| &shard.holdings);
+        let undelivered = holdings.and_then(|held| held.next(here.origin, held.acknowledged(leader)));
         // Each end of a link that was down considers the other to have returned.
         (round_trips.may_be_catching_up(leader) || !ctx.routing.voters(id).contains(&ctx.outbox.me()))
             && ctx.outbox.may_hand_to(leader)
+            && undelivered.is_none_or(|first| first.operation.dot.number > needed)
             && round_trips.distance(leader).is_some_and(|distance| waited >= CATCH_UP_TIMEOUT + distance)
     }
 
@@ -268,7 +274,7 @@ impl Tentative {
                     holds_causal_writes |= is_write;
                 }
                 Err(MissingDependency::Release) => {}
-                Err(MissingDependency::Time(_)) if is_write && waiting.should_go_elsewhere(ctx, id) => {
+                Err(MissingDependency::Time(_)) if is_write && waiting.should_go_elsewhere(ctx, id, self) => {
                     not_taken(ctx, id, &waiting.request, RejectReason::Busy);
                     continue;
                 }
