@@ -172,7 +172,8 @@ def run(fault: str, chosen: list[Client], scratch: Path) -> Iterator[bool]:
             time.sleep(OUTAGE_S)
             outage = (began, time.monotonic())
             acknowledged = [set(running.jobs["acknowledged"]) for running in everyone]
-            wait_for(lambda: all(jobs <= running.jobs["done"] for jobs, running in zip(acknowledged, everyone, strict=True)), OUTAGE_S)
+            # If the reply that hands a job to a BullMQ worker is lost, the job counts as stalled only after a minute.
+            wait_for(lambda: all(jobs <= running.jobs["done"] for jobs, running in zip(acknowledged, everyone, strict=True)))
         for jobs, running in zip(acknowledged, everyone, strict=True):
             is_good, text = verdict(running, fault, outage, jobs - running.jobs["done"])
             print(f"{'ok    ' if is_good else 'FAILED'}  {running.client.name}, {running.client.mode}, {fault}: {text}")

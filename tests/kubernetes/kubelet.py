@@ -268,6 +268,6 @@ class Kubelet(threading.Thread):
 
 
 def target_ports(service: Json, pod: Pod) -> dict[str, int]:
-    """The container's port for each of the Service's."""
+    """The container's port for each of the Service's. As in Kubernetes, a pod without it serves only the others."""
     ports = {port["name"]: port["containerPort"] for port in pod.manifest["spec"]["containers"][0]["ports"]}
-    return {port["name"]: ports[port["targetPort"]] for port in service["ports"]}
+    return {port["name"]: ports[port["targetPort"]] for port in service["ports"] if port["targetPort"] in ports}

@@ -65,7 +65,9 @@ def generated_commands(rig):
         generator = Generator(Random(seed), list(FAMILIES))
         source.require("FLUSHALL")
         for _ in range(aof.ROUNDS):
-            writer.pipeline(aof.batch(generator, writer, {"keys": aof.EXTRA["keys"][:2]}))
+            batch = aof.batch(generator, writer, {"keys": aof.EXTRA["keys"][:2]})
+            # Redis 7 sorts an empty string as 0. The others and Quartet reject it, which stops a migration.
+            writer.pipeline([(*argv, b"ALPHA") if b"SORT" in map(bytes.upper, argv) and rig.kind == "debian" else argv for argv in batch])
         rig.drain(source, follower)
         source.require("WAIT", 2, 0)
         rig.migrate("verify", replica)

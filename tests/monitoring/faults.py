@@ -48,9 +48,11 @@ def a_node_is_isolated(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
 
 def resources_run_out_and_a_link_fails(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
     first, second, third = cluster.nodes
-    ballast = [f"ballast:{index}" for index in range(95)]
-    for key in ballast:
-        cluster.change("SET", key, bytes(MEMORY_LIMIT_BYTES // 100))
+    ballast: list[str] = []
+    while first.status()["data_bytes"] < 0.93 * MEMORY_LIMIT_BYTES:
+        ballast.append(f"ballast:{len(ballast)}")
+        # Long runs of zeros take no memory.
+        cluster.change("SET", ballast[-1], b"x" * (MEMORY_LIMIT_BYTES // 100))
     cluster.change("QUARTET", "FAULT", "CUT", first.status()["node"], second.status()["node"])
     filler = second.disk / "filler"
     with filler.open("wb") as file:

@@ -121,12 +121,13 @@ fn answer(question: &str, mut ask: impl FnMut(&Words) -> Reply) -> String {
             sorted(items.iter().map(|item| format!("{item:?}")).collect())
         }
         Reply::Set(items) => sorted(items.iter().map(|item| format!("{item:?}")).collect()),
-        // The radix tree is a detail of how Redis stores a stream.
+        // The radix tree is a detail of how Redis stores a stream. The other fields are about the
+        // idempotent producers of Redis 8.
         Reply::Map(pairs) => sorted(
             pairs
                 .iter()
                 .map(|pair| format!("{pair:?}"))
-                .filter(|pair| !pair.contains("radix-tree"))
+                .filter(|pair| !["radix-tree", "idmp-", "iids-", "pids-"].iter().any(|it| pair.contains(it)))
                 .collect(),
         ),
         reply => format!("{reply:?}"),
