@@ -193,9 +193,24 @@ fn five_nodes_that_start_at_once_and_expect_three_form_one_cluster() {
 
 #[test]
 #[ignore = "soak: slow"]
-fn twenty_thousand_more_seeds_of_each_kind() {
+fn twenty_thousand_more_seeds_with_crashes() {
     crashes(500..20_500);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn twenty_thousand_more_seeds_with_lost_disks() {
     lost_disks(500..20_500);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn twenty_thousand_more_seeds_with_more_nodes() {
     more_nodes(500..20_500);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn twenty_thousand_more_seeds_with_one_command_line() {
     one_command_line(500..20_500);
 }
