@@ -17,6 +17,6 @@ k is in shard 0, at 1 2 3
 5: GET k → "v"
 5: GET@sequential k → "v"
 5: SET@causal k w → OK (tentative)
-5: GET@causal k → "w" (tentative)
+5: GET@causal k → "w"
 5: GET@eventual k → "w"
 5: GET@eventual k → BEHIND
