@@ -100,7 +100,8 @@ def adopt_released(client: Client, key: bytes) -> None:
 def is_documented(case: known.Case, redis: Reply, quartet: Reply) -> bool:
     """A consumer's active time restarts. The import computes STOREDIST itself, with Quartet's rounding."""
     if case.named("XINFO STREAM"):
-        return redis.kind == "~ms" and quartet == Reply(":", b"-1")
+        # Only the import activates the consumer that gets a released entry with a deleted ID.
+        return "~ms" in (redis.kind, quartet.kind) and Reply(":", b"-1") in (redis, quartet)
     return case.named("ZRANGE") and math.isclose(known.number(redis) or math.nan, known.number(quartet) or math.nan, rel_tol=1e-9)
 
 
