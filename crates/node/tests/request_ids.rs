@@ -88,3 +88,31 @@ fn a_script_does_not_see_the_writes_of_a_duplicate_before_it() {
     let (replies, _) = run_scripts(&[1, 2, 2, 3, 1, 4].map(Some));
     assert_eq!(replies, [1, 2, 2, 3, 1, 4].map(Reply::Int));
 }
+
+/// Runs eventual writes of `k` on an isolated node, which returns three seconds later. The write
+/// that begins with `ID` has the same request ID each time.
+fn after_offline_writes(writes: &[&str]) -> Reply {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.part(&[2]);
+    for write in writes {
+        let (id, write) = write.strip_prefix("ID ").map_or(("", *write), |rest| ("ID retried:1 ", rest));
+        assert!(!cluster.call(2, &format!("WITH k eventual {id}DO {write}")).is_error());
+    }
+    cluster.pass(3_000);
+    cluster.part(&[]);
+    cluster.pass(3_000);
+    cluster.call(0, "GET k")
+}
+
+#[test]
+fn a_renewal_reaches_the_first_attempt_of_a_retried_set() {
+    let set = "ID SET k 16 EX 1";
+    assert_eq!(after_offline_writes(&[set, set, "INCR k", "EXPIRE k 60"]), text("17"));
+    assert_eq!(after_offline_writes(&[set, "INCR k", set, "EXPIRE k 60"]), text("17"));
+}
+
+#[test]
+fn a_retried_expiry_does_not_undo_a_later_renewal() {
+    let expire = "ID EXPIRE k 1";
+    assert_eq!(after_offline_writes(&["SET k 16", expire, "EXPIRE k 60", expire]), text("16"));
+}

@@ -12,6 +12,7 @@
 //!   read.
 
 mod by_key;
+mod retries;
 
 use super::renewals::Renewals;
 use crate::marks::{Mark, reached};
@@ -24,6 +25,7 @@ use proto::ops::{BitmapWrite, Write, single_key};
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
+use retries::Retries;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
@@ -75,6 +77,7 @@ pub struct Unresolved {
     /// By the hash of the key.
     by_key: BTreeSet<(u64, Dot)>,
     renewals: Renewals,
+    retries: Retries,
     count: usize,
     /// How many of them found a value that expires, or renew one.
     expiring: usize,
@@ -110,12 +113,17 @@ impl Unresolved {
 
     /// About how much memory they occupy.
     pub fn memory_bytes(&self) -> usize {
-        self.bytes + self.reserved_bytes + OVERHEAD_BYTES * self.count + self.renewals.bytes()
+        self.bytes
+            + self.reserved_bytes
+            + OVERHEAD_BYTES * self.count
+            + self.renewals.bytes()
+            + self.retries.bytes()
     }
 
     /// Adds a write.
     pub fn insert(&mut self, operation: SharedOperation, at: LogIndex, now: Mono, is_durable: bool) {
         let dot = operation.dot;
+        self.retries.add(&operation);
         self.count += 1;
         self.bytes += weight(&operation);
         self.expiring += usize::from(is_expiring(&operation));
@@ -185,9 +193,8 @@ impl Unresolved {
 
     /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
     pub(super) fn renew(&mut self, dot: Dot) {
-        let Some(renewal) =
-            self.get(dot).filter(|it| it.operation.is_renewal()).map(|it| it.operation.clone())
-        else {
+        let write = self.get(dot).map(|held| &held.operation);
+        let Some(renewal) = write.filter(|it| it.is_renewal() && !self.retries.is_retry(it)).cloned() else {
             return;
         };
         let (Some(key), mut renewals) = (single_key(&renewal.write), std::mem::take(&mut self.renewals))
@@ -195,8 +202,10 @@ impl Unresolved {
             return;
         };
         for origin in self.origins() {
-            let latest =
-                |up_to| self.of_origin(key, origin, 0, up_to).next_back().map(|held| &*held.operation);
+            let latest = |up_to| {
+                let mut writes = self.of_origin(key, origin, 0, up_to).map(|held| &*held.operation);
+                writes.rfind(|write| !self.retries.is_retry(write))
+            };
             if renewals.renew(key, &renewal, origin, latest) {
                 reached(Mark::LifetimeMoved);
             }
@@ -469,6 +478,7 @@ impl Unresolved {
                     self.by_key.remove(&(xxh3_64(key), dot));
                     self.renewals.resolved(key, dot);
                 }
+                self.retries.remove(&held.operation);
                 dropped.push(dot);
             }
         }
@@ -529,6 +539,7 @@ impl Unresolved {
             }
             assert!(writes.seen == seen, "a promise would ignore a write, or wait for a resolved one");
         }
+        self.retries.check_invariants(|dot| self.get(dot).is_some());
         self.renewals.check_invariants(|dot| self.get(dot).is_some());
         assert_eq!(self.count, count, "a shard has miscounted its unresolved writes");
         assert_eq!(self.by_key.len(), count, "the index of keys has a resolved write");
