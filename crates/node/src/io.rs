@@ -187,6 +187,8 @@ pub enum Busy {
     /// The link from a peer: bytes of an incomplete frame keep arriving, and its heartbeats wait
     /// behind them. Only the first worker receives this from the driver, at least every 50 ms.
     Receiving(NodeId),
+    /// This node's frames seem to be queued on the link to that node.
+    Sending(NodeId),
     /// A worker of this node. Every worker receives this.
     Core(CoreId),
     /// The sequencer, which is transferring a large value. One worker forwards this to the others.

@@ -13,17 +13,20 @@ use std::time::Duration;
 /// Backing off lengthens no timeout beyond this.
 pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
+/// How often a client's request is repeated before its timer backs off.
+const STEADY_REPEATS: u8 = 5;
+
 /// When to send a message again. A new timer is due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ResendTimer {
     due: Mono,
-    doublings: u8,
+    repeats: u8,
 }
 
 impl ResendTimer {
     /// A timer that expires after `timeout`.
     pub(crate) fn started(now: Mono, timeout: Duration) -> ResendTimer {
-        ResendTimer { due: now + timeout, doublings: 0 }
+        ResendTimer { due: now + timeout, repeats: 0 }
     }
 
     /// Whether it has expired.
@@ -43,8 +46,19 @@ impl ResendTimer {
 
     /// Starts it for a repeated attempt. Each waits twice as long as the one before.
     pub(crate) fn back_off(&mut self, now: Mono, timeout: Duration) {
-        self.doublings = (self.doublings + 1).min(16);
-        self.due = now + timeout.saturating_mul(1 << self.doublings).min(MAX_BACKOFF.max(timeout));
+        self.back_off_after(0, now, timeout);
+    }
+
+    /// The same for a request that a client waits for. Its first repeats keep their interval.
+    /// Otherwise only two would fit into the default deadline, too few for a lossy link.
+    pub(crate) fn back_off_late(&mut self, now: Mono, timeout: Duration) {
+        self.back_off_after(STEADY_REPEATS, now, timeout);
+    }
+
+    fn back_off_after(&mut self, steady_repeats: u8, now: Mono, timeout: Duration) {
+        self.repeats = (self.repeats + 1).min(16);
+        let doublings = self.repeats.saturating_sub(steady_repeats);
+        self.due = now + timeout.saturating_mul(1 << doublings).min(MAX_BACKOFF.max(timeout));
     }
 
     /// Returns whether it has expired, and if so starts it again without backing off. This is for

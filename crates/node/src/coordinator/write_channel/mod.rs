@@ -315,7 +315,7 @@ impl WriteChannel {
     ) {
         reached(Mark::WriteChannelProbed);
         self.timeout = outbox.round_trips().request_timeout(target);
-        self.probe.back_off(now, self.timeout);
+        self.probe.back_off_late(now, self.timeout);
         let (group, acknowledged) = (self.destination(), self.acknowledgement());
         for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
             // The probe's rejection must not pass for that of the write.

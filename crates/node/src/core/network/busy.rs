@@ -47,7 +47,7 @@ impl Core {
     /// Handles a report.
     pub(in crate::core) fn busy(&mut self, busy: Busy) {
         let now = self.now.mono;
-        self.busy.is_any_new |= !matches!(busy, Busy::Receiving(_));
+        self.busy.is_any_new |= !matches!(busy, Busy::Receiving(_) | Busy::Sending(_));
         match busy {
             Busy::Peer(node) => {
                 self.busy.peers.insert(node, now);
@@ -58,6 +58,7 @@ impl Core {
                 self.hold_elections(node);
                 self.coordinator.target_is_busy(node, now);
             }
+            Busy::Sending(node) => self.hold_elections(node),
             Busy::Receiving(node) => {
                 self.heard_from(node);
                 self.link_is_occupied(node);
@@ -99,11 +100,15 @@ impl Core {
         if is_held_up
             && self.mesh.heard_by(node).iter().any(|(from, ago_ms)| *from == self.me && is_recent(*ago_ms))
         {
-            self.link_is_occupied(node);
+            // Lost announcements look the same, so resends must not wait. They are small.
+            if self.layout.is_first() {
+                self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Sending(node)))));
+            }
+            self.hold_elections(node);
         }
     }
 
-    /// Delays the elections and resends that a large frame to or from this node would cause.
+    /// Delays the elections and resends that a large frame from this node would cause.
     fn link_is_occupied(&mut self, node: NodeId) {
         if self.layout.is_first() {
             self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Receiving(node)))));
