@@ -6,12 +6,12 @@ where x k
 lose announce to 1
 lose watermark to 1
 clock 2 ahead 400ms
-3: SET@causal x 1
-3: SET k 2 [version]
+2: SET@causal x 1
+2: SET k 2 [version]
 bob@2: GET x [version]
 ---
 x is in shard 1, at 2
 k is in shard 0, at 1
-3: SET@causal x 1 → OK (tentative)
-3: SET k 2 → OK (version 1)
+2: SET@causal x 1 → OK (tentative)
+2: SET k 2 → OK (version 1)
 bob@2: GET x → "1" (version 2, older than version 1)
