@@ -78,7 +78,7 @@ fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
     let takes_nothing: Vec<TcpStream> = (0..20)
         .map(|_| {
             let mut stream = TcpStream::connect(&cluster.node(3).resp).expect("it accepts");
-            stream.set_read_timeout(Some(crate::support::TIMEOUT)).expect("a valid timeout");
+            stream.set_read_timeout(Some(TIMEOUT)).expect("a valid timeout");
             let get = b"WITH big linearizable DEADLINE 60000 DO GET big\r\n";
             stream.write_all(&get.repeat(5)).expect("it reads");
             stream
