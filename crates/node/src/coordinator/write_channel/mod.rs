@@ -708,12 +708,14 @@ mod tests {
             }
         };
         assert_eq!(sent_at(&mut channel, &mut outbox, 0), Some((0, write.clone())));
-        assert_eq!(sent_at(&mut channel, &mut outbox, 300), Some((number, EntryAction::Nothing)));
-        assert_eq!(sent_at(&mut channel, &mut outbox, 800), None, "the timeout has doubled");
+        for ms in (300..=1_800).step_by(300) {
+            assert_eq!(sent_at(&mut channel, &mut outbox, ms), Some((number, EntryAction::Nothing)));
+        }
+        assert_eq!(sent_at(&mut channel, &mut outbox, 2_300), None, "the timeout has doubled");
         let why = RejectReason::Gap { after: 0 };
-        channel.rejected(number, &Rejection { from: me, why, now: at(810), outbox: &outbox });
+        channel.rejected(number, &Rejection { from: me, why, now: at(2_310), outbox: &outbox });
         assert!(!channel.can_withdraw(number), "only the probe was rejected");
-        assert_eq!(sent_at(&mut channel, &mut outbox, 820), Some((0, write)));
+        assert_eq!(sent_at(&mut channel, &mut outbox, 2_320), Some((0, write)));
     }
 
     #[test]
