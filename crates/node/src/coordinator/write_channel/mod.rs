@@ -14,14 +14,13 @@
 //! *unknown*, and the coordinator resends its sequence number without the write so that later
 //! numbers are not blocked.
 //!
-//! A script runs at the leader before it is logged, so a script that takes down one leader would
-//! take down the next. The channel withdraws scripts from a leader that got stuck, and scripts that
-//! were held by `MAX_LEADERS_LOST_PER_SCRIPT` failed leaders. It then sends only their numbers.
-//!
 //! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
 //! until it and all earlier entries have a reply.
 
 mod merging;
+mod withdrawals;
+
+pub(crate) use withdrawals::script_withdrawn;
 
 use crate::coordinator::open_returns::OpenReturns;
 use crate::marks::{Mark, reached};
@@ -31,22 +30,19 @@ use merging::OpenMerge;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
-use proto::limits::{
-    MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW,
-};
+use proto::limits::{MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW};
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::peer::{ForwardedWrite, Message, RejectReason};
 use proto::returned::Series;
-use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL};
+use proto::sequencer::{HOME, SEQUENCER_CHANNEL};
 use proto::time::Mono;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
+use withdrawals::Withdrawals;
 
 /// The shortest delay before retrying after a rejection.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
-/// A leader that is replaced after being busy this long without a reply counts as stuck.
-const STUCK_LEADER_TIMEOUT: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
 
 /// Identifies one part of a client's request (`in_flight`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,17 +90,6 @@ impl Pending {
             && matches!(self.action, EntryAction::Nothing)
             && self.sent_to.first() == Some(&NodeId(0))
     }
-
-    fn is_script_at(&self, node: NodeId) -> bool {
-        runs_program(&self.action) && self.sent_to.contains(&node)
-    }
-}
-
-fn runs_program(action: &EntryAction) -> bool {
-    match action {
-        EntryAction::Sequence { request, .. } => matches!(**request, CrossShardRequest::Program(_)),
-        other => matches!(other, EntryAction::Run(_)),
-    }
 }
 
 /// Whether an action is one write, or a request for the sequencer.
@@ -135,14 +120,7 @@ pub struct WriteChannel {
     /// When to probe, and how long after a reply.
     probe: ResendTimer,
     timeout: Duration,
-    /// When the target was first and last reported as busy since its last reply.
-    busy: Option<(Mono, Mono)>,
-    /// For scripts, by number: the leaders that were lost while they held them.
-    lost_leaders: BTreeMap<u64, BTreeSet<NodeId>>,
-    /// Withdrawn scripts that have no reply yet.
-    withdrawn: BTreeSet<u64>,
-    /// Pops whose clients have disconnected, each with the only leader that may get it.
-    abandoned: BTreeMap<u64, Option<NodeId>>,
+    withdrawals: Withdrawals,
 }
 
 impl WriteChannel {
@@ -163,10 +141,7 @@ impl WriteChannel {
             last_in_flight: 0,
             probe: ResendTimer::default(),
             timeout: Duration::ZERO,
-            busy: None,
-            lost_leaders: BTreeMap::new(),
-            withdrawn: BTreeSet::new(),
-            abandoned: BTreeMap::new(),
+            withdrawals: Withdrawals::default(),
         }
     }
 
@@ -244,9 +219,7 @@ impl WriteChannel {
 
     /// Sends the leader all entries that it has not been sent yet.
     pub fn send(&mut self, leader: Option<NodeId>, incarnation: Incarnation, now: Mono, outbox: &mut Outbox) {
-        if !self.abandoned.is_empty() {
-            self.withdraw_abandoned(leader);
-        }
+        self.withdraw_abandoned(leader);
         if self.target != leader {
             self.withdraw_scripts();
             self.target = leader;
@@ -343,54 +316,6 @@ impl WriteChannel {
         }
     }
 
-    /// Before the target changes, withdraws the scripts that may have taken down the old one.
-    fn withdraw_scripts(&mut self) {
-        let is_stuck = self.busy.take().is_some_and(|(first, last)| last - first >= STUCK_LEADER_TIMEOUT);
-        let Some(target) = self.target else { return };
-        for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
-            let lost = self.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
-            if is_stuck || lost >= MAX_LEADERS_LOST_PER_SCRIPT {
-                self.pending_bytes -=
-                    std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
-                pending.client = None;
-                self.withdrawn.insert(pending.number);
-            }
-        }
-    }
-
-    /// The client of this pop has disconnected. At another leader it would arrive much later, and
-    /// could take an element that was pushed in between.
-    pub(crate) fn abandon(&mut self, number: u64) {
-        let pending = self.at(number).map(|at| &self.pending[at]);
-        if let Some(pending) = pending.filter(|pending| is_command(&pending.action)) {
-            self.abandoned.insert(number, pending.sent_to.last().copied());
-        }
-    }
-
-    fn withdraw_abandoned(&mut self, leader: Option<NodeId>) {
-        let Some(leader) = leader else { return };
-        let is_moved = |_: &u64, only: &mut Option<NodeId>| *only.get_or_insert(leader) != leader;
-        for (number, _) in self.abandoned.extract_if(.., is_moved).collect::<Vec<_>>() {
-            if let Some(pending) = self.at(number).map(|at| &mut self.pending[at]) {
-                self.pending_bytes -=
-                    std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
-                pending.client = None;
-            }
-        }
-    }
-
-    /// Whether this pending number belongs to a withdrawn script.
-    pub(crate) fn is_withdrawn(&self, number: u64) -> bool {
-        self.withdrawn.contains(&number)
-    }
-
-    /// Records that a node is busy, in case it is the target and gets stuck.
-    pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
-        if self.target == Some(node) && self.sent > 0 {
-            self.busy.get_or_insert((now, now)).1 = now;
-        }
-    }
-
     /// Postpones the next probe if this node is the target.
     pub(crate) fn postpone_probe(&mut self, node: NodeId, now: Mono) {
         if self.target == Some(node) {
@@ -405,15 +330,6 @@ impl WriteChannel {
         }
     }
 
-    /// Records a broken link against the scripts that this node holds.
-    pub(crate) fn target_is_lost(&mut self, node: NodeId) {
-        if self.target == Some(node) {
-            for pending in self.pending.iter().filter(|pending| pending.is_script_at(node)) {
-                self.lost_leaders.entry(pending.number).or_default().insert(node);
-            }
-        }
-    }
-
     /// Extends the deadline of a pending write.
     pub(crate) fn extend(&mut self, number: u64, deadline: Mono) {
         if let Some(at) = self.at(number).filter(|at| self.pending[*at].waiter.is_some()) {
@@ -424,7 +340,7 @@ impl WriteChannel {
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
     pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
         self.probe.start(now, self.timeout);
-        self.busy = None;
+        self.withdrawals.target_replied();
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
@@ -503,7 +419,7 @@ impl WriteChannel {
 
     /// The waiting part of a pending number, unless its client has gone or its script is withdrawn.
     pub(crate) fn retryable(&self, number: u64) -> Option<PartId> {
-        let pending = &self.pending[self.at(number).filter(|_| !self.abandoned.contains_key(&number))?];
+        let pending = &self.pending[self.at(number).filter(|_| !self.withdrawals.is_abandoned(number))?];
         pending.waiter.filter(|_| pending.action != EntryAction::Nothing)
     }
 
@@ -568,13 +484,7 @@ impl WriteChannel {
         if action != EntryAction::Nothing {
             self.pending_bytes -= action.weight_bytes();
         }
-        if !self.abandoned.is_empty() {
-            self.abandoned.remove(&pending.number);
-        }
-        if runs_program(&action) || matches!(action, EntryAction::Nothing) {
-            self.lost_leaders.remove(&pending.number);
-            self.withdrawn.remove(&pending.number);
-        }
+        self.withdrawals.forget(pending.number, &action);
         pending.waiter.take()
     }
 
@@ -587,14 +497,6 @@ impl WriteChannel {
         let at = self.pending.partition_point(|pending| pending.number < number);
         self.pending.get(at).filter(|pending| pending.number == number).map(|_| at)
     }
-}
-
-/// The error for a withdrawn script whose result is not in the log.
-pub(crate) fn script_withdrawn() -> Failure {
-    Failure::new(
-        ErrorKind::Unknown,
-        "the shard's leader failed while it held this script, possibly because of it, so the script was not sent to the new leader; it may have been applied: check the node logs and your data before running it again",
-    )
 }
 
 /// The error when a write found no room in its channel.
@@ -639,9 +541,7 @@ impl WriteChannel {
             }
         }
         assert_eq!(self.pending_bytes, bytes, "a write channel has miscounted its bytes");
-        for number in self.withdrawn.iter().chain(self.lost_leaders.keys()).chain(self.abandoned.keys()) {
-            assert!(self.waiter_of(*number).is_some(), "a note about a write has outlived it");
-        }
+        self.check_withdrawals();
         waiters
     }
 }
