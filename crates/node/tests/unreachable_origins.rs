@@ -4,10 +4,13 @@
 
 use crate::cluster::{Cluster, text};
 use metadata::state::Change;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use node::planted::Planted;
+use proto::commands::parse_request;
 use proto::error::ErrorKind;
-use proto::ids::NodeId;
+use proto::ids::{ConnectionId, NodeId};
+use proto::limits::MAX_DELAYED_REPLIES;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -165,4 +168,21 @@ fn a_forwarded_causal_write_is_acknowledged_as_soon_as_it_is_resolved() {
     let sent = cluster.now.wall_ms;
     assert_eq!(cluster.call(0, &format!("SET@causal {key} value")), Reply::OK);
     assert!(cluster.now.wall_ms - sent < 25, "it took {} ms", cluster.now.wall_ms - sent);
+}
+
+#[test]
+fn a_reply_is_sent_at_once_when_too_many_are_delayed() {
+    let (mut cluster, key) = without_replication();
+    let delayed = |cluster: &Cluster| -> u64 {
+        let cores = cluster.cores.iter().flatten();
+        cores.map(|core| WholeNode(vec![core]).info_stats(cluster.now).delayed_replies).sum()
+    };
+    for client in 0..MAX_DELAYED_REPLIES as u64 {
+        let words = ["SET@causal".into(), format!("{{{key}}}{client}").into(), "value".into()];
+        cluster.send_by(0, ConnectionId(2 + client), parse_request(&words).expect("a command").request);
+    }
+    cluster.pass(10);
+    assert_eq!(delayed(&cluster), MAX_DELAYED_REPLIES as u64);
+    assert_eq!(cluster.call(0, &format!("SET@causal {key} value")), Reply::OK);
+    assert_eq!(delayed(&cluster), MAX_DELAYED_REPLIES as u64, "the last reply has overtaken the others");
 }

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 27] = [
+const GAUGES: [Reading; 28] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -85,6 +85,11 @@ const GAUGES: [Reading; 27] = [
         "oldest_unresolved_write_seconds",
         "How long this node has held its oldest unresolved causal or eventual write; 0 if there is none",
         |_, stats| stats.oldest_unresolved.as_secs(),
+    ),
+    (
+        "delayed_replies",
+        "Replies to forwarded causal writes that wait for those writes to reach other replicas",
+        |_, stats| stats.delayed_replies,
     ),
     (
         "stable_reads",

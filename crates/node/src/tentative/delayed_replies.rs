@@ -9,10 +9,10 @@
 //!
 //! Invariant: a delay ends in time for the request's deadline.
 
-use super::{PendingReply, TentativeContext, WeakRequest};
+use super::{PendingReply, Tentative, TentativeContext, WeakRequest};
 use crate::resources::outbox::Outbox;
 use proto::ids::GroupId;
-use proto::limits::MAX_WAITING_TENTATIVE;
+use proto::limits::MAX_DELAYED_REPLIES;
 use proto::time::Mono;
 
 /// The replies that are ready apart from this delay, each with its end.
@@ -29,7 +29,7 @@ impl DelayedReplies {
 
     /// Sends a reply, now or after its delay. This origin's writes are resolved up to `resolved`.
     pub(super) fn send(&mut self, ctx: &mut TentativeContext<'_>, reply: PendingReply, resolved: u64) {
-        if reply.needs_delay && reply.number > resolved && self.0.len() < MAX_WAITING_TENTATIVE {
+        if reply.needs_delay && reply.number > resolved && self.0.len() < MAX_DELAYED_REPLIES {
             let (now, round_trips) = (ctx.now.mono, ctx.outbox.round_trips());
             let margin = round_trips.reply_timeout(reply.coordinator.node()) + ctx.config.tick;
             if let Some(spare) = (reply.deadline - now).checked_sub(margin) {
@@ -44,5 +44,12 @@ impl DelayedReplies {
         for (_, reply) in self.0.extract_if(.., |(until, reply)| *until <= now || reply.number <= resolved) {
             outbox.answer(reply.coordinator, reply.answer);
         }
+    }
+}
+
+impl Tentative {
+    /// The number of replies that are delayed.
+    pub(crate) fn delayed_replies(&self) -> usize {
+        self.delayed_replies.0.len()
     }
 }

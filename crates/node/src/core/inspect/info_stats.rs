@@ -36,6 +36,8 @@ pub struct InfoStats {
     pub step_downs: u64,
     /// How long this node has held its oldest unresolved write, apart from hints.
     pub oldest_unresolved: Duration,
+    /// Replies to forwarded causal writes that wait for those writes to reach other replicas.
+    pub delayed_replies: u64,
     /// The largest number of spans of independent replies in a local replica.
     pub independent_reply_spans: u64,
     /// Keys with an expiry, in all local replicas.
@@ -89,6 +91,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
                 + groups().map(|group| group.superseded_writes).sum::<u64>(),
             step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
             oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
+            delayed_replies: self.cores().map(|core| core.tentative.delayed_replies() as u64).sum(),
             independent_reply_spans: groups()
                 .filter_map(|group| Some(group.machine.as_shard()?.independent_replies.len() as u64))
                 .max()
