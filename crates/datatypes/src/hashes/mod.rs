@@ -14,7 +14,7 @@ use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::ops::{ElementScan, HashRead, HashWrite, SetExpiry};
 use proto::reply::Reply;
-use storage::state::{Hash, Pair, ShardState};
+use storage::state::{Hash, Pair, Piece, ShardState};
 
 const SET: Event = Event::hash("hset");
 const DELETE: Event = Event::hash("hdel");
@@ -151,7 +151,7 @@ fn increase(state: &mut Writer<'_>, key: &[u8], field: &[u8], delta: i64) -> Res
     };
     let new =
         old.checked_add(delta).ok_or_else(|| Reply::error("ERR increment or decrement would overflow"))?;
-    put(state, key, field, new.to_string().as_bytes(), Event::hash("hincrby"));
+    put(state, key, field, Piece::of_integer(new).as_slice(), Event::hash("hincrby"));
     Ok(Reply::Int(new))
 }
 

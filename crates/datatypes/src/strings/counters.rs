@@ -6,6 +6,7 @@ use crate::report::Event;
 use crate::writer::Writer;
 use proto::limits::MAX_VALUE_BYTES;
 use proto::reply::Reply;
+use storage::state::Piece;
 
 pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply {
     let old = match state.get(key) {
@@ -18,7 +19,7 @@ pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply 
     let Some(new) = old.checked_add(delta) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    state.replace_string(key, new.to_string().as_bytes(), Event::string("incrby"));
+    state.replace_string(key, Piece::of_integer(new).as_slice(), Event::string("incrby"));
     Reply::Int(new)
 }
 

@@ -183,6 +183,7 @@ impl Expiries {
             self.keys.range(all.clone()).eq(rebuilt.keys.range(all)),
             "the expiry index differs from the items"
         );
+        assert_eq!(self.keys.first(), self.keys.range(0..1).next(), "the first expiry is outdated");
         assert!(self.ahead == rebuilt.ahead, "the future expiries are miscounted");
         assert_eq!(self.overdue_len, rebuilt.overdue_len, "the overdue items are miscounted");
         for (slot, overdue) in &rebuilt.overdue {

@@ -38,11 +38,15 @@ impl Order for ByTime {
 
 /// Expiries in order. Keys with the same position may give it the same one twice.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ExpiryPages(PageTree<ByTime>);
+pub(super) struct ExpiryPages {
+    tree: PageTree<ByTime>,
+    /// Every log entry asks for it, and the tree would miss the CPU cache at each level.
+    first: Option<Due>,
+}
 
 impl ExpiryPages {
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.tree.len()
     }
 
     pub(super) fn allocated_bytes(&self) -> u64 {
@@ -50,44 +54,48 @@ impl ExpiryPages {
     }
 
     pub(super) fn insert(&mut self, due: Due) {
-        let (spot, _) = self.0.place(due.0, |record| decode(record).cmp(&due));
-        self.0.insert(spot, NewRecord { tag: 0, parts: &[&encode(due)], held: None });
+        let (spot, _) = self.tree.place(due.0, |record| decode(record).cmp(&due));
+        self.tree.insert(spot, NewRecord { tag: 0, parts: &[&encode(due)], held: None });
+        self.first = Some(self.first.map_or(due, |first| first.min(due)));
     }
 
     /// Removes an expiry once, if it is there.
     pub(super) fn remove(&mut self, due: Due) {
-        if let (spot, Some(_)) = self.0.place(due.0, |record| decode(record).cmp(&due)) {
-            self.0.remove(spot);
+        if let (spot, Some(_)) = self.tree.place(due.0, |record| decode(record).cmp(&due)) {
+            self.tree.remove(spot);
+            if self.first == Some(due) {
+                self.first = self.tree.first().map(decode);
+            }
         }
     }
 
     #[inline]
     pub(super) fn first(&self) -> Option<Due> {
-        self.0.first().map(decode)
+        self.first
     }
 
     /// The number of expiries up to this millisecond.
     pub(super) fn count_by(&self, ms: u64) -> usize {
-        ms.checked_add(1).map_or(self.len(), |next| self.0.count_below(next))
+        ms.checked_add(1).map_or(self.len(), |next| self.tree.count_below(next))
     }
 
     /// The expiries with these indexes.
     pub(super) fn range(&self, range: Range<usize>) -> impl Iterator<Item = Due> {
-        self.0.range(range).map(decode)
+        self.tree.range(range).map(decode)
     }
 
     /// Moves pages to new allocations, from an index on (`compaction`).
     pub(super) fn relocate(&mut self, mut index: usize, effort: &mut Effort) -> Option<usize> {
         while effort.remains() {
             effort.spend_on_record();
-            self.0.relocate(index, true, effort);
-            index = self.0.next_to_relocate(index)?;
+            self.tree.relocate(index, true, effort);
+            index = self.tree.next_to_relocate(index)?;
         }
         Some(index)
     }
 
     /// The pages, to be freed.
     pub(super) fn into_pages(self) -> Pages<()> {
-        self.0.into_pages()
+        self.tree.into_pages()
     }
 }

@@ -28,7 +28,7 @@ impl Piece<'_> {
 
     /// The decimal text of a number.
     #[inline]
-    pub(super) fn of_integer(number: i64) -> Piece<'static> {
+    pub fn of_integer(number: i64) -> Piece<'static> {
         let (mut digits, mut start, mut rest) = ([b'-'; MAX_DIGITS], MAX_DIGITS, number.unsigned_abs());
         loop {
             start -= 1;

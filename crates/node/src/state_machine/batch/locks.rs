@@ -22,14 +22,15 @@ impl KeyLocks {
     /// Adds the keys of a part.
     pub(crate) fn add(&mut self, part: &BatchPart) {
         self.is_whole_shard |= part.locks_shard;
-        self.keys.extend(part.reads.iter().cloned());
-        self.keys.extend(part.watches.iter().map(|watch| watch.key.clone()));
-        for effect in &part.effects {
-            self.keys.extend(arbitration::keys_of(&effect.write).into_iter().cloned());
-        }
-        for step in &part.steps {
-            self.keys.extend(keys_of_step(step).into_iter().flatten().cloned());
-        }
+        // A part often names a key several times in a row, and the first clone of each allocates.
+        let mut lock = |key: &Bytes| {
+            if self.keys.last() != Some(key) {
+                self.keys.push(key.clone());
+            }
+        };
+        part.watches.iter().map(|watch| &watch.key).chain(&part.reads).for_each(&mut lock);
+        part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write)).for_each(&mut lock);
+        part.steps.iter().filter_map(keys_of_step).flatten().for_each(lock);
         self.keys.sort_unstable();
         self.keys.dedup();
     }
