@@ -233,6 +233,10 @@ impl Tentative {
         let (as_of, until) = first.unwrap_or((as_of, ctx.now.mono + CATCH_UP_TIMEOUT));
         shard.deferred_copies = Some(DeferredRequest { from, dots, as_of, until });
         self.tentative_applied(ctx, id);
+        if self.shards.get(&id).is_some_and(|shard| shard.deferred_copies.is_some()) {
+            // The leader then prefers this shard's entries.
+            ctx.outbox.send(from, Message::TimeWanted { group: id, at: as_of });
+        }
     }
 
     /// Replies to the deferred request, if the replica has caught up or will not.

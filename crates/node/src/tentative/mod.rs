@@ -17,6 +17,7 @@
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for unreachable origins.
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
+//! * `backlog_pause` lets the replicas catch up before a large backlog is sent.
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor` and `hint_promises` collect the promises that let a shard forget deletions and
 //!   request IDs.
@@ -33,6 +34,7 @@
 
 mod accept;
 mod at_cut;
+mod backlog_pause;
 mod closed_origins;
 mod context;
 mod copies;
@@ -86,6 +88,7 @@ use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::KeptValue;
 use crate::tentative::watermarks::Watermarks;
+use backlog_pause::BacklogPause;
 use delayed_replies::DelayedReplies;
 use hints::Hints;
 use own_watermark::OwnWatermark;
@@ -143,6 +146,7 @@ pub struct Tentative {
     shards: GroupMap<Shard>,
     own: OwnWatermark,
     streams: Streams,
+    backlog_pause: BacklogPause,
     /// When to ask again for the acknowledgements that replies wait for.
     acknowledgement_query: ResendTimer,
     hints: Hints,
@@ -229,6 +233,7 @@ impl Tentative {
             shards,
             own,
             streams: Streams::default(),
+            backlog_pause: BacklogPause::default(),
             acknowledgement_query: ResendTimer::default(),
             hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
             watermarks: Watermarks::default(),

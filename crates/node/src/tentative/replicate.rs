@@ -178,7 +178,7 @@ impl Tentative {
     fn send_streams(&mut self, ctx: &mut TentativeContext<'_>) -> Vec<GroupId> {
         let (own, mut peer, mut groups) = (self.own(), NodeId(0), Vec::new());
         while let Some(next) = self.streams.ready_peer_after(peer) {
-            let room = ctx.outbox.bulk_room(next);
+            let room = if self.is_paused_for(next, ctx.now.wall_ms) { 0 } else { ctx.outbox.bulk_room(next) };
             if room == 0 {
                 peer = next;
                 continue;

@@ -83,6 +83,7 @@ impl Tentative {
             ctx.routing.replicas(id.group).contains(&id.peer)
                 && self.shards.get(&id.group).is_some_and(|shard| shard.holdings.holds(id.origin))
         });
+        self.update_backlog_pause(ctx);
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
         self.tick_holdings(ctx, &ids);
         for id in ids {

@@ -2,7 +2,8 @@
 //!
 //! This runs at the end of each flush, after everything urgent is queued. Tentative writes, entries
 //! for lagging followers and snapshots take turns at going first, and so do the groups of one
-//! follower. None of them can therefore starve another.
+//! follower. None of them can therefore starve another. A group at which the follower's requests
+//! wait gets every second turn, so that they need not wait for all groups to catch up.
 
 use crate::core::Core;
 use crate::small_map::SmallMap;
@@ -14,12 +15,20 @@ use std::ops::Bound;
 #[derive(Debug, Default)]
 struct Lagging {
     groups: BTreeSet<GroupId>,
-    /// The group that had the last turn.
+    /// The group that had the last regular turn.
     last: Option<GroupId>,
+    /// The group for which the peer has last asked, and whether it has the current turn.
+    awaited: Option<GroupId>,
+    is_extra_turn: bool,
 }
 
 impl Lagging {
     fn next_turn(&mut self) -> Option<GroupId> {
+        self.awaited.take_if(|group| !self.groups.contains(group));
+        self.is_extra_turn = self.awaited.is_some() && !self.is_extra_turn;
+        if self.is_extra_turn {
+            return self.awaited;
+        }
         let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         self.last = self.groups.range((after, Bound::Unbounded)).next().or(self.groups.first()).copied();
         self.last
@@ -38,6 +47,13 @@ impl BulkTurns {
     /// Records that the follower on `node` lacks entries of a group.
     pub(in crate::core) fn add_lagging(&mut self, node: NodeId, group: GroupId) {
         self.lagging.entry(node).or_default().groups.insert(group);
+    }
+
+    /// Records that requests at `node` wait for the entries of a group.
+    pub(in crate::core) fn prefer(&mut self, node: NodeId, group: GroupId) {
+        if let Some(lagging) = self.lagging.get_mut(&node).filter(|it| it.groups.contains(&group)) {
+            lagging.awaited = Some(group);
+        }
     }
 }
 
@@ -72,7 +88,8 @@ impl Core {
     fn send_missing_entries(&mut self) {
         let mut lagging = std::mem::take(&mut self.bulk.lagging);
         lagging.retain(|node, lagging| {
-            for _ in 0..lagging.groups.len() {
+            let turns_per_group = 1 + usize::from(lagging.awaited.is_some());
+            for _ in 0..turns_per_group * lagging.groups.len() {
                 if self.outbox.bulk_room(*node) == 0 {
                     break;
                 }

@@ -293,7 +293,7 @@ impl Core {
             }
             Message::Pull { group, id, pull } => self.pull_arrived(group, (sender, id), &pull),
             Message::Pulled { group, id, pulled } => self.coordinator.pulled(group, id, pulled),
-            Message::TimeWanted { group, at } => self.time_wanted(group, at),
+            Message::TimeWanted { group, at } => self.time_wanted(from, group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
             Message::ProposeMetadata { .. } if self.is_change_outdated(from) => {}
             Message::ProposeMetadata { change } => self.change_arrived(change),
@@ -577,7 +577,8 @@ impl Core {
     }
 
     /// Readers of another replica need the group's safe time to reach `at`.
-    fn time_wanted(&mut self, id: GroupId, at: Timestamp) {
+    fn time_wanted(&mut self, from: NodeId, id: GroupId, at: Timestamp) {
+        self.bulk.prefer(from, id);
         let is_wanted = self
             .with_group(id, |group, ctx| ctx.knows_time && group.want_time(at, ctx.now.wall_ms, ctx.clock));
         if is_wanted == Some(true) {
