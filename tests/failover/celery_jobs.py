@@ -9,6 +9,16 @@ import time
 from celery import Celery
 
 OUTPUT = os.dup(1)
+TIMEOUTS = {
+    "socket_timeout": 2,
+    "health_check_interval": 2,
+    # A worker records a popped job on a pooled connection, and loses the job if that times out.
+    # This sweep uses the same connection, and so replaces it before the next pop.
+    "unacked_restore_interval": 1,
+    "unacked_restore_throttle": 1,
+    # By default, redis-py retries a silent sentinel for several seconds before it asks the next.
+    "sentinel_kwargs": {"socket_timeout": 0.5, "retry": None},
+}
 
 
 def done(number: int) -> None:
@@ -17,7 +27,7 @@ def done(number: int) -> None:
 
 def application() -> Celery:
     app = Celery("failover", broker=";".join(f"sentinel://{address}" for address in sys.argv[1:]))
-    timeouts = {"socket_timeout": 2, "health_check_interval": 2, "sentinel_kwargs": {"socket_timeout": 0.5}} if os.environ["TIMEOUTS"] else {}
+    timeouts = TIMEOUTS if os.environ["TIMEOUTS"] else {}
     app.conf.broker_transport_options = {"master_name": "mymaster", **timeouts}
     app.task(done, name="done", shared=False)
     return app
