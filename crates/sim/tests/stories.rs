@@ -152,6 +152,8 @@ stories! {
         a_one_way_cut_is_routed_around
         a_returning_node_catches_up_on_a_slow_link_while_its_clients_write
         a_returning_node_resolves_its_backlog_while_the_others_write
+        a_returning_node_catches_up_before_it_sends_a_large_backlog
+        a_shard_at_which_a_request_waits_catches_up_first
         a_hub_that_lacks_the_newest_write_lets_the_others_elect_through_it
         a_leader_that_receives_nothing_steps_down
         a_node_that_can_only_send_does_not_depose_the_leader
