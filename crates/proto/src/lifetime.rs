@@ -28,7 +28,8 @@ pub struct Details {
     /// The reply for a retry, if the logged writes do not produce the reply of the client's
     /// command.
     pub reply: Option<Reply>,
-    /// Only in a log entry: the value from which the write starts if its key is absent.
+    /// In a log entry, the value from which the write starts if its key is absent. Elsewhere, the
+    /// origin's spare copy, which the leader uses if that node falls silent.
     pub copy: Option<Supplied>,
 }
 

@@ -339,6 +339,9 @@ pub const BOOKKEEPING_SHARE: u64 = 8;
 /// The encoded copy of an expired value that a tentative write can bring into the log. A larger
 /// value is not restored, and its origin records it as a conflict.
 pub const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
+/// The encoded copy that an origin sends unasked. A larger value is restored only if a holder
+/// replies to the leader.
+pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
 /// Writes whose copies a leader requests at once.
 pub const MAX_COPIES_WANTED: usize = 1_024;
 /// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that

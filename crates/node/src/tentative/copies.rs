@@ -1,19 +1,20 @@
 //! Brings the copies of expired values to the leader.
 //!
-//! Nearly all writes find their value in the log, so no copy is sent unasked. Before the leader
-//! proposes a write, it checks whether the log would need one. If so, and it has none itself, that
-//! origin's writes wait while it asks the origin, for this write and for later ones.
+//! Nearly all writes find their value in the log. Before the leader proposes a write, it checks
+//! whether the log would need a copy. If so, and it has none itself, that origin's writes wait
+//! while it asks the origin, for this write and for later ones.
 //!
 //! The origin replies once its replica has caught up, so that the copy has what the other nodes did
 //! to the value before it expired.
 //!
-//! If the origin is silent, the leader asks the other replicas, and finally proposes the write
-//! without a copy. If the leader did not foresee the need, the log refuses the entry, and it tries
-//! again.
+//! If the origin is silent, the leader asks the other replicas. It cannot wait for long, because
+//! other origins' writes follow this one. So an origin sends a *spare copy* of a small expired
+//! value along with the write, and the leader finally proposes that, or none. If it did not foresee
+//! the need, the log refuses the entry, and it tries again.
 
 use super::kept_values::KeptValues;
 use super::unresolved::Unresolved;
-use super::{Tentative, TentativeContext};
+use super::{Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -23,7 +24,7 @@ use crate::state_machine::arbitration::{Forecast, forecast};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::lifetime::{Supplied, ValueCopy};
-use proto::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES};
+use proto::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES, MAX_SPARE_COPY_BYTES};
 use proto::ops::single_key;
 use proto::peer::Message;
 use proto::tentative::{Dot, Dots, Operation, Origin};
@@ -87,29 +88,68 @@ pub(super) struct Proposer<'a> {
 }
 
 impl Proposer<'_> {
-    /// Whether the log will probably need a copy. It will not if the write before brings the value
-    /// back.
     fn foresees_need(&self, operation: &Operation) -> bool {
-        let (Some(key), Some(lifetime)) = (single_key(&operation.write), operation.lifetime()) else {
-            return false;
-        };
-        let Dot { origin, number } = operation.dot;
-        let has_effect = |earlier: &Operation| {
-            let forecast = |lifetime| forecast(self.machine, self.at, earlier, lifetime);
-            self.holdings.lifetime_of(earlier).is_some_and(|it| forecast(it) != Forecast::NoEffect)
-        };
-        let mut earlier =
-            self.holdings.of_origin(key, origin, self.machine.arbitration.mark(origin), number - 1);
-        forecast(self.machine, self.at, operation, lifetime) == Forecast::NeedsCopy
-            && !earlier.next_back().is_some_and(|held| has_effect(&held.operation))
+        will_need_copy(self.machine, self.holdings, self.at, operation)
     }
 }
 
-fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>) -> Supplied {
+/// Whether the log will probably need a copy for an unresolved write at this time. It will not if
+/// the write before brings the value back.
+fn will_need_copy(
+    machine: &ShardMachine,
+    holdings: &Unresolved,
+    at: Timestamp,
+    operation: &Operation,
+) -> bool {
+    let (Some(key), Some(lifetime)) = (single_key(&operation.write), operation.lifetime()) else {
+        return false;
+    };
+    let Dot { origin, number } = operation.dot;
+    let has_effect = |earlier: &Operation| {
+        holdings
+            .lifetime_of(earlier)
+            .is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
+    };
+    let previous =
+        || holdings.of_origin(key, origin, machine.arbitration.mark(origin), number - 1).next_back();
+    forecast(machine, at, operation, lifetime) == Forecast::NeedsCopy
+        && !previous().is_some_and(|held| has_effect(&held.operation))
+}
+
+fn spare_copy(operation: &Operation) -> Option<&Supplied> {
+    operation.details.as_ref()?.copy.as_ref()
+}
+
+impl Shard {
+    /// A write of this origin as it is sent to a replica: with a spare copy, if the log will need a
+    /// small one.
+    pub(super) fn with_spare_copy(
+        &self,
+        ctx: &TentativeContext<'_>,
+        id: GroupId,
+        operation: SharedOperation,
+    ) -> SharedOperation {
+        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
+            return operation;
+        }
+        let needs_copy = |machine: &&ShardMachine| {
+            operation.dot.number > machine.arbitration.mark(operation.dot.origin)
+                && will_need_copy(machine, &self.holdings, ctx.clock.peek(ctx.now.wall_ms), &operation)
+        };
+        let machine = ctx.groups.shard(id).filter(needs_copy);
+        let copy = machine.and_then(|machine| self.kept.copy_for(Some(machine), &self.holdings, &operation));
+        match encoded(&operation, copy, MAX_SPARE_COPY_BYTES) {
+            Supplied::Nothing => operation,
+            copy => with_copy(operation, copy),
+        }
+    }
+}
+
+fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usize) -> Supplied {
     let (Some(key), Some(copy)) = (single_key(&operation.write), copy) else { return Supplied::Nothing };
     // An item in memory is rarely more than four times as large as its encoding.
-    let item = (copy.item.heap_bytes() <= 4 * MAX_COPY_BYTES).then(|| encode_item(key, &copy.item));
-    match item.filter(|item| item.len() <= MAX_COPY_BYTES) {
+    let item = (copy.item.heap_bytes() <= 4 * max_bytes).then(|| encode_item(key, &copy.item));
+    match item.filter(|item| item.len() <= max_bytes) {
         Some(item) => Supplied::Value(Box::new(copy.with_item(item))),
         None => Supplied::Nothing,
     }
@@ -128,10 +168,13 @@ impl Copies {
     pub(super) fn complete<'a>(
         &mut self,
         proposer: &mut Proposer<'_>,
-        operation: SharedOperation,
+        mut operation: SharedOperation,
         later: &mut dyn FnMut() -> LaterWrites<'a>,
     ) -> Option<SharedOperation> {
         let (dot, origin) = (operation.dot, operation.dot.origin);
+        if spare_copy(&operation).is_some() {
+            operation.edit().details.iter_mut().for_each(|details| details.copy = None);
+        }
         if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
             return Some(operation);
         }
@@ -149,7 +192,7 @@ impl Copies {
             if origin == proposer.own
                 || copy.as_ref().is_some_and(|it| is_found(it) && KeptValues::is_complete(it, &operation))
             {
-                let copy = encoded(&operation, copy);
+                let copy = encoded(&operation, copy, MAX_COPY_BYTES);
                 return Some(with_copy(operation, copy));
             }
             let is_wanted =
@@ -166,7 +209,7 @@ impl Copies {
     /// Sends a request if that is due, or gives it up.
     fn ask(&mut self, proposer: &mut Proposer<'_>, origin: Origin) {
         let as_of = proposer.machine.state.last();
-        let (Proposer { group, outbox, now, .. }, Some(request)) =
+        let (Proposer { group, holdings, outbox, now, .. }, Some(request)) =
             (&mut *proposer, self.requests.get_mut(&origin))
         else {
             return;
@@ -189,7 +232,10 @@ impl Copies {
         request.tries_without_origin += 1;
         if request.tries_without_origin > TRIES_WITHOUT_ORIGIN {
             reached(Mark::OriginOfCopySilent);
-            request.dots.iter().for_each(|dot| _ = self.received.entry(*dot).or_insert(Supplied::Nothing));
+            for &dot in &request.dots {
+                let spare = holdings.get(dot).and_then(|held| spare_copy(&held.operation));
+                self.received.entry(dot).or_insert_with(|| spare.cloned().unwrap_or(Supplied::Nothing));
+            }
             return drop(self.requests.remove(&origin));
         }
         let me = outbox.me();
@@ -257,7 +303,7 @@ impl Tentative {
                 let operation = &shard.holdings.get(dot)?.operation;
                 let copy = shard.kept.copy_for(ctx.groups.shard(id), &shard.holdings, operation)?;
                 (dot.origin == self.origin || KeptValues::is_complete(&copy, operation))
-                    .then(|| encoded(operation, Some(copy)))
+                    .then(|| encoded(operation, Some(copy), MAX_COPY_BYTES))
             });
             // Only the origin's node can say that there is no copy.
             let Some(copy) = found.or((dot.origin.node == ctx.outbox.me()).then_some(Supplied::Nothing))

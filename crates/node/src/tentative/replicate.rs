@@ -184,8 +184,13 @@ impl Tentative {
                 continue;
             }
             let holdings = |group| self.shards.get(&group).map(|shard| &shard.holdings);
+            let prepare = |StreamId { origin, group, .. }, operation: &SharedOperation| {
+                let shard = &self.shards[&group];
+                let current = shard.holdings.current(operation);
+                if origin == own.origin { shard.with_spare_copy(ctx, group, current) } else { current }
+            };
             for (StreamId { origin, group, .. }, operations) in
-                self.streams.take(next, room, ctx.now.mono, holdings)
+                self.streams.take(next, room, ctx.now.mono, holdings, prepare)
             {
                 let holdings = &self.shards[&group].holdings;
                 let covered = if origin == own.origin {

@@ -136,7 +136,9 @@ impl<'a> StableSource<'a> {
         value.add(key, &machine.filters, &writes, &held);
         let is_resolved = operation.dot.number <= machine.arbitration.mark(operation.dot.origin);
         // The log's copy was made from all that its maker had, and may depend on hidden writes.
-        let attached = match attached_copy(operation) {
+        // A spare copy may be from a later state than this replica's.
+        let logged = if is_resolved { attached_copy(operation) } else { Supply::Missing };
+        let attached = match logged {
             Supply::Value(copy) if !self.lens.allows(copy.folded, &copy.dots) => Supply::Missing,
             attached => attached,
         };

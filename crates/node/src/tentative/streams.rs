@@ -167,13 +167,14 @@ impl Streams {
     }
 
     /// Takes the next writes for a peer, up to about `room` bytes, and returns those of each
-    /// stream.
+    /// stream as `prepare` has left them.
     pub(super) fn take<'a>(
         &mut self,
         peer: NodeId,
         mut room: usize,
         now: Mono,
         holdings: impl Fn(GroupId) -> Option<&'a Unresolved>,
+        prepare: impl Fn(StreamId, &SharedOperation) -> SharedOperation,
     ) -> Vec<(StreamId, Vec<SharedOperation>)> {
         let ready = self.ready.remove(&peer).unwrap_or_default();
         let run_of =
@@ -187,8 +188,9 @@ impl Streams {
             && let Some(Reverse((_, at))) = next.pop()
             && let Some(operation) = runs[at].1.next()
         {
+            let operation = prepare(runs[at].0, operation);
             room = room.saturating_sub(operation.weight_bytes());
-            taken[at].1.extend(holdings(runs[at].0.group).map(|holdings| holdings.current(operation)));
+            taken[at].1.push(operation);
             next.extend(runs[at].1.peek().map(|operation| Reverse((operation.dot, at))));
         }
         if !next.is_empty() {
@@ -268,7 +270,8 @@ mod tests {
     /// The numbers of the writes that fit into `room`. Group 1 has the first holdings.
     fn take(streams: &mut Streams, shards: &[Unresolved], room: usize, now: Mono) -> Vec<u64> {
         (1..).zip(shards).for_each(|(group, _)| streams.wake(stream(group), u64::MAX, now));
-        let taken = streams.take(PEER, room, now, |group| shards.get(group.0 as usize - 1));
+        let taken =
+            streams.take(PEER, room, now, |group| shards.get(group.0 as usize - 1), |_, it| it.clone());
         taken.iter().flat_map(|(_, operations)| operations).map(|operation| operation.dot.number).collect()
     }
 

@@ -9,6 +9,7 @@ use proto::conflict_record::{ConflictRecord, Loss};
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId};
 use proto::level::{Ladder, Level};
+use proto::limits::MAX_SPARE_COPY_BYTES;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -400,9 +401,8 @@ fn a_healthy_cluster_sends_no_copy_and_keeps_no_permanent_rate_limit() {
     assert_eq!((cluster.call(HOME, "EXISTS hits"), requests.get()), (Reply::Int(0), 0));
 }
 
-#[test]
-fn writes_go_ahead_without_a_copy_if_their_origin_has_died() {
-    let cluster = &mut Cluster::new(3, 1).upgraded();
+/// Renews a cart offline. Its node dies when it has sent the writes, before it is asked for a copy.
+fn die_while_returning(cluster: &mut Cluster) {
     renew_cart_offline(cluster);
     let asked = Rc::new(Cell::new(false));
     let is_asked = asked.clone();
@@ -417,7 +417,24 @@ fn writes_go_ahead_without_a_copy_if_their_origin_has_died() {
     cluster.until("all writes are resolved", |it| {
         it.cores.iter().flatten().all(|core| core.held_operations() == 0)
     });
+}
+
+#[test]
+fn a_small_renewed_value_survives_if_its_origin_dies_while_it_returns() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    die_while_returning(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(6));
+}
+
+#[test]
+fn a_large_renewed_value_is_recorded_if_its_origin_dies_while_it_returns() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, &format!("HSET cart 0 {}", "v".repeat(MAX_SPARE_COPY_BYTES)));
+    die_while_returning(cluster);
     assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(5));
+    cluster.start(AWAY);
+    heal(cluster);
+    assert!(cluster.conflicts.iter().any(|(_, record)| matches!(record.loss, Loss::NotRestored(_))));
 }
 
 #[test]
