@@ -27,6 +27,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// After this many failed attempts, a link is down for long enough to have a noticeable backoff.
+const OUTAGE_FAILURES: u32 = 4;
+/// An attempt that has no reply after this time was probably lost in an outage.
+const LIKELY_CONNECT_TIME: Duration = Duration::from_millis(300);
 
 /// One connection to one address.
 #[derive(Debug)]
@@ -144,6 +148,18 @@ impl Dialled {
             State::Waiting { until } => now >= until,
             State::Resolving { .. } | State::Connecting { .. } | State::Handshaking { .. } => true,
             State::Up { .. } => false,
+        }
+    }
+
+    /// Skips the backoff after an outage, because the network may have healed.
+    pub(super) fn retry_now(&mut self, now: Mono) {
+        let is_idle = match self.state {
+            State::Waiting { .. } => true,
+            State::Connecting { until, .. } => now + CONNECT_TIMEOUT > until + LIKELY_CONNECT_TIME,
+            State::Resolving { .. } | State::Handshaking { .. } | State::Up { .. } => false,
+        };
+        if is_idle && self.failures >= OUTAGE_FAILURES {
+            self.state = State::Waiting { until: now };
         }
     }
 
@@ -341,6 +357,23 @@ impl LinkError {
         match error.kind() {
             ErrorKind::ConnectionRefused => LinkError::ConnectionRefused(error.to_string()),
             _ => LinkError::Broken(error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_backoff_can_be_skipped() {
+        let now = Mono(0);
+        let mut link = Dialled::new(Address::new("127.0.0.1", 7201), now);
+        for failures in 1..=OUTAGE_FAILURES {
+            link.fail(now, "no reply".to_owned(), 0.0);
+            assert!(!link.is_due(now));
+            link.retry_now(now);
+            assert_eq!(link.is_due(now), failures == OUTAGE_FAILURES);
         }
     }
 }

@@ -152,6 +152,7 @@ impl Links {
         }
         if let Some(hello) = joined.filter(|hello| hello.purpose == Purpose::Frames) {
             self.record_member(&hello, now);
+            self.retry_members(now);
             self.busy_notices.add(&link.stream);
             // The peer has connected again, so bytes on its older connection are of no use.
             for older in &mut self.accepted {

@@ -106,6 +106,14 @@ impl Links {
         self.settle(at, result, now);
     }
 
+    /// Dials the missing members, because one has just connected. After a partition, its link would
+    /// otherwise relay the backlogs of all others until their backoff ends.
+    pub(super) fn retry_members(&mut self, now: Mono) {
+        let members =
+            self.outgoing.iter_mut().flatten().filter(|out| matches!(out.target, Target::Member(_)));
+        members.filter(|out| !out.is_rejected).for_each(|out| out.link.retry_now(now));
+    }
+
     pub(super) fn settle(&mut self, at: usize, result: Result<Step, LinkError>, now: Mono) {
         let jitter = self.jitter();
         let Some(out) = &mut self.outgoing[at] else { return };
@@ -120,6 +128,7 @@ impl Links {
                         self.events.push(LinkEvent::Up(node));
                         self.duplicate_since = None;
                         self.record_member(&hello, now);
+                        self.retry_members(now);
                     }
                     Target::Transient(_) | Target::Faults(_) => {
                         Links::send_waiting(out);
