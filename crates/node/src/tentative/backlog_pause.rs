@@ -13,6 +13,7 @@
 use super::{Tentative, TentativeContext};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
+use proto::time::Mono;
 use std::time::Duration;
 
 /// Fewer writes delay no shard for long.
@@ -25,19 +26,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// Whether the streams of one worker pause.
 #[derive(Debug, Default)]
 pub(super) struct BacklogPause {
-    is_on: bool,
-    /// For how long the present backlog has paused.
+    /// The time of the last tick, if the streams have paused since then.
+    since: Option<Mono>,
+    /// For how long the present backlog had paused before that.
     used: Duration,
 }
 
 impl BacklogPause {
-    /// Decides about the next `tick`, for a backlog of this many writes.
-    fn update(&mut self, writes: usize, is_useful: bool, tick: Duration) {
+    /// Decides about the next tick, for a backlog of this many writes.
+    fn update(&mut self, writes: usize, is_useful: bool, now: Mono) {
         let limit = MAX_PAUSE.min(PAUSE_PER_WRITE * u32::try_from(writes).unwrap_or(u32::MAX));
-        self.is_on = is_useful && self.used + tick <= limit;
-        if self.is_on {
-            self.used += tick;
-        }
+        self.used += self.since.map_or(Duration::ZERO, |since| now - since);
+        self.since = (is_useful && self.used < limit).then_some(now);
     }
 }
 
@@ -46,7 +46,7 @@ impl Tentative {
     #[inline]
     pub(super) fn is_paused_for(&self, peer: NodeId, wall_ms: u64) -> bool {
         let first_unsent = |id: &GroupId| self.shard(*id)?.holdings.get(self.first_unsent(peer, *id)?);
-        self.backlog_pause.is_on
+        self.backlog_pause.since.is_some()
             && self.shards.keys().filter_map(first_unsent).any(|held| is_old(held.operation.time, wall_ms))
     }
 
@@ -59,7 +59,7 @@ impl Tentative {
         }
         let is_useful = self.shards.keys().any(|id| is_catching_up(ctx, *id))
             && self.pending_replies.iter().all(|it| it.required_replicas <= 1 || it.deadline <= ctx.now.mono);
-        self.backlog_pause.update(writes, is_useful, ctx.config.tick);
+        self.backlog_pause.update(writes, is_useful, ctx.now.mono);
     }
 }
 
@@ -85,9 +85,9 @@ mod tests {
     fn the_size_of_a_backlog_limits_all_its_pauses_together() {
         for (writes, seconds) in [(12_000, &[0, 1, 4][..]), (1_000_000, &[0, 1, 4, 5, 8])] {
             let mut pause = BacklogPause::default();
-            let is_paused = |second: &u32| {
-                pause.update(writes, second % 4 < 2, Duration::from_secs(1));
-                pause.is_on
+            let is_paused = |second: &u64| {
+                pause.update(writes, second % 4 < 2, Mono(0) + Duration::from_secs(*second));
+                pause.since.is_some()
             };
             assert_eq!((0..20).filter(is_paused).collect::<Vec<_>>(), seconds);
         }
