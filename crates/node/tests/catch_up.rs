@@ -6,7 +6,7 @@ use node::core::Core;
 use node::io::Input;
 use proto::ids::{NodeId, ShardId};
 use proto::limits::MAX_LEADER_WAIT_MS;
-use proto::peer::{ConsensusKind, Message};
+use proto::peer::{ConsensusKind, Message, SnapshotStep};
 use proto::reply::Reply;
 
 const RESTARTED: usize = 2;
@@ -67,6 +67,42 @@ fn an_emptied_node_waits_for_its_snapshots() {
     cluster.lost = None;
     until_caught_up(&mut cluster);
     assert_eq!((restarted(&cluster).keys(), restarted(&cluster).rebuilding().count()), (1, 0));
+}
+
+fn incoming_snapshots(cluster: &Cluster) -> usize {
+    restarted(cluster).status(cluster.now).transfers.iter().filter(|it| it.group.shard().is_some()).count()
+}
+
+/// Three nodes, of which one has just started without its data.
+fn with_emptied_node(shards: u32) -> Cluster {
+    let mut cluster = Cluster::new(3, shards).upgraded();
+    cluster.kill(RESTARTED);
+    cluster.pass(1_500);
+    cluster.empty_data_dir(RESTARTED);
+    cluster.start(RESTARTED);
+    cluster
+}
+
+#[test]
+fn small_snapshots_do_not_wait_for_each_other() {
+    let mut cluster = with_emptied_node(12);
+    cluster.lost = Some(Box::new(
+        |message| matches!(message, Message::Snapshot { group, step: SnapshotStep::Want { .. } } if group.shard().is_some()),
+    ));
+    cluster.pass(3_000);
+    assert_eq!(incoming_snapshots(&cluster), 12);
+}
+
+#[test]
+fn a_transfer_that_only_its_receiver_has_given_up_is_repeated_before_its_timeout() {
+    let mut cluster = with_emptied_node(1);
+    cluster.delay_ms = 10;
+    cluster.until("a snapshot is offered", |cluster| incoming_snapshots(cluster) == 1);
+    for node in [NodeId(1), NodeId(2)] {
+        cluster.inputs.extend([Input::LinkDown { node }, Input::LinkUp { node }].map(|it| (RESTARTED, it)));
+    }
+    cluster.pass(2_500);
+    assert_eq!(restarted(&cluster).rebuilding().count(), 0);
 }
 
 #[test]

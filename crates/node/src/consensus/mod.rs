@@ -398,10 +398,10 @@ impl Replica {
         }
     }
 
-    /// Sets whether the library may begin to send snapshots. If not, it asks again later.
-    pub fn allow_snapshots(&mut self, allowed: bool) {
-        if let Some(raft) = &mut self.raft {
-            raft.mut_store().snapshots_allowed = allowed;
+    /// Sets the nodes to which the library may not begin to send a snapshot. It asks again later.
+    pub fn withhold_snapshots(&mut self, nodes: &[NodeId]) {
+        if let Some(raft) = self.raft.as_mut().filter(|raft| raft.store().busy_nodes != nodes) {
+            raft.mut_store().busy_nodes = nodes.to_vec();
         }
     }
 

@@ -11,7 +11,7 @@
 
 use super::{InitialState, translate};
 use bytes::Bytes;
-use proto::ids::{LogIndex, Term};
+use proto::ids::{LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, SnapshotPoint};
 use raft::eraftpb::{Entry, HardState as RaftHardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
@@ -33,8 +33,8 @@ pub(super) struct Tail {
     age_ticks: u32,
     /// The point up to which the state machine has applied.
     applied: SnapshotPoint,
-    /// Whether the library may begin to send a snapshot now.
-    pub(super) snapshots_allowed: bool,
+    /// The nodes to which the library may not begin to send a snapshot now.
+    pub(super) busy_nodes: Vec<NodeId>,
     /// Whether the library's appends have entries, so that a test can compare them with ours.
     #[cfg(test)]
     pub(super) fills_appends: bool,
@@ -62,7 +62,7 @@ impl Tail {
             aging: 0..0,
             age_ticks: 0,
             applied: initial.point.clone(),
-            snapshots_allowed: true,
+            busy_nodes: Vec::new(),
             #[cfg(test)]
             fills_appends: false,
         };
@@ -266,8 +266,8 @@ impl Storage for Tail {
         Ok(self.last())
     }
 
-    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        if !self.snapshots_allowed || self.applied.index.0 < request_index {
+    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
+        if self.busy_nodes.contains(&ReplicaId(to).node()) || self.applied.index.0 < request_index {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         let mut snapshot = super::empty_snapshot();

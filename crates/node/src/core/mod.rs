@@ -485,13 +485,12 @@ impl Core {
     }
 
     fn pump(&mut self, id: GroupId) {
-        let room = self.transfers.has_room();
+        let Some(group) = self.groups.get_mut(&id) else { return };
+        group.replica().withhold_snapshots(self.transfers.busy_nodes());
         // The replica's own view has already changed when the message was stepped.
-        let led = self.groups.get(&id).is_some_and(Group::has_noticed_leadership);
-        let logged = self.with_group(id, |group, ctx| {
-            group.replica().allow_snapshots(room);
-            (group.pump(ctx), group.leader_state.reads.needs_lease_recheck())
-        });
+        let led = group.has_noticed_leadership();
+        let logged = self
+            .with_group(id, |group, ctx| (group.pump(ctx), group.leader_state.reads.needs_lease_recheck()));
         let Some((logged, reads_by_lease)) = logged else { return };
         if reads_by_lease {
             self.leased.insert(id);

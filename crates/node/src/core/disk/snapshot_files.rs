@@ -143,6 +143,13 @@ impl Core {
                 let offer = Offer { from, transfer, term, point, slots, tables_bytes };
                 self.snapshot_offered(id, offer, &rebuilds);
             }
+            // This side has given the transfer up. The leader would otherwise wait for its timeout.
+            SnapshotStep::Tables { transfer, .. } | SnapshotStep::Piece { transfer, .. }
+                if !self.transfers.receives(id) =>
+            {
+                let step = SnapshotStep::Finished { transfer, installed: false };
+                self.outbox.send(from, Message::Snapshot { group: id, step });
+            }
             SnapshotStep::Tables { transfer, offset, data } => {
                 let tables =
                     self.transfers.tables(id, from, (transfer, offset), &data, now, &mut self.outbox);

@@ -34,7 +34,8 @@ impl Core {
     /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
     fn offer_rebuild_snapshot(&mut self, to: ReplicaId, id: GroupId) {
         let Some(group) = self.groups.get(&id) else { return impossible() };
-        if group.replica_ref().frozen() || self.transfers.sends(id, to) || !self.transfers.has_room() {
+        let is_busy = self.transfers.busy_nodes().contains(&to.node());
+        if group.replica_ref().frozen() || self.transfers.sends(id, to) || is_busy {
             return;
         }
         let (term, point, content) = (group.view().term, group.point(), group.machine.freeze());

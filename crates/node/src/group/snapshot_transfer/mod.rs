@@ -14,6 +14,7 @@
 //! rule 11), after a reply, a broken link or a timeout.
 
 mod receiving;
+mod shares;
 
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
@@ -31,8 +32,6 @@ use std::time::Duration;
 use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
 use storage::state::{LazyFree, SlotState};
 
-/// The maximum number of concurrent outgoing snapshots.
-const MAX_OUTGOING: usize = 2;
 /// The maximum unacknowledged bytes per transfer.
 const WINDOW_BYTES: u64 = 4 * SNAPSHOT_CHUNK_BYTES as u64;
 /// The maximum bytes that all transfers together send per tick.
@@ -88,6 +87,8 @@ pub struct Piece {
 /// A snapshot that is being sent.
 struct Outgoing {
     transfer: u64,
+    /// The size of all its slots and tables.
+    size_bytes: u64,
     content: BTreeMap<Slot, Arc<SlotState>>,
     tables: Bytes,
     tables_sent: usize,
@@ -164,6 +165,8 @@ impl CompleteSnapshot {
 #[derive(Default)]
 pub struct SnapshotTransfers {
     outgoing: SmallMap<(GroupId, ReplicaId), Outgoing>,
+    /// Derived from `outgoing`, because every step of a group reads it.
+    busy_nodes: Vec<NodeId>,
     incoming: SmallMap<GroupId, Incoming>,
     /// Slots that earlier transfers left behind.
     kept: SmallMap<GroupId, BTreeMap<Slot, Arc<SlotState>>>,
@@ -200,12 +203,18 @@ impl SnapshotTransfers {
         if let Some(Outgoing { content, current, .. }) = self.outgoing.remove(&(group, to)) {
             let current = current.map(|(_, pieces)| pieces.into_slot());
             content.into_values().chain(current).for_each(|slot| self.remains.take_slot(slot));
+            self.update_busy_nodes();
         }
     }
 
-    /// Whether another snapshot may be sent.
-    pub fn has_room(&self) -> bool {
-        self.outgoing.len() < MAX_OUTGOING
+    fn update_busy_nodes(&mut self) {
+        let snapshots = self.outgoing.iter().map(|((_, to), outgoing)| (to.node(), outgoing.size_bytes));
+        self.busy_nodes = shares::busy_nodes(snapshots);
+    }
+
+    /// The nodes to which no further snapshot may be sent now.
+    pub fn busy_nodes(&self) -> &[NodeId] {
+        &self.busy_nodes
     }
 
     /// Whether any snapshot is being sent.
@@ -256,6 +265,7 @@ impl SnapshotTransfers {
         outbox.send(to.node(), Message::Snapshot { group, step });
         let outgoing = Outgoing {
             transfer,
+            size_bytes: tables_bytes + content.slots.iter().map(|(_, slot)| slot.bytes()).sum::<u64>(),
             content: content.slots.into_iter().collect(),
             tables: content.tables,
             tables_sent: 0,
@@ -271,6 +281,7 @@ impl SnapshotTransfers {
         };
         self.end_outgoing(group, to);
         self.outgoing.insert((group, to), outgoing);
+        self.update_busy_nodes();
     }
 
     /// Handles a follower's list of missing slots, or its acknowledgement.
@@ -368,7 +379,7 @@ impl SnapshotTransfers {
 
     /// Sends as much as the windows and the budget allow.
     pub fn send(&mut self, outbox: &mut Outbox) {
-        // Two transfers may share a link. The one that has waited longer goes first.
+        // Transfers may share a link. The one that has waited longest goes first.
         let mut transfers: Vec<_> = self.outgoing.iter_mut().collect();
         transfers.sort_by_key(|(_, outgoing)| outgoing.last_turn);
         for ((group, to), outgoing) in transfers {
