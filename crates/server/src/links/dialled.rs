@@ -2,9 +2,9 @@
 //! sent on it.
 //!
 //! States: waiting for the next attempt, resolving, connecting, handshaking, up. Each step has a
-//! timeout. Failed attempts back off up to one second, with jitter. While the link is up, the peer
-//! sends a heartbeat byte every 500 ms. After three seconds without one this node reconnects,
-//! because TCP stays silent for a long time after a partition has healed.
+//! timeout. Failed attempts back off up to one second, with jitter, unless another member connects.
+//! While the link is up, the peer sends a heartbeat byte every 500 ms. After three seconds without
+//! one this node reconnects, because TCP stays silent for a long time after a partition has healed.
 
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
@@ -31,6 +31,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 const OUTAGE_FAILURES: u32 = 4;
 /// An attempt that has no reply after this time was probably lost in an outage.
 const LIKELY_CONNECT_TIME: Duration = Duration::from_millis(300);
+/// Longer than an attempt, so that another link that flaps cannot interrupt all of them.
+const EARLY_RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// One connection to one address.
 #[derive(Debug)]
@@ -56,6 +58,8 @@ pub(super) struct Dialled {
     is_peer_busy: bool,
     candidates: Vec<SocketAddr>,
     failures: u32,
+    /// When the backoff may next be skipped.
+    next_early_retry: Mono,
     /// How many of the latest attempts found the port closed.
     refused_attempts: usize,
     last_error: String,
@@ -102,6 +106,7 @@ impl Dialled {
             is_peer_busy: false,
             candidates: Vec::new(),
             failures: 0,
+            next_early_retry: now,
             refused_attempts: 0,
             last_error: String::new(),
         }
@@ -155,10 +160,13 @@ impl Dialled {
     pub(super) fn retry_now(&mut self, now: Mono) {
         let is_idle = match self.state {
             State::Waiting { .. } => true,
-            State::Connecting { until, .. } => now + CONNECT_TIMEOUT > until + LIKELY_CONNECT_TIME,
+            State::Connecting { until, .. } => {
+                !self.is_readable && now + CONNECT_TIMEOUT > until + LIKELY_CONNECT_TIME
+            }
             State::Resolving { .. } | State::Handshaking { .. } | State::Up { .. } => false,
         };
-        if is_idle && self.failures >= OUTAGE_FAILURES {
+        if is_idle && self.failures >= OUTAGE_FAILURES && now >= self.next_early_retry {
+            self.next_early_retry = now + EARLY_RETRY_INTERVAL;
             self.state = State::Waiting { until: now };
         }
     }
@@ -366,10 +374,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_long_backoff_can_be_skipped() {
+    fn only_a_long_backoff_is_skipped_and_not_twice_in_a_row() {
         let now = Mono(0);
         let mut link = Dialled::new(Address::new("127.0.0.1", 7201), now);
-        for failures in 1..=OUTAGE_FAILURES {
+        for failures in 1..=OUTAGE_FAILURES + 1 {
             link.fail(now, "no reply".to_owned(), 0.0);
             assert!(!link.is_due(now));
             link.retry_now(now);
