@@ -306,9 +306,9 @@ pub const MAX_RUN_BYTES: usize = 256 * 1024;
 pub const MIN_OMITTED_VALUE_BYTES: usize = 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
-/// While a worker sends this many snapshots to a node, further ones for that node wait.
-pub const MAX_SNAPSHOTS_PER_PEER: usize = 2;
-/// The same if they are small, so that round trips take most of their time.
+/// While a worker sends this many large snapshots, further ones for the same nodes wait.
+pub const MAX_LARGE_SNAPSHOTS: usize = 2;
+/// The same for the small snapshots of one node, which spend most of their time in round trips.
 pub const MAX_SMALL_SNAPSHOTS_PER_PEER: usize = 16;
 /// The total size up to which those snapshots count as small.
 pub const MAX_SMALL_SNAPSHOTS_BYTES: u64 = 1024 * 1024;

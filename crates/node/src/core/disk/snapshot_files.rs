@@ -138,6 +138,9 @@ impl Core {
     /// Handles a peer's message about a snapshot transfer.
     pub(in crate::core) fn snapshot_step(&mut self, from: NodeId, id: GroupId, step: SnapshotStep) {
         let now = self.now.mono;
+        if let SnapshotStep::Piece { data, .. } = &step {
+            self.transfers.received_bytes += data.len() as u64;
+        }
         match step {
             SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds } => {
                 let offer = Offer { from, transfer, term, point, slots, tables_bytes };
@@ -161,7 +164,6 @@ impl Core {
                 }
             }
             SnapshotStep::Piece { transfer, slot, number, last, data } => {
-                self.transfers.received_bytes += data.len() as u64;
                 let piece = Piece { from, transfer, slot, number, last, data };
                 let ops = self.transfers.piece(id, piece, now, &mut self.outbox);
                 self.housekeeping(ops);

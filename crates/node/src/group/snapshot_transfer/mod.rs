@@ -295,6 +295,9 @@ impl SnapshotTransfers {
             SnapshotStep::Want { slots, .. } => {
                 outgoing.wanted =
                     slots.iter().copied().filter(|slot| outgoing.content.contains_key(slot)).collect();
+                let wanted: BTreeSet<&Slot> = slots.iter().collect();
+                let unwanted = outgoing.content.extract_if(.., |slot, _| !wanted.contains(slot));
+                unwanted.for_each(|(_, slot)| self.remains.take_slot(slot));
                 let slots = outgoing.wanted.iter().map(|slot| outgoing.content[slot].bytes());
                 outgoing.wanted_bytes = outgoing.tables.len() as u64 + slots.sum::<u64>();
                 outgoing.answered = true;
