@@ -118,7 +118,7 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
         add(&format!("usr/share/{debian}"), &format!("share/{tar}"), said(&["completions", shell])?);
     }
     for (name, contents) in [
-        ("README.md", read("packaging/README.md")?),
+        ("README.md", without_links(&String::from_utf8(read("packaging/README.md")?)?).into_bytes()),
         ("quartet.env.example", read("packaging/quartet.env.example")?),
         ("copyright", copyright),
     ] {
@@ -132,6 +132,23 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
         add(&format!("usr/{place}"), &place, std::fs::read(page.path())?);
     }
     Ok(files)
+}
+
+/// Replaces the links of the packaging README by paths in the source tree, which is not installed.
+fn without_links(mut rest: &str) -> String {
+    let mut text = String::new();
+    while let Some((before, after)) = rest.split_once("](")
+        && let (Some((before, label)), Some((target, after))) =
+            (before.rsplit_once('['), after.split_once(')'))
+    {
+        let file = target.split_once('#').map_or(target, |(file, _)| file);
+        text += &match file.strip_prefix("../") {
+            Some(path) => format!("{before}{label} (`{path}` in the source)"),
+            None => format!("{before}{label}"),
+        };
+        rest = after;
+    }
+    text + rest
 }
 
 fn lay(dir: &Path, files: &[Packed], place: impl Fn(&Packed) -> &str) -> Result<()> {
@@ -185,6 +202,12 @@ pub(crate) fn succeed(command: &mut Command) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_installed_readme_names_files_instead_of_linking_them() {
+        let text = without_links("[Unit] is in [`a.service`](a.service); see [TLS](../docs/b.md#tls).");
+        assert_eq!(text, "[Unit] is in `a.service`; see TLS (`docs/b.md` in the source).");
+    }
 
     #[test]
     fn the_newest_symbol_decides_which_c_library_is_needed() {
