@@ -8,7 +8,8 @@
 //! Safety never depends on this: a follower that lacks a dropped entry gets a snapshot.
 
 use super::{Replica, View};
-use proto::ids::LogIndex;
+use proto::ids::{LogIndex, NodeId, ReplicaId};
+use raft::{Progress, ProgressState};
 
 impl Replica {
     /// Drops the applied entries that every replica has.
@@ -29,18 +30,24 @@ impl Replica {
         raft.into_iter().flat_map(move |raft| raft.store().unapplied(committed))
     }
 
-    /// The lowest log index that an active follower still needs from memory. `None` if this replica
+    /// The lowest index after which a follower needs the entries in memory. `None` if this replica
     /// is not the leader.
-    pub fn needed_from(&self) -> Option<LogIndex> {
-        let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
-        raft.raft
-            .prs()
-            .iter()
-            .filter(|(_, progress)| {
-                progress.recent_active && progress.state == raft::ProgressState::Replicate
-            })
-            .map(|(_, progress)| LogIndex(progress.matched))
-            .min()
+    ///
+    /// A follower counts if it `is_awaited`, or if it gets entries and has responded since the
+    /// library's last quorum check. One that needs a dropped entry does not count.
+    pub fn needed_from(&self, is_awaited: impl Fn(NodeId) -> bool) -> Option<LogIndex> {
+        let raft = &self.raft.as_ref().filter(|_| self.last_view.leads)?.raft;
+        let needed = |(id, progress): (&u64, &Progress)| {
+            let (sent, kept) = match progress.state {
+                ProgressState::Replicate => (progress.next_idx - 1, progress.matched),
+                ProgressState::Probe => (progress.next_idx - 1, progress.next_idx - 1),
+                ProgressState::Snapshot => (progress.pending_snapshot, progress.pending_snapshot),
+            };
+            let is_active = progress.recent_active && progress.state == ProgressState::Replicate;
+            let can_continue = raft.store().term_at(sent).is_some();
+            (can_continue && (is_active || is_awaited(ReplicaId(*id).node()))).then_some(LogIndex(kept))
+        };
+        raft.prs().iter().filter_map(needed).min()
     }
 
     /// Bytes of entries in memory.

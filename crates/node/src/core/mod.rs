@@ -12,7 +12,7 @@
 //! * `inspect`: status and statistics. `invariants`: checks for the simulator and tests.
 //! * `direct_reads`, `sibling_reads`, `prefetch`: the fast path for reads, and CPU cache
 //!   prefetching.
-//! * `compaction`: returning freed memory.
+//! * `compaction`: returning freed memory. `log_retention`: the entries kept for followers.
 //! * `subscribers`, `changed_keys`: Pub/Sub and client-side cache invalidation.
 //!
 //! A flush takes these steps, in order:
@@ -39,6 +39,7 @@ mod direct_reads;
 pub mod disk;
 pub mod inspect;
 mod invariants;
+mod log_retention;
 mod members;
 mod migration;
 mod network;
@@ -58,6 +59,7 @@ use crate::core::disk::batching::Batching;
 use crate::core::disk::jobs::Purpose;
 use crate::core::disk::point_in_time::PointInTimeLeases;
 use crate::core::disk::sealing::Handovers;
+use crate::core::log_retention::RetainedBytes;
 use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::batch_messages::DelayedOutcomes;
 use crate::core::network::bulk::BulkTurns;
@@ -169,6 +171,7 @@ pub struct Core {
     batching: Batching,
     busy: BusyReports,
     bulk: BulkTurns,
+    retained: RetainedBytes,
     outbox: Outbox,
     /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
@@ -558,29 +561,6 @@ impl Core {
             self.broadcast_to_subscribers(ToSubscribers::Publish(publication), None);
         }
         wanted.into_iter().for_each(|wanted| self.offer_snapshot(id, wanted));
-    }
-
-    /// Keeps the in-memory entries within their limit. Active followers that still need an entry
-    /// may retain up to eight times the highest limit.
-    fn compact(&mut self, id: GroupId) {
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let bytes = group.replica_ref().tail_bytes();
-        let share = proto::limits::MAX_SHARED_TAIL_BYTES / self.routing.map().shards.len().max(1);
-        let is_worth_keeping = || {
-            group.machine.as_shard().is_none_or(|shard| bytes as u64 <= shard.state.allocated_bytes() / 16)
-        };
-        if bytes <= self.config.tail_bytes && (bytes <= share || is_worth_keeping())
-            || group.replica_ref().frozen()
-        {
-            return;
-        }
-        let mut to = group.view().applied;
-        if bytes <= 8 * self.config.tail_bytes
-            && let Some(needed) = group.replica_ref().needed_from()
-        {
-            to = to.min(needed);
-        }
-        group.replica().compact(to);
     }
 
     /// Frees a part of the deleted data.

@@ -169,6 +169,7 @@ impl Core {
             commit_unsent: GroupSet::default(),
             batching: Batching::new(now.mono),
             bulk: Default::default(),
+            retained: Default::default(),
             busy: BusyReports::default(),
             outbox,
             coordinator,
