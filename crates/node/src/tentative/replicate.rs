@@ -284,6 +284,9 @@ impl Tentative {
                 shard.turned_away.insert(origin, from);
                 return false;
             }
+            if is_backlog {
+                shard.note_backlog(origin, ctx.now.mono);
+            }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             shard.count(ctx.memory, ctx.config.planted);

@@ -35,7 +35,7 @@ const PROPOSAL_BYTES: usize = 256 * 1024;
 pub(super) struct Oldest {
     number: u64,
     leader: Option<(Term, NodeId)>,
-    /// Since when it has been the oldest under that leader.
+    /// Since when it has been the oldest under that leader, and no part of a backlog has arrived.
     since: Mono,
     probe: ResendTimer,
     /// When it was last sent for proposal only.
@@ -43,6 +43,14 @@ pub(super) struct Oldest {
 }
 
 impl Shard {
+    /// Records that a write of an origin's backlog has arrived. The other replicas are getting it
+    /// too, even if this replica's log is too far behind to show that.
+    pub(super) fn note_backlog(&mut self, origin: Origin, now: Mono) {
+        if let Some(oldest) = self.oldest.get_mut(&origin) {
+            oldest.since = now;
+        }
+    }
+
     /// Whether this node sends the writes of `origin` to replicas that lack them.
     pub(super) fn forwards(&self, origin: Origin, now: Mono, outbox: &Outbox) -> bool {
         let timeout = TIMEOUTS_BEFORE_FORWARDING * outbox.round_trips().request_timeout(origin.node);
