@@ -138,6 +138,7 @@ marks! {
     TimeGrantedInPart: "a reader wanted a time further ahead than a leader may grant",
     // causal and eventual operations
     WeakAwaitsTime: "a weak request waited for the safe time",
+    WritesWithheld: "causal requests were tried without the writes whose dependencies are missing",
     WeakAwaitsOperations: "a weak request waited for operations that others hold",
     UnlistedLacksNothing: "a session depended on an origin that the shard does not list, and lacked nothing",
     WeakOriginNotListed: "an origin took no write, because the shard does not list it",

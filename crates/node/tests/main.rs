@@ -26,6 +26,7 @@ mod forced_recovery;
 mod four_levels;
 mod hints;
 mod keyspace_notifications;
+mod lagging_replicas;
 mod large;
 mod leaving;
 mod listed_origins;

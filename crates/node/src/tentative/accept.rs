@@ -227,7 +227,7 @@ impl Tentative {
                 return Err(NotAccepted::Over);
             };
             let reads = part.reply_depends_on_state();
-            let mut views = shard.views(ctx, machine, self.origin);
+            let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
             let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
             let scene = Scene { lens: turn.lens, past: past.as_ref() };
             let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
@@ -252,7 +252,7 @@ impl Tentative {
                 let own = Dot { origin: self.origin, number: self.newest };
                 let safe = Some(machine.safe_time_for_key(&key));
                 let result = (&mut estimate.seen, &mut estimate.dots);
-                self.check_dependencies((id, machine), turn.lens, own, safe, result)?;
+                self.check_dependencies((id, machine), turn, own, safe, result)?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
             }

@@ -223,8 +223,15 @@ impl Tentative {
             let Some(key) = part.key().cloned() else { return Err(Outcome::Failed(needs_strong_level())) };
             let nothing = StateMachine::shard(slot_of(&key), 1);
             let machine = nothing.as_shard().expect("it was created as a shard");
-            let source =
-                Source { machine, holdings, kept: &kept, own: self.hints.origin, now: ctx.now.mono, now_ms };
+            let source = Source {
+                machine,
+                holdings,
+                withheld: None,
+                kept: &kept,
+                own: self.hints.origin,
+                now: ctx.now.mono,
+                now_ms,
+            };
             let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
             let estimate =
                 views.estimate(Scene::default(), &key, part, client).map_err(|_| Outcome::Failed(busy()))?;

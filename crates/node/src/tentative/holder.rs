@@ -4,6 +4,7 @@
 use super::at_cut::Views;
 use super::kept_values::{Keeper, KeptValues};
 use super::overlays::Source;
+use super::withheld::Withheld;
 use super::{Shard, Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::memory::Memory;
@@ -37,9 +38,11 @@ impl Shard {
         ctx: &TentativeContext<'_>,
         machine: &'a ShardMachine,
         own: Origin,
+        withheld: Option<&'a Withheld>,
     ) -> Views<'a> {
         let Shard { holdings, kept, overlays: newest, stable_views: stable, .. } = self;
-        let source = Source { machine, holdings, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) };
+        let source =
+            Source { machine, holdings, withheld, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) };
         Views { source, newest, stable }
     }
 }

@@ -12,6 +12,7 @@
 //!
 //! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
 //! * `at_cut` and `stable_views` show a request only the node's cut; `coverage` reports for it.
+//! * `withheld` hides writes with missing dependencies from requests that have waited for long.
 //! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
@@ -67,6 +68,7 @@ pub(crate) mod watermarks;
 mod weak_action;
 mod weak_reads;
 mod weak_requests;
+mod withheld;
 
 pub(crate) use accept::NOTHING_LOGGED;
 pub use journal::{JOURNAL, Journal, JournalEntry};

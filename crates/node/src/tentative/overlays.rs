@@ -13,14 +13,16 @@
 use super::kept_values::KeptValues;
 use super::unresolved::Unresolved;
 use super::weak_requests::MissingDependency;
+use super::withheld::Withheld;
 use crate::marks::{Mark, reached};
 use crate::state_machine::ShardMachine;
+use crate::state_machine::arbitration::overlay::Held;
 use crate::state_machine::arbitration::{KeyView, Supply};
 use crate::state_machine::followed::Followed;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
-use proto::tentative::{Operation, Origin};
+use proto::tentative::{Dots, Operation, Origin};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,6 +47,7 @@ pub(super) enum Viewer {
 pub(super) struct Source<'a> {
     pub(super) machine: &'a ShardMachine,
     pub(super) holdings: &'a Unresolved,
+    pub(super) withheld: Option<&'a Withheld>,
     pub(super) kept: &'a KeptValues,
     pub(super) own: Origin,
     pub(super) now: Mono,
@@ -68,12 +71,20 @@ impl Source<'_> {
         (viewer == Viewer::Writer).then_some(self.own)
     }
 
+    /// The writes of a key after these dots that a viewer sees, in the order of their stamps.
+    fn visible(&self, key: &Bytes, after: &Dots, viewer: Viewer) -> Vec<Held<'_>> {
+        let last_of = |origin| self.withheld.map_or(u64::MAX, |withheld| withheld.last_visible(origin));
+        self.holdings.visible_up_to(key, after, self.unsure(viewer), last_of)
+    }
+
     /// Adds the newer writes to a view. Returns `false` if it must be built again.
     fn update(&self, key: &Bytes, viewer: Viewer, view: &mut KeyView) -> bool {
+        if self.withheld.is_some_and(|withheld| withheld.overlaps(view.included())) {
+            return false;
+        }
         let mut after = view.included().clone();
         after.join(self.machine.arbitration.marks());
-        let newer = self.holdings.visible(key, &after, self.unsure(viewer));
-        newer
+        self.visible(key, &after, viewer)
             .into_iter()
             .all(|held| view.extend(self.machine.into(), held, self.now_ms, &|it| self.supply(it)))
             && view.advance(self.now_ms)
@@ -140,8 +151,7 @@ impl Overlays {
         except: Option<&ClientRequestId>,
     ) -> Result<Box<KeyView>, MissingDependency> {
         self.pace.check(source, key)?;
-        let mut writes =
-            source.holdings.visible(key, source.machine.arbitration.marks(), source.unsure(viewer));
+        let mut writes = source.visible(key, source.machine.arbitration.marks(), viewer);
         writes.retain(|held| except.is_none() || held.operation.client.as_ref() != except);
         self.pace.built(source.now, writes.len());
         Ok(Box::new(KeyView::new(source.machine.into(), key, source.now_ms, &writes, &|it| {

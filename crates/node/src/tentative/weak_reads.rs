@@ -75,7 +75,7 @@ impl Tentative {
         if request.session.is_some() && turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.state.last()));
         }
-        let mut views = shard.views(ctx, machine, self.origin);
+        let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
         let source = views.source;
         let needs_keys = turn.lens.is_some() || !source.holdings.is_empty();
         let mut keys = needs_keys.then(|| distinct_keys(read)).flatten().unwrap_or_default();
@@ -115,7 +115,7 @@ impl Tentative {
                 return Err(MissingDependency::Operations);
             }
             let (needed, result) = (Some(safe).filter(|_| !is_plain), (&mut shown.seen, &mut shown.dots));
-            self.check_dependencies((id, machine), turn.lens, self.own(), needed, result)?;
+            self.check_dependencies((id, machine), turn, self.own(), needed, result)?;
         }
         reply(ctx, request, shown, as_of);
         Ok(())

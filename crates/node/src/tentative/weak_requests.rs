@@ -8,7 +8,7 @@
 //!
 //! A result can add dependencies on this shard, and the request waits for those too. It does not
 //! wait if the overlay contains only assignments of whole keys, because such a result depends on
-//! nothing else.
+//! nothing else. If the wait lasts, the writes that cause it are hidden (`withheld`).
 //!
 //! With stable reads, the causal requests of this node's clients and its mates' see the shard
 //! through a lens (`at_cut`). Each may wait once, briefly, for the cut to advance.
@@ -20,6 +20,7 @@
 //! Invariant: no reply comes from a state that lacks a dependency of its session.
 
 use super::weak_action::WeakAction;
+use super::withheld::Withheld;
 use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -46,6 +47,10 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 const CUT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a write waits for a replica that may be catching up, beyond a round trip to its leader.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(400);
+/// How long a causal request waits before it is tried without the writes that are `withheld`.
+/// Such attempts are at least as far apart, and further for each unresolved write of the shard.
+const WITHHOLD_AFTER: Duration = Duration::from_millis(200);
+const WITHHOLD_PAUSE_PER_WRITE: Duration = Duration::from_micros(10);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
@@ -97,6 +102,8 @@ struct WaitingRequest {
     /// For an eventual write: the first batch whose lock it has met, and until when it waits for
     /// it.
     lock: Option<(BatchId, Mono)>,
+    /// Whether its last attempt, without a cut, lacked only the dependencies of its result.
+    awaits_result: bool,
 }
 
 /// The requests that wait at one shard.
@@ -107,6 +114,8 @@ pub struct Waiting {
     wanted: Timestamp,
     /// Whether some of them need writes that are not here.
     lacks: bool,
+    /// When they may next be tried with writes withheld.
+    withhold_at: Mono,
 }
 
 /// The reason why a request waits.
@@ -134,8 +143,22 @@ pub(super) enum MissingDependency {
 pub(super) struct Turn<'a> {
     /// What the request may see, if it is served from the node's cut.
     pub(super) lens: Option<&'a Lens>,
+    /// What it does not see otherwise.
+    pub(super) withheld: Option<&'a Withheld>,
     /// Whether it may still wait for something that it can do without.
     pub(super) may_wait: bool,
+}
+
+impl WeakRequest {
+    /// Whether its reply can make a session depend on the tentative writes of others.
+    fn shows_tentative_writes(&self) -> bool {
+        self.session.is_some()
+            && match &self.what {
+                Weak::Read(_) => true,
+                Weak::SequentialRead(_) => false,
+                Weak::Write { action, .. } => action.reply_depends_on_state(),
+            }
+    }
 }
 
 impl WaitingRequest {
@@ -178,6 +201,17 @@ impl Waiting {
         self.requests.is_empty()
     }
 
+    /// Whether it is time to try the requests with writes withheld, in a shard with this many
+    /// unresolved writes. If so, the next pause begins.
+    fn poll_withholding(&mut self, now: Mono, writes: usize) -> bool {
+        let is_starving = |it: &WaitingRequest| it.awaits_result && now - it.arrived >= WITHHOLD_AFTER;
+        let is_due = now >= self.withhold_at && self.requests.iter().any(is_starving);
+        if is_due {
+            self.withhold_at = now + WITHHOLD_AFTER + WITHHOLD_PAUSE_PER_WRITE * writes as u32;
+        }
+        is_due
+    }
+
     /// Takes the requests whose deadline has passed.
     fn take_overdue(&mut self, now: Mono) -> Vec<WeakRequest> {
         let overdue = self.requests.extract_if(.., |waiting| now >= waiting.request.deadline);
@@ -216,6 +250,7 @@ impl Tentative {
                     wait_ends: None,
                     awaited: None,
                     lock: None,
+                    awaits_result: false,
                 });
                 ctx.dirty.insert(id);
                 return;
@@ -226,6 +261,27 @@ impl Tentative {
 
     /// Serves the requests of this shard that can be served now.
     pub(crate) fn serve_weak(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        self.try_waiting(ctx, id);
+        if let Some(shard) = self.shards.get_mut(&id)
+            && shard.waiting.poll_withholding(ctx.now.mono, shard.holdings.len())
+            && let Some(machine) = ctx.groups.shard(id)
+        {
+            let mut requests = std::mem::take(&mut shard.waiting.requests);
+            let withheld = self.withheld(id, machine);
+            let turn = Turn { lens: None, withheld: Some(&withheld), may_wait: false };
+            // The coordinator pipelines no write behind one with a result, so the order is kept.
+            requests.retain(|WaitingRequest { request, awaits_result, .. }| {
+                let can_do_without = request.session.as_ref().is_some_and(|it| !withheld.overlaps(&it.dots));
+                !(*awaits_result && can_do_without && self.serve(ctx, id, request, turn).is_ok())
+            });
+            let Some(shard) = self.shards.get_mut(&id) else { return };
+            shard.count(ctx.memory, ctx.config.planted);
+            shard.waiting.requests = requests;
+        }
+    }
+
+    /// Tries each waiting request once.
+    fn try_waiting(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let now = ctx.now.mono;
         let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.waiting.is_empty()) else {
             return;
@@ -234,6 +290,7 @@ impl Tentative {
         let (mut wanted, mut lacks, mut still) = (Timestamp::ZERO, false, Vec::new());
         let (mut holds_writes, mut holds_causal_writes) = (false, false);
         for mut waiting in requests {
+            waiting.awaits_result = false;
             if now >= waiting.request.deadline {
                 still.push(waiting);
                 continue;
@@ -259,7 +316,7 @@ impl Tentative {
             // A sequential read cannot do without what it waits for, which may take a second cut.
             let may_wait_again = matches!(waiting.request.what, Weak::SequentialRead(_));
             let may_wait = has_time && (waiting.awaited.is_none() || may_wait_again);
-            match self.attempt(ctx, id, &mut waiting.request, may_wait) {
+            match self.attempt(ctx, id, &mut waiting, may_wait) {
                 Ok(()) => continue,
                 Err(missing) if is_out_of_reach(ctx, id, &waiting.request, &missing) => {
                     reached(Mark::RequestCannotCatchUp);
@@ -329,7 +386,7 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        request: &mut WeakRequest,
+        WaitingRequest { request, awaits_result, .. }: &mut WaitingRequest,
         may_wait: bool,
     ) -> Result<(), MissingDependency> {
         let Some(machine) = ctx.groups.shard(id) else {
@@ -361,8 +418,22 @@ impl Tentative {
         if safe < request.bound {
             return Err(MissingDependency::Time(request.bound));
         }
-        let turn =
-            Turn { lens: lens.as_ref(), may_wait: may_wait && !(lens.is_some() && ctx.stable.is_isolated()) };
+        let may_wait = may_wait && !(lens.is_some() && ctx.stable.is_isolated());
+        let served = self.serve(ctx, id, request, Turn { lens: lens.as_ref(), withheld: None, may_wait });
+        *awaits_result = matches!(served, Err(MissingDependency::Time(_) | MissingDependency::Operations))
+            && lens.is_none()
+            && request.shows_tentative_writes();
+        served
+    }
+
+    /// Serves a request whose session has its dependencies here.
+    fn serve(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        request: &WeakRequest,
+        turn: Turn<'_>,
+    ) -> Result<(), MissingDependency> {
         match &request.what {
             Weak::Read(read) => self.weak_read(ctx, id, (request, read), turn),
             Weak::SequentialRead(read) => self.sequential_read(ctx, id, (request, read), turn),
@@ -492,16 +563,21 @@ impl Tentative {
     pub(super) fn check_dependencies(
         &self,
         shard: (GroupId, &ShardMachine),
-        lens: Option<&Lens>,
+        Turn { lens, withheld, .. }: Turn<'_>,
         own: Dot,
         safe: Option<Timestamp>,
         (seen, dots): (&mut Timestamp, &mut Dots),
     ) -> Result<(), MissingDependency> {
-        let folded = self.watermarks.fold_until(dots, lens.map(Lens::time));
+        // A replica whose log lags holds writes that are resolved elsewhere. Their dots need no wait.
+        let limit = lens.map(Lens::time).or(withheld.and(safe));
+        let folded = self.watermarks.fold_until(dots, limit);
         *seen = lens.map_or(*seen, |lens| lens.cap(*seen)).max(folded);
         let Some(safe) = safe else { return Ok(()) };
         if *seen > safe {
             return Err(MissingDependency::Time(*seen));
+        }
+        if withheld.is_some_and(|withheld| withheld.overlaps(dots)) {
+            return Err(MissingDependency::Operations);
         }
         self.check_writes(shard, lens, own, dots)
     }
