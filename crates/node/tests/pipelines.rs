@@ -127,3 +127,15 @@ fn a_write_with_its_own_deadline_fails_at_that_deadline() {
         assert!((deadline_ms..deadline_ms + 60).contains(&(cluster.now.wall_ms - begun_ms)), "{deadline_ms}");
     }
 }
+
+#[test]
+fn a_weak_write_that_waits_for_the_cluster_time_is_not_overtaken() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.pass(1_000);
+    cluster.part(&[2]);
+    cluster.kill(2);
+    cluster.start(2);
+    let lines = ["SET@eventual k first EX 100", "SET@eventual k second", "GET@eventual k"];
+    let (_, replies) = pipeline(&mut cluster, 2, &lines.map(String::from));
+    assert_eq!(replies, [Reply::OK, Reply::OK, text("second")]);
+}

@@ -53,6 +53,9 @@ const WITHHOLD_AFTER: Duration = Duration::from_millis(200);
 const WITHHOLD_PAUSE_PER_WRITE: Duration = Duration::from_micros(10);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
+/// How long a causal assignment of a locked key delays the writes behind it. It then goes back to
+/// its coordinator, which knows whether any of them are of the same pipeline.
+const ORDERED_LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// A causal or eventual request.
 #[derive(Debug)]
@@ -150,6 +153,14 @@ pub(super) struct Turn<'a> {
 }
 
 impl WeakRequest {
+    /// Whether writes may be pipelined behind it that need not wait for this time, because only
+    /// the lock on its keys holds that back.
+    fn could_be_overtaken(&self, ctx: &TentativeContext<'_>, id: GroupId, awaited: Timestamp) -> bool {
+        matches!(&self.what, Weak::Write { action, .. } if !action.reply_depends_on_state())
+            && self.coordinator.node() == ctx.outbox.me()
+            && ctx.groups.shard(id).is_some_and(|machine| machine.safe_time_for_unnamed() >= awaited)
+    }
+
     /// Whether its reply can make a session depend on the tentative writes of others.
     fn shows_tentative_writes(&self) -> bool {
         self.session.is_some()
@@ -337,13 +348,23 @@ impl Tentative {
                 }
                 Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
+                    if waiting.request.could_be_overtaken(ctx, id, at) {
+                        if now - waiting.arrived >= ORDERED_LOCK_TIMEOUT {
+                            not_taken(ctx, id, &waiting.request, RejectReason::Busy);
+                            continue;
+                        }
+                        holds_causal_writes = true;
+                    }
                     wanted = wanted.max(at);
                 }
                 Err(MissingDependency::Operations) => {
                     reached(Mark::WeakAwaitsOperations);
                     lacks = true;
                 }
-                Err(MissingDependency::Clocks) => reached(Mark::WeakAwaitsClocks),
+                Err(MissingDependency::Clocks) => {
+                    reached(Mark::WeakAwaitsClocks);
+                    holds_writes = true;
+                }
                 Err(MissingDependency::Overlay) => holds_writes |= is_write,
                 Err(MissingDependency::Expiry(at)) => {
                     reached(Mark::WeakAwaitsExpiry);

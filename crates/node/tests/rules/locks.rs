@@ -197,3 +197,18 @@ fn a_lock_without_an_outcome_does_not_stop_other_keys_for_long() {
         reply_of(cluster, A, other) == Some(Reply::Int(1)) && reply_of(cluster, A, locked).is_none()
     });
 }
+
+#[test]
+fn a_causal_assignment_of_a_locked_key_is_not_overtaken() {
+    for stays_locked in [false, true] {
+        let mut cluster = super::each_leads_its_shard(Planted::Nothing);
+        commit_without_outcome(&mut cluster);
+        let first = cluster.send(CLIENT, "MSET@causal a first {a}other first");
+        let second = cluster.send(CLIENT, "SET@causal {a}other second");
+        cluster.pass(if stays_locked { 500 } else { 30 });
+        assert_eq!(cluster.answers.contains_key(&(CLIENT, second)), stays_locked);
+        cluster.lost = None;
+        assert_eq!(reply_of(&mut cluster, CLIENT, first).is_none(), stays_locked);
+        assert_eq!(in_the_end(&mut cluster, "GET {a}other"), text("second"));
+    }
+}
