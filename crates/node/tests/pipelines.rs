@@ -139,3 +139,22 @@ fn a_weak_write_that_waits_for_the_cluster_time_is_not_overtaken() {
     let (_, replies) = pipeline(&mut cluster, 2, &lines.map(String::from));
     assert_eq!(replies, [Reply::OK, Reply::OK, text("second")]);
 }
+
+#[test]
+fn a_causal_write_whose_dot_is_resolved_while_it_waits_is_not_overtaken() {
+    let mut cluster = Cluster::new(3, 3).upgraded();
+    let change = metadata::settings::change("stable-reads", "off").expect("the mode is valid");
+    cluster.inputs.push_back((0, node::io::Input::Change { change }));
+    cluster.pass(3_000);
+    cluster.delay_ms = 10;
+    for (at, gap_ms) in (0..3).flat_map(|at| [0, 5, 10, 15].map(|gap_ms| (at, gap_ms))) {
+        cluster.call(at, "SET c 1");
+        cluster.call(at, "SET@causal c 2");
+        cluster.send(at, "SET@causal a first");
+        cluster.pass(gap_ms);
+        cluster.call(at, "SET@causal b 1");
+        cluster.call(at, "SET@causal a second");
+        cluster.pass(300);
+        assert_eq!(cluster.call(at, "GET a"), text("second"), "node {at}, {gap_ms} ms");
+    }
+}

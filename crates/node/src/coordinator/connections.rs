@@ -421,11 +421,11 @@ impl Connection {
     }
 
     /// Records that the local replica rejected weak write `number`, now renumbered `again`. Returns
-    /// whether later writes of this connection were already sent. If not, none starts until this
+    /// whether other writes of this connection were sent with it. If not, none starts until this
     /// one completes.
     pub(crate) fn is_overtaken(&mut self, group: GroupId, number: u64, again: u64) -> bool {
         let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return false };
-        if busy.weak > 1 && busy.last_weak != number {
+        if busy.weak > 1 || busy.last_weak != number {
             return true;
         }
         (busy.last_weak, busy.weak_order) = (again, None);
@@ -630,7 +630,10 @@ mod tests {
             connection.record_weak_write(HERE, number);
         }
         assert!(connection.is_overtaken(HERE, 4, 6), "5 was sent after it");
-        assert!(!connection.is_overtaken(HERE, 5, 7));
+        assert!(connection.is_overtaken(HERE, 5, 7), "4 may still wait at the local replica");
+        connection.end(HERE, CAUSAL);
+        assert!(connection.is_overtaken(HERE, 4, 6), "5 has completed");
+        assert!(!connection.is_overtaken(HERE, 5, 7), "4 has completed");
         assert!(!may_begin(&connection)[4], "no write may follow a retry");
     }
 

@@ -349,7 +349,7 @@ impl Coordinator {
         }
     }
 
-    /// Records the new number of a rejected weak write. Fails the write if later writes of its
+    /// Records the new number of a rejected weak write. Fails the write if other writes of its
     /// connection were already sent, because a retry would reorder them.
     fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
         self.promote(part.flight);

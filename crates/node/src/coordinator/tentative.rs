@@ -301,12 +301,12 @@ fn no_reply_from_replica() -> Failure {
     )
 }
 
-/// The error for a write that cannot be retried in order, because later writes of its connection
+/// The error for a write that cannot be retried in order, because other writes of its connection
 /// were already sent.
 pub(crate) fn overtaken() -> Failure {
     Failure::new(
         ErrorKind::Retry,
-        "the replica has too many tentative writes in progress, and a retry would reorder this write with later ones on the connection; nothing was applied: reduce the write rate and retry",
+        "the local replica cannot accept this write now, and another would reorder it within its pipeline; nothing was applied: retry, with fewer pipelined writes if this recurs",
     )
 }
 

@@ -153,11 +153,17 @@ pub(super) struct Turn<'a> {
 }
 
 impl WeakRequest {
+    /// Whether it is a causal write behind which its coordinator may have sent others.
+    fn may_be_pipelined(&self, ctx: &TentativeContext<'_>) -> bool {
+        self.session.is_some()
+            && matches!(&self.what, Weak::Write { action, .. } if !action.reply_depends_on_state())
+            && self.coordinator.node() == ctx.outbox.me()
+    }
+
     /// Whether writes may be pipelined behind it that need not wait for this time, because only
     /// the lock on its keys holds that back.
     fn could_be_overtaken(&self, ctx: &TentativeContext<'_>, id: GroupId, awaited: Timestamp) -> bool {
-        matches!(&self.what, Weak::Write { action, .. } if !action.reply_depends_on_state())
-            && self.coordinator.node() == ctx.outbox.me()
+        self.may_be_pipelined(ctx)
             && ctx.groups.shard(id).is_some_and(|machine| machine.safe_time_for_unnamed() >= awaited)
     }
 
@@ -421,7 +427,9 @@ impl Tentative {
                 action.key().map_or(machine.safe_time(), |key| machine.safe_time_for_key(key))
             }
         };
-        let lens = self.lens_for(ctx, (id, machine), request, may_wait);
+        // Otherwise it could wait for a time that the next write, with a newer dot, does not need.
+        let fold_limit = request.may_be_pipelined(ctx).then_some(safe);
+        let lens = self.lens_for(ctx, (id, machine), request, fold_limit, may_wait);
         if let Some(session) = &request.session {
             let waits = !matches!(request.what, Weak::Write { .. })
                 || !ctx.config.planted.is(Planted::CausalWriteDoesNotWait);
@@ -432,8 +440,12 @@ impl Tentative {
             if is_wait_query(&request.what) && !lists_origins_of(machine, &session.dots) {
                 return Err(MissingDependency::Operations);
             }
-            if waits {
-                self.check_writes((id, machine), lens.as_ref(), self.own(), &session.dots)?;
+            if waits
+                && let Err(missing) =
+                    self.check_writes((id, machine), lens.as_ref(), self.own(), &session.dots)
+            {
+                let resolved = fold_limit.map(|_| self.watermarks.fold(&mut session.dots.clone()));
+                return Err(resolved.filter(|at| *at > safe).map_or(missing, MissingDependency::Time));
             }
         }
         if safe < request.bound {
@@ -466,12 +478,13 @@ impl Tentative {
     }
 
     /// Replaces the dots of a request's session by times, as far as that does not put it ahead of
-    /// the node's cut. Returns its lens, if it is served from the cut.
+    /// the node's cut or of `fold_limit`. Returns its lens, if it is served from the cut.
     fn lens_for(
         &self,
         ctx: &TentativeContext<'_>,
         (id, machine): (GroupId, &ShardMachine),
         request: &mut WeakRequest,
+        fold_limit: Option<Timestamp>,
         may_wait: bool,
     ) -> Option<Lens> {
         let uses_cut = match &request.what {
@@ -482,11 +495,11 @@ impl Tentative {
         };
         let session = request.session.as_mut()?;
         let Some(cut) = ctx.stable.cut_for(session).filter(|_| uses_cut) else {
-            self.watermarks.fold_session(session);
+            self.watermarks.fold_session_until(session, fold_limit);
             return None;
         };
         // Only a watermark can vouch for such dots, and the session is ahead of the cut anyway.
-        let limit = Some(cut.time).filter(|_| !ctx.stable.has_unstable_dots(session));
+        let limit = Some(cut.time).filter(|_| !ctx.stable.has_unstable_dots(session)).or(fold_limit);
         self.watermarks.fold_session_until(session, limit);
         session.see(request.bound);
         ctx.stable.lens(session, id, machine.base().max(self.promised(id)))
@@ -593,12 +606,12 @@ impl Tentative {
         let limit = lens.map(Lens::time).or(withheld.and(safe));
         let folded = self.watermarks.fold_until(dots, limit);
         *seen = lens.map_or(*seen, |lens| lens.cap(*seen)).max(folded);
+        if withheld.is_some_and(|withheld| withheld.overlaps(dots)) {
+            return Err(MissingDependency::Operations);
+        }
         let Some(safe) = safe else { return Ok(()) };
         if *seen > safe {
             return Err(MissingDependency::Time(*seen));
-        }
-        if withheld.is_some_and(|withheld| withheld.overlaps(dots)) {
-            return Err(MissingDependency::Operations);
         }
         self.check_writes(shard, lens, own, dots)
     }
