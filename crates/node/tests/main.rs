@@ -61,4 +61,5 @@ mod versions;
 mod waits;
 mod watched_keys;
 mod watches;
+mod weak_pipelines;
 mod work_limit;

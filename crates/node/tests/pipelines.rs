@@ -6,7 +6,7 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 
 /// Sends all lines at once. Returns the number of rounds until all complete, and the replies.
-fn pipeline(cluster: &mut Cluster, at: usize, lines: &[String]) -> (usize, Vec<Reply>) {
+pub(crate) fn pipeline(cluster: &mut Cluster, at: usize, lines: &[String]) -> (usize, Vec<Reply>) {
     let requests: Vec<u64> = lines.iter().map(|line| cluster.send(at, line)).collect();
     let mut rounds = 0;
     cluster.until("all requests complete", |cluster| {
@@ -125,36 +125,5 @@ fn a_write_with_its_own_deadline_fails_at_that_deadline() {
         let (begun_ms, number) = (cluster.now.wall_ms, cluster.send_request(at, request));
         assert!(matches!(cluster.outcome_of(at, number, "SET"), Outcome::Failed(_)));
         assert!((deadline_ms..deadline_ms + 60).contains(&(cluster.now.wall_ms - begun_ms)), "{deadline_ms}");
-    }
-}
-
-#[test]
-fn a_weak_write_that_waits_for_the_cluster_time_is_not_overtaken() {
-    let mut cluster = Cluster::new(3, 1).upgraded();
-    cluster.pass(1_000);
-    cluster.part(&[2]);
-    cluster.kill(2);
-    cluster.start(2);
-    let lines = ["SET@eventual k first EX 100", "SET@eventual k second", "GET@eventual k"];
-    let (_, replies) = pipeline(&mut cluster, 2, &lines.map(String::from));
-    assert_eq!(replies, [Reply::OK, Reply::OK, text("second")]);
-}
-
-#[test]
-fn a_causal_write_whose_dot_is_resolved_while_it_waits_is_not_overtaken() {
-    let mut cluster = Cluster::new(3, 3).upgraded();
-    let change = metadata::settings::change("stable-reads", "off").expect("the mode is valid");
-    cluster.inputs.push_back((0, node::io::Input::Change { change }));
-    cluster.pass(3_000);
-    cluster.delay_ms = 10;
-    for (at, gap_ms) in (0..3).flat_map(|at| [0, 5, 10, 15].map(|gap_ms| (at, gap_ms))) {
-        cluster.call(at, "SET c 1");
-        cluster.call(at, "SET@causal c 2");
-        cluster.send(at, "SET@causal a first");
-        cluster.pass(gap_ms);
-        cluster.call(at, "SET@causal b 1");
-        cluster.call(at, "SET@causal a second");
-        cluster.pass(300);
-        assert_eq!(cluster.call(at, "GET a"), text("second"), "node {at}, {gap_ms} ms");
     }
 }
