@@ -12,7 +12,7 @@
 //!
 //! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
 //! * `at_cut` and `stable_views` show a request only the node's cut; `coverage` reports for it.
-//! * `withheld` hides writes with missing dependencies from requests that have waited for long.
+//! * `request_queue` retries waiting requests; `withheld` keeps those on busy keys from starving.
 //! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
@@ -59,6 +59,7 @@ mod pending_watermarks;
 mod propose;
 mod renewals;
 mod replicate;
+mod request_queue;
 mod retransmit;
 mod shared_origin;
 mod stable_views;
@@ -73,9 +74,10 @@ mod withheld;
 pub(crate) use accept::NOTHING_LOGGED;
 pub use journal::{JOURNAL, Journal, JournalEntry};
 pub use replicate::LAST_NUMBER;
+pub use request_queue::Waiting;
 pub use unresolved::Unresolved;
 pub use weak_action::WeakAction;
-pub use weak_requests::{Waiting, Weak, WeakRequest};
+pub use weak_requests::{Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
 pub(crate) use replicate::WriteBatch;
