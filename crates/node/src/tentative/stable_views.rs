@@ -148,8 +148,23 @@ impl<'a> StableSource<'a> {
             (_, attached @ Supply::Value(_)) if !is_whole => attached,
             (Some(copy), _) => Supply::Value(copy),
             (None, Supply::Missing) if is_resolved || operation.dot.origin == own => Supply::Nothing,
+            (None, Supply::Missing) if born_ms.is_some_and(|at| self.is_created_later(key, at)) => {
+                Supply::Nothing
+            }
             (None, attached) => attached,
         }
+    }
+
+    /// Whether the value with this time of birth was not in the log by the lens's time. The writes
+    /// that the lens shows are then all that its sessions can know of it.
+    fn is_created_later(self, key: &'a Bytes, born_ms: u64) -> bool {
+        let (Source { machine, holdings, .. }, time) = (self.newest, self.lens.time());
+        let creates = |write: &Operation| {
+            write.time.wall_ms() == born_ms && write.found().is_none_or(|it| it.born_ms != born_ms)
+        };
+        born_ms >= time.wall_ms()
+            || self.resolved_after(key, time).any(|(write, _)| creates(write))
+            || holdings.visible(key, machine.arbitration.marks(), None).iter().any(|it| creates(it.operation))
     }
 }
 

@@ -790,6 +790,23 @@ fn a_copy_in_the_log_does_not_show_a_write_beyond_the_cut() {
 }
 
 #[test]
+fn a_write_needs_no_copy_of_a_value_whose_creation_the_cut_hides() {
+    let mut cluster = settled(Planted::Nothing);
+    stop_b(&mut cluster);
+    write_elsewhere(&mut cluster, "SET a 2");
+    for line in ["INCRBY@causal {b}hits 10", "EXPIRE@eventual {b}hits 100", "INCR@eventual {b}hits"] {
+        write_elsewhere(&mut cluster, line);
+    }
+    // Writes to the other shards make those dots stable.
+    for line in ["SET@eventual a 3", "SET@eventual c 3"] {
+        write_elsewhere(&mut cluster, line);
+    }
+    cluster.pass(200);
+    cut_off(&mut cluster);
+    assert_eq!(Client::new(&mut cluster, AWAY).ask(&mut cluster, "GET@causal {b}hits"), Some(text("1")));
+}
+
+#[test]
 fn a_value_that_the_log_restored_after_the_cut_is_shown_whole() {
     let cluster = &mut settled(Planted::Nothing);
     let is_write = |message: &Message| matches!(message, Message::ReplicateTentative { .. });
