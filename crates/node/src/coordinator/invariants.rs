@@ -63,6 +63,10 @@ impl Coordinator {
         for (id, connection) in &self.connections {
             connection.check_invariants(recount.connections.get(id).map_or(&idle, |counted| counted));
             self.check_waiting(*id, connection);
+            assert!(
+                connection.waiting.is_empty() || self.queuing.contains_key(id),
+                "a queued request would never time out"
+            );
             wakes += usize::from(connection.wake.is_some());
         }
         assert_eq!(self.wakes.len(), wakes, "a wake-up has no connection");

@@ -141,6 +141,9 @@ pub struct Coordinator {
     /// The number of the next request in flight, or of the next WAIT.
     pub(crate) next_flight: u64,
     pub(crate) deadlines: BTreeSet<(Mono, u64)>,
+    /// The connections that have queued a request, until a tick finds their queues empty. Ticks
+    /// visit only these, so that idle connections cost nothing.
+    queuing: IdMap<ConnectionId, ()>,
     /// Connections whose first queued request waits for its session, each with the end of its
     /// current ladder step.
     pub(crate) wakes: BTreeSet<(Mono, ConnectionId)>,
@@ -217,6 +220,7 @@ impl Coordinator {
             short: IdMap::default(),
             next_flight: 1,
             deadlines: BTreeSet::new(),
+            queuing: IdMap::default(),
             wakes: BTreeSet::new(),
             channels: GroupMap::default(),
             unsent: GroupSet::default(),
@@ -311,6 +315,7 @@ impl Coordinator {
         let timeout = Duration::from_millis(wanted_ms);
         let waiting = QueuedRequest { request, body, arrived: now, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_back(waiting);
+        self.queuing.insert(connection, ());
         self.advance(connection, now, routing);
     }
 

@@ -301,6 +301,7 @@ impl Coordinator {
             } else if let Some(connection) = self.connections.get_mut(&id) {
                 connection.planned = None;
                 connection.waiting.push_front(queued);
+                self.queuing.insert(id, ());
                 self.stop_waking(id);
             }
         }

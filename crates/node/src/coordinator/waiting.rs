@@ -337,15 +337,18 @@ impl Coordinator {
         let is_late = |connection: &Connection| {
             connection.first_deadline().into_iter().chain(connection.wake).any(|due| now >= due)
         };
-        let late: Vec<ConnectionId> = self
-            .connections
-            .iter()
-            .filter(|(id, connection)| {
+        self.queuing.retain(|id, ()| self.connections.get(id).is_some_and(|it| !it.waiting.is_empty()));
+        let mut late: Vec<(usize, ConnectionId)> = self
+            .queuing
+            .keys()
+            .filter_map(|id| self.connections.get_full(id))
+            .filter(|(_, id, connection)| {
                 is_late(connection) || connection.wake.is_some() && self.first_waits_in_vain(**id)
             })
-            .map(|(id, _)| *id)
+            .map(|(position, id, _)| (position, *id))
             .collect();
-        for id in late {
+        late.sort_unstable();
+        for (_, id) in late {
             // It may now wait for something else, and a past wake-up would keep the node busy.
             self.stop_waking(id);
             self.advance(id, now, routing);

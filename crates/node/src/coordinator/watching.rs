@@ -204,6 +204,7 @@ impl Coordinator {
         }
         let queued = QueuedRequest { request, body, arrived: now, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_front(queued);
+        self.queuing.insert(connection, ());
         self.advance(connection, now, routing);
     }
 
