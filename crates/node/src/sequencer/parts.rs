@@ -156,7 +156,9 @@ impl Batch {
             (part.id, part.attempt) = (self.id, known.part.attempt + 1);
             part.locks_shard |= known.part.locks_shard;
             let old = std::mem::replace(&mut known.part, part);
+            // An old vote that asks for another attempt would otherwise do so without end.
             let may_count = ctx.planted.is(Planted::OldVoteCounts)
+                && old.attempt <= 8
                 && (old.reads.len(), old.steps.len()) == (known.part.reads.len(), known.part.steps.len());
             known.reply.take_if(|_| !may_count);
             known.sent_to = None;
