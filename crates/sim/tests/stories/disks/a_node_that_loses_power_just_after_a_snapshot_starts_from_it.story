@@ -23,6 +23,5 @@ equal
 ---
 1 leads in term 2
 1 leads in term 3
-3 has installed a snapshot
 all replicas are equal
 1: STRLEN filling:99 → 1003

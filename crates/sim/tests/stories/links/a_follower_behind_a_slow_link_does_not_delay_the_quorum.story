@@ -13,6 +13,5 @@ equal
 ---
 writes at 1: all OK
 3 has installed a snapshot
-3 has installed a snapshot
 writes at 3: all OK
 all replicas are equal
