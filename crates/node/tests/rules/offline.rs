@@ -594,7 +594,29 @@ fn lose_from(cluster: &mut Cluster, number: u64) {
 
 #[test]
 fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late() {
-    let cluster = &mut Cluster::new(3, 1).upgraded();
+    assert_eq!(members_after_late_renewal(|_| {}), Reply::Int(1));
+}
+
+#[test]
+fn such_a_value_is_restored_although_other_keys_were_compacted() {
+    assert_eq!(members_after_late_renewal(|cluster| assert!(delete_many(cluster))), Reply::Int(1));
+}
+
+#[test]
+fn such_a_value_does_not_undo_a_deletion_that_was_compacted() {
+    for deletion in ["DEL cart", "DEL@eventual cart"] {
+        let members = members_after_late_renewal(|cluster| {
+            cluster.call(HOME, deletion);
+            assert!(delete_many(cluster));
+        });
+        assert_eq!(members, Reply::Int(0), "{deletion}");
+    }
+}
+
+/// The size of a set of one member, whose renewal reaches the log after its first writes have
+/// expired there. `meanwhile` runs before its origin learns of that.
+fn members_after_late_renewal(meanwhile: impl FnOnce(&mut Cluster)) -> Reply {
+    let cluster = &mut Cluster::with(3, 1, Some(LIMIT_BYTES), Default::default()).upgraded();
     cluster.pass(1_200);
     lose_from(cluster, 1);
     cluster.call(AWAY, "SADD@eventual cart tea");
@@ -614,6 +636,7 @@ fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late(
     lose_from(cluster, 3);
     cluster.pass(3_000);
     assert!(cluster.conflicts.iter().any(|(_, record)| matches!(record.loss, Loss::Expired(_))));
+    meanwhile(cluster);
     // The gc floor passes the first write before the renewal arrives.
     cluster.part(&[]);
     for count in 1..=30 {
@@ -622,7 +645,7 @@ fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late(
     }
     cluster.lost = None;
     heal(cluster);
-    assert_eq!(cluster.call(HOME, "SCARD cart"), Reply::Int(1));
+    cluster.call(HOME, "SCARD cart")
 }
 
 #[test]

@@ -8,12 +8,13 @@
 //! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
 
 use super::Arbitration;
+use super::defeats::Known;
 use super::expiry_rules::Supply;
 use super::later_history::LaterHistory;
 use super::marks::KeyHistory;
 use super::overlay::Held;
 use super::rules::{Context, rule};
-use crate::state_machine::origin_filters::OriginFilters;
+use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use crate::state_machine::{Committed, ShardMachine};
 use bytes::Bytes;
 use datatypes::Report;
@@ -175,19 +176,30 @@ impl KeptValue {
     }
 
     /// Dates it to the shard's present state, if that has certainly had no write of the key that it
-    /// lacks. Otherwise the gc floor could pass it while later writes still need it.
+    /// lacks. Otherwise the gc floor or a promise could pass it while later writes still need it.
     pub(crate) fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) {
         let arbitration = &shard.arbitration;
-        let unknown = arbitration.horizon().max(arbitration.flush_of_database(key));
+        let strong = Known::of(&shard.state, arbitration, key).strong;
         let lacks_write = |history: &KeyHistory| {
             history.unattributed() > self.as_of || history.has_removal_outside(&self.includes)
         };
-        if unknown.max(super::strong_time(shard, key)) <= self.as_of
+        if strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(key)) <= self.as_of
+            && self.has_compacted_writes(shard, key)
             && shard.state.stored(key).is_none()
             && !arbitration.keys.get(key).is_some_and(lacks_write)
         {
             self.as_of = self.as_of.max(shard.safe_time_for_key(key));
         }
+    }
+
+    /// Whether it certainly has every write of the key that was compacted. An origin's filter omits
+    /// that origin's own writes, so it decides only if the value has all of those.
+    fn has_compacted_writes(&self, shard: &ShardMachine, key: &[u8]) -> bool {
+        let is_only_writer = |Dot { origin, number }| {
+            number >= shard.arbitration.mark(origin)
+                && !shard.filters.may_be_written(origin, key, &[Trace::Whole, Trace::Part], self.as_of)
+        };
+        shard.arbitration.compacted <= self.as_of || self.includes.iter().any(is_only_writer)
     }
 
     /// The copy for a write, once the writes that it held are added.
