@@ -86,12 +86,13 @@ impl Tentative {
         let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else {
             return self.resume_leaving(ctx, id);
         };
-        let Some(Shard { holdings, gc_floor, .. }) = self.shards.get_mut(&id) else { return };
+        let Some(Shard { holdings, gc_floor, kept, .. }) = self.shards.get_mut(&id) else { return };
         let promise =
             holdings.least_seen(origin).map_or(last, |seen| seen.min(last)).min(ctx.stable.highest_promise());
         gc_floor.asker = Some(from);
-        if promise <= holdings.promised {
-            // The existing promise is sufficient. If it is not durable yet, it is sent once it is.
+        if promise <= holdings.promised || kept.has_changed() && !ctx.takes_entries {
+            // The existing promise is sufficient, or a new one would outdate a journaled value. If
+            // it is not durable yet, it is sent once it is.
             let is_pending = self
                 .pending
                 .iter()
@@ -104,6 +105,7 @@ impl Tentative {
             return;
         }
         holdings.promised = promise;
+        self.journal_values(ctx, id);
         ctx.log_applied(id);
         let at = self.journal.push(ctx.log, &JournalEntry::Promise(id, promise));
         self.pending.push_back((at, Pending::Promise(id, promise)));

@@ -96,6 +96,23 @@ impl Tentative {
         self.with_keeper(ctx, id, |kept, keeper, _| kept.follow(keeper, None, Vec::new(), (resolved, &[])));
     }
 
+    /// Journals the kept values that have changed. Call it before a promise.
+    pub(super) fn journal_values(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        if self.shard(id).is_some_and(|shard| shard.kept.has_changed()) {
+            // A restart must not find a write unresolved that its value already has.
+            ctx.log_applied(id);
+            self.with_keeper(ctx, id, |kept, keeper, _| kept.persist_changed(keeper));
+        }
+    }
+
+    /// Call this when a snapshot of the replica's present state is begun or installed.
+    pub(crate) fn journal_values_for_snapshot(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        if self.shard(id).is_some_and(|shard| shard.holdings.has_expiring()) {
+            self.tentative_applied(ctx, id);
+            self.journal_values(ctx, id);
+        }
+    }
+
     /// Call this before a replica's state is replaced or removed.
     pub(crate) fn keep_values(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         self.tentative_applied(ctx, id);

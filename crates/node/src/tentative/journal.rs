@@ -414,7 +414,10 @@ impl Tentative {
             Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
             Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
             Oldest::Cut => JournalEntry::Cut(self.recorded_cut().cloned()),
-            Oldest::Value(group, key) => self.shards.get(&group)?.kept.journal_entry(group, &key)?,
+            Oldest::Value(group, key) => {
+                let shard = self.shards.get(&group)?;
+                shard.kept.journal_entry(group, self.origin, &shard.holdings, &key)?
+            }
             Oldest::Shard(_) => return None,
         })
     }

@@ -5,6 +5,9 @@
 //! renewed are also in the journal. From a kept or a committed value, the holder makes the copy
 //! that a write needs.
 //!
+//! After a restart, a value can be brought up to date only if no snapshot or promise has passed the
+//! writes that it lacks. So it is journaled again before those, and not after each write.
+//!
 //! If the log does not restore a value that this origin has renewed, the origin records it as a
 //! conflict.
 //!
@@ -21,6 +24,7 @@ use crate::state_machine::arbitration::{KeptValue, is_duplicate};
 use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
 use proto::conflict_record::{ConflictRecord, Loss};
+use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::lifetime::ValueCopy;
 use proto::limits::MAX_COPY_BYTES;
@@ -177,6 +181,8 @@ pub(super) struct KeptValues {
     renewed: BTreeSet<(u64, Bytes)>,
     /// This origin's writes up to this number were examined for `renewed`.
     examined: u64,
+    /// The keys whose values are ahead of the journal, and could still be restored.
+    changed: BTreeSet<Bytes>,
     bytes: usize,
 }
 
@@ -187,10 +193,21 @@ impl KeptValues {
         self.insert(&key, Kept::new(value, true));
     }
 
-    /// Drops the recovered values that no write needs.
-    pub(super) fn finish_recovery(&mut self, group: GroupId, holdings: &Unresolved, journal: &mut Journal) {
-        let unused = self.by_key.keys().filter(|key| !holdings.has_more_of_key(key, 0));
-        for key in unused.cloned().collect::<Vec<_>>() {
+    /// Drops the recovered values that no write needs. The journal can still have one that was
+    /// released before this origin began a new value of its key.
+    pub(super) fn finish_recovery(
+        &mut self,
+        group: GroupId,
+        own: Origin,
+        holdings: &Unresolved,
+        journal: &mut Journal,
+    ) {
+        let unused = self.by_key.iter().filter(|(key, Kept { value, .. })| {
+            let first = holdings.of_origin(key, own, 0, u64::MAX).next();
+            let new = first.and_then(|held| KeptValue::before(&held.operation));
+            !holdings.has_more_of_key(key, 0) || new.is_some_and(|new| new.as_of() > value.as_of())
+        });
+        for key in unused.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.remove(&key);
             journal.release_value(group, &key);
         }
@@ -207,9 +224,22 @@ impl KeptValues {
         Some(kept)
     }
 
-    /// The journal's entry for a key's value.
-    pub(super) fn journal_entry(&self, group: GroupId, key: &Bytes) -> Option<JournalEntry> {
-        Some(JournalEntry::Value(group, key.clone(), self.by_key.get(key)?.value.encode(key)))
+    /// The journal's entry for a key's value. It covers this origin's writes up to the next one of
+    /// that key, because a restart from a later snapshot could not tell that they were of others.
+    pub(super) fn journal_entry(
+        &self,
+        group: GroupId,
+        own: Origin,
+        holdings: &Unresolved,
+        key: &Bytes,
+    ) -> Option<JournalEntry> {
+        let Kept { value, only, .. } = self.by_key.get(key)?;
+        let next = holdings.of_origin(key, own, value.includes().of(own), u64::MAX).next();
+        let next = next.filter(|_| only.is_none_or(|only| only == own));
+        let others: Dots =
+            next.map(|it| Dot { origin: own, number: it.operation.predecessor }).into_iter().collect();
+        let encoded = value.encode(key, &holdings.unbroken(value.includes(), &others));
+        Some(JournalEntry::Value(group, key.clone(), encoded))
     }
 
     /// Keeps a committed value in place of an earlier one.
@@ -226,12 +256,30 @@ impl KeptValues {
         let bytes = self.by_key.get(key).map_or(usize::MAX, |kept| kept.value.bytes(key));
         if bytes <= 2 * MAX_COPY_BYTES
             && keeper.renewal_of(key, u64::MAX).is_some()
-            && let (Some(log), Some(entry)) = (&mut keeper.log, self.journal_entry(keeper.group, key))
+            && let (Some(log), Some(entry)) =
+                (&mut keeper.log, self.journal_entry(keeper.group, keeper.own, keeper.holdings, key))
         {
             keeper.journal.push(log, &entry);
             return bytes;
         }
         0
+    }
+
+    /// Whether `persist_changed` has anything to do.
+    pub(super) fn has_changed(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Journals the values that are ahead of the journal.
+    pub(super) fn persist_changed(&mut self, keeper: &mut Keeper<'_>) {
+        if keeper.log.is_some() {
+            std::mem::take(&mut self.changed).iter().for_each(|key| _ = self.persist(keeper, key));
+        }
+    }
+
+    /// Whether a key's value is later than this time, which happens while the log is replayed.
+    fn is_later(&self, key: &Bytes, time: Timestamp) -> bool {
+        self.get(key).is_some_and(|value| value.as_of() > time)
     }
 
     /// Keeps the values that this origin has renewed and that the log is about to expire. Called
@@ -318,6 +366,9 @@ impl KeptValues {
         }
         let mut new = Vec::new();
         for (key, value) in expired {
+            if self.is_later(&key, value.as_of()) {
+                continue;
+            }
             let is_known = self.by_key.get(&key).is_some_and(|kept| kept.value.item() == value.item());
             if let Some(machine) = machine.filter(|_| keeper.needs(&key, &value)) {
                 self.keep(keeper, machine, &key, Kept::new(value, true));
@@ -327,7 +378,12 @@ impl KeptValues {
         let resolved: BTreeSet<&Bytes> =
             holdings.resolved_by(marks).filter_map(|it| single_key(&it.write)).collect();
         for key in resolved {
+            let is_replay = machine.is_some_and(|machine| self.is_later(key, machine.state.last()));
+            if is_replay && holdings.has_key_after(key, marks) {
+                continue;
+            }
             if !self.resolve(keeper, machine, key, (marks, duplicates)) {
+                self.changed.remove(key);
                 keeper.journal.release_value(keeper.group, key);
             }
         }
@@ -370,7 +426,9 @@ impl KeptValues {
             );
         }
         let is_needed = !is_back && holdings.has_key_after(key, marks);
-        machine.into_iter().for_each(|machine| kept.value.update_time(machine, key));
+        if is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key)) {
+            self.changed.insert(Bytes::copy_from_slice(key));
+        }
         match machine {
             _ if is_needed => self.insert(key, kept),
             Some(machine) if holdings.has_key_after(key, marks) => self.await_expiry(machine, key),
@@ -421,7 +479,7 @@ impl KeptValues {
 
     /// About how much memory they occupy.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes + 96 * self.renewed.len()
+        self.bytes + 96 * (self.renewed.len() + self.changed.len())
     }
 }
 
@@ -441,6 +499,7 @@ impl KeptValues {
             self.by_key.keys().all(|key| holdings.has_more_of_key(key, 0)),
             "a kept value would never be dropped"
         );
+        assert!(self.changed.iter().all(|key| self.by_key.contains_key(key)), "a changed value is not kept");
         let bytes: usize = self.by_key.iter().map(|(key, kept)| kept.value.bytes(key)).sum();
         assert_eq!(self.bytes, bytes, "the kept values have miscounted their bytes");
     }

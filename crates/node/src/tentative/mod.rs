@@ -300,7 +300,7 @@ impl Tentative {
         tentative.durable = tentative.newest;
         for (id, shard) in tentative.shards.iter_mut() {
             shard.holdings.finish_recovery();
-            shard.kept.finish_recovery(*id, &shard.holdings, &mut tentative.journal);
+            shard.kept.finish_recovery(*id, origin, &shard.holdings, &mut tentative.journal);
         }
         tentative.hints.finish_recovery();
         Ok((tentative, clock))

@@ -7,6 +7,7 @@
 mod batches;
 mod blocked_clients;
 mod large_values;
+mod late_renewals;
 pub(crate) mod locks;
 mod offline;
 mod returns;

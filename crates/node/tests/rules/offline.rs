@@ -20,10 +20,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 /// A node of the majority, and the node that is cut off.
-const HOME: usize = 0;
-const AWAY: usize = 2;
+pub(super) const HOME: usize = 0;
+pub(super) const AWAY: usize = 2;
 /// It leaves room for about 50 histories, and for 500 unresolved writes.
-const LIMIT_BYTES: u64 = 600_000;
+pub(super) const LIMIT_BYTES: u64 = 600_000;
 
 /// A broken invariant also ends a story badly.
 #[track_caller]
@@ -41,7 +41,7 @@ fn cut_off(cluster: &mut Cluster) {
     cluster.pass(1_500);
 }
 
-fn heal(cluster: &mut Cluster) {
+pub(super) fn heal(cluster: &mut Cluster) {
     cluster.part(&[]);
     cluster.until("all writes are resolved", |it| {
         it.cores.iter().flatten().all(|core| core.held_operations() == 0)
@@ -59,7 +59,7 @@ fn pipeline(cluster: &mut Cluster, at: usize, lines: impl Iterator<Item = String
 }
 
 /// Deletes far more keys than the quota has histories for. Returns whether no request failed.
-fn delete_many(cluster: &mut Cluster) -> bool {
+pub(super) fn delete_many(cluster: &mut Cluster) -> bool {
     let lines = (0..2_000).flat_map(|key| [format!("SET job:{key} 1"), format!("DEL job:{key}")]);
     pipeline(cluster, HOME, lines).iter().all(|outcome| matches!(outcome, Outcome::Done { .. }))
 }
@@ -588,64 +588,8 @@ fn has_write_from(message: &Message, number: u64) -> bool {
     }
 }
 
-fn lose_from(cluster: &mut Cluster, number: u64) {
+pub(super) fn lose_from(cluster: &mut Cluster, number: u64) {
     cluster.lost = Some(Box::new(move |message| has_write_from(message, number)));
-}
-
-#[test]
-fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late() {
-    assert_eq!(members_after_late_renewal(|_| {}), Reply::Int(1));
-}
-
-#[test]
-fn such_a_value_is_restored_although_other_keys_were_compacted() {
-    assert_eq!(members_after_late_renewal(|cluster| assert!(delete_many(cluster))), Reply::Int(1));
-}
-
-#[test]
-fn such_a_value_does_not_undo_a_deletion_that_was_compacted() {
-    for deletion in ["DEL cart", "DEL@eventual cart"] {
-        let members = members_after_late_renewal(|cluster| {
-            cluster.call(HOME, deletion);
-            assert!(delete_many(cluster));
-        });
-        assert_eq!(members, Reply::Int(0), "{deletion}");
-    }
-}
-
-/// The size of a set of one member, whose renewal reaches the log after its first writes have
-/// expired there. `meanwhile` runs before its origin learns of that.
-fn members_after_late_renewal(meanwhile: impl FnOnce(&mut Cluster)) -> Reply {
-    let cluster = &mut Cluster::with(3, 1, Some(LIMIT_BYTES), Default::default()).upgraded();
-    cluster.pass(1_200);
-    lose_from(cluster, 1);
-    cluster.call(AWAY, "SADD@eventual cart tea");
-    cluster.call(HOME, "SET other 0");
-    cluster.pass(30);
-    // Only a follower gets the first two writes, and passes them on after they have expired.
-    cluster.part(&[HOME]);
-    cluster.lost = Some(Box::new(|message| matches!(message, Message::Consensus { .. })));
-    cluster.call(AWAY, "PEXPIRE@eventual cart 2000");
-    cluster.until("the follower has both", |it| {
-        it.cores[1].as_ref().is_some_and(|it| it.held_operations() == 2)
-    });
-    cluster.part(&[AWAY]);
-    assert_eq!(cluster.call(AWAY, "PEXPIRE@eventual cart 60000"), Reply::Int(1));
-    lose_from(cluster, 1);
-    cluster.pass(2_500);
-    lose_from(cluster, 3);
-    cluster.pass(3_000);
-    assert!(cluster.conflicts.iter().any(|(_, record)| matches!(record.loss, Loss::Expired(_))));
-    meanwhile(cluster);
-    // The gc floor passes the first write before the renewal arrives.
-    cluster.part(&[]);
-    for count in 1..=30 {
-        assert_eq!(cluster.call(HOME, "INCR other"), Reply::Int(count));
-        cluster.pass(100);
-    }
-    cluster.lost = None;
-    heal(cluster);
-    cluster.call(HOME, "SCARD cart")
 }
 
 #[test]

@@ -70,6 +70,9 @@ impl Core {
             may_spend_space,
             |group| transfers.writes(group) || !has_room(&group),
         ) {
+            if let Some(id) = self.snapshots.group_being_written() {
+                self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
+            }
             self.own_snapshot_piece();
         }
     }
@@ -289,6 +292,7 @@ impl Core {
         group.miss_point_in_time();
         self.clock.merge_committed(group.machine.last());
         self.state_replaced(id);
+        self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
         self.events.push(Event::SnapshotInstalled {
             group: id,
             index: point.index,

@@ -112,6 +112,10 @@ impl KeptValue {
         self.item.as_ref()
     }
 
+    pub(crate) fn as_of(&self) -> Timestamp {
+        self.as_of
+    }
+
     pub(crate) fn includes(&self) -> &Dots {
         &self.includes
     }
@@ -177,19 +181,22 @@ impl KeptValue {
 
     /// Dates it to the shard's present state, if that has certainly had no write of the key that it
     /// lacks. Otherwise the gc floor or a promise could pass it while later writes still need it.
-    pub(crate) fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) {
+    /// Returns whether that was the case.
+    pub(crate) fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) -> bool {
         let arbitration = &shard.arbitration;
         let strong = Known::of(&shard.state, arbitration, key).strong;
         let lacks_write = |history: &KeyHistory| {
             history.unattributed() > self.as_of || history.has_removal_outside(&self.includes)
         };
-        if strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(key)) <= self.as_of
+        let is_current = strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(key))
+            <= self.as_of
             && self.has_compacted_writes(shard, key)
             && shard.state.stored(key).is_none()
-            && !arbitration.keys.get(key).is_some_and(lacks_write)
-        {
+            && !arbitration.keys.get(key).is_some_and(lacks_write);
+        if is_current {
             self.as_of = self.as_of.max(shard.safe_time_for_key(key));
         }
+        is_current
     }
 
     /// Whether it certainly has every write of the key that was compacted. An origin's filter omits
@@ -233,10 +240,13 @@ impl KeptValue {
         self.history.bytes(key) + self.item.as_ref().map_or(0, Item::heap_bytes) + duplicates
     }
 
-    pub(crate) fn encode(&self, key: &[u8]) -> Bytes {
+    /// Its encoding, which also claims the writes up to `others`. It must lack none of them.
+    pub(crate) fn encode(&self, key: &[u8], others: &Dots) -> Bytes {
+        let mut includes = self.includes.clone();
+        includes.join(others);
         let item = self.item.as_ref().map(|item| encode_item(key, item));
         let times = [self.gc_floor, self.horizon, self.as_of];
-        let stored = (item, &self.history, &self.history.later, times, &self.includes, &self.duplicates);
+        let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
         postcard::to_stdvec(&stored).expect("encoding to memory cannot fail").into()
     }
 
@@ -280,7 +290,7 @@ mod tests {
         for _ in 0..2 {
             let writes = [Held { operation: &operation, lifetime: None }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
-            kept = KeptValue::decode(&kept.encode(b"k")).unwrap();
+            kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
         assert_eq!(kept.item().unwrap().value, Item::string(b"a", Timestamp::ZERO).value);
     }
