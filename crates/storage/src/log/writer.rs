@@ -345,7 +345,11 @@ impl Log {
                 spare
             }
             None => {
-                let len_bytes = needed_bytes.max(self.sizes.of(number));
+                // Every write waits for these zeros. If the other lane is behind, the disk is busy,
+                // and a small segment bridges the time until the spare is ready.
+                let is_behind = self.maintenance.is_some();
+                let usual_bytes = if is_behind { self.sizes.first_bytes } else { self.sizes.of(number) };
+                let len_bytes = needed_bytes.max(usual_bytes);
                 ops.push(DiskOp::CreateZeroed { file: file.clone(), len_bytes });
                 ops.push(DiskOp::Sync { file: file.clone() });
                 ops.push(DiskOp::SyncDir);

@@ -66,3 +66,22 @@ fn a_start_finds_no_old_entry_in_a_reused_segment_and_removes_the_reserved_ones(
         assert_eq!((recovered.groups[&GroupId(1)].entries.len() as u64, reserved(&mut disk)), (extra, 0));
     }
 }
+
+#[test]
+fn batches_wait_only_for_small_segments_while_the_spare_is_late() {
+    let (mut disk, mut log, _) = written(0, 10);
+    let (mut late, mut zeroed) = (None, Vec::new());
+    for index in 11..=40 {
+        log.push(entries(1, index, 1, 4_000, 1));
+        let (batch, ops) = log.seal().expect("a batch");
+        if let DiskOp::CreateZeroed { len_bytes, .. } = ops[0] {
+            zeroed.push(len_bytes);
+        }
+        disk::run(&mut disk, &ops).expect("a healthy disk");
+        log.completed(batch);
+        late = late.or_else(|| log.maintenance());
+    }
+    assert_eq!(zeroed.iter().max(), Some(&SIZES.first_bytes));
+    let (_, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
+    assert_eq!(recovered.groups[&GroupId(1)].entries.len(), 40);
+}
