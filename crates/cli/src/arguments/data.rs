@@ -144,6 +144,7 @@ pub(crate) struct Append {
 }
 
 #[derive(Debug, Args)]
+#[command(override_usage = "quartet conflicts [OPTIONS] KEY\n       quartet conflicts [OPTIONS] --all [KEY]")]
 pub(crate) struct Conflicts {
     /// Key whose conflicts to show
     #[arg(required_unless_present = "all")]

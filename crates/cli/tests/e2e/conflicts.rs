@@ -142,6 +142,9 @@ fn conflicts_are_read_at_the_requested_level_and_session() {
     assert_eq!(stdout(&output), "");
     assert!(stderr(&output).contains("no superseded writes are recorded for \"k\""), "{}", stderr(&output));
     expect_exit(&cluster.quartet(&["conflicts", "k", "--consistency", "strong"]), 2);
+    let output = cluster.quartet(&["conflicts"]);
+    expect_exit(&output, 2);
+    assert!(stderr(&output).contains("--all [KEY]"), "{}", stderr(&output));
     let mut redis = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("a reply");
     let reply = redis.call(&[b"CONFLICTS@causal", b"k"], TIMEOUT).expect("a reply");
     assert_eq!(reply, Reply::Array(Vec::new()));
