@@ -38,6 +38,8 @@ def test_both_fronts_answer_by_the_deadline(cluster):
     path = key_path("lost:k")
     with Wire(cluster.resp(0)) as wire:
         same(wire.do("SET", "lost:k", "v"), Simple("OK"))
+        # This keeps the connection open without a majority, even at Sentinel's master.
+        wire.do("QUARTET", "STATUS")
         with only_the_first(cluster):
             time.sleep(1)
             refusal(within(0, 6, wire.do, "GET", "lost:k"), "CLUSTERDOWN")

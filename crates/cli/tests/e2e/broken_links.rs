@@ -34,6 +34,8 @@ fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
         let address = &cluster.node(id).resp;
         let mut connection = Connection::open(address, cluster.plan().password.as_deref(), TIMEOUT)
             .expect("clients reach every node");
+        // This keeps the connection open without a majority, even at Sentinel's master.
+        connection.call(&[b"QUARTET", b"STATUS"], TIMEOUT).expect("a reply");
         for key in 0..12 {
             let (key, value) = (format!("links:{key}"), format!("{round} of {id}"));
             let write = [b"SET", key.as_bytes(), value.as_bytes()];

@@ -27,7 +27,8 @@ fn shed_commands_get_an_error_and_are_not_applied() {
     for _ in 0..CONNECTIONS {
         let mut stream = TcpStream::connect(&address).expect("a connection");
         // Replies widen the connection's window. After that only admission control limits it.
-        stream.write_all("GET none\r\n".repeat(COMMANDS).as_bytes()).expect("sent");
+        // Naming a level keeps it open in the partition, even if this node is Sentinel's master.
+        stream.write_all("GET@linearizable none\r\n".repeat(COMMANDS).as_bytes()).expect("sent");
         let mut answers = BufReader::new(stream.try_clone().expect("a socket")).lines();
         assert!((0..COMMANDS).all(|_| answers.next().expect("a reply").expect("a line") == "$-1"));
         flood.push(stream);

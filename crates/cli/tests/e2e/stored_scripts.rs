@@ -195,6 +195,8 @@ fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
     let mut cluster = cluster();
     let sha = Node::of(&cluster, 1).load(INCREMENT, "no quorum");
     let mut node = Node::of(&cluster, 3);
+    // This keeps the connection open without a majority, even at Sentinel's master.
+    node.ask("QUARTET STATUS");
     cluster.kill(1);
     cluster.kill(2);
     let has_lease = |_: &_| {

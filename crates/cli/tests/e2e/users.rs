@@ -46,8 +46,11 @@ fn a_change_is_enforced_on_every_node_when_it_returns() {
 
     // A node that is cut off keeps its users, and cannot change them.
     admin.ok("ACL SETUSER bob on >sesame");
+    let mut operator = Socket::connect(&third);
+    // This keeps the connection open without a majority, even at Sentinel's master.
+    operator.call("QUARTET STATUS");
     split::isolate(&mut cluster, 3);
-    let error = Socket::connect(&third).error("ACL SETUSER cy on");
+    let error = operator.error("ACL SETUSER cy on");
     assert!(error.starts_with("CLUSTERDOWN") || error.starts_with("UNKNOWN"), "{error}");
     assert_eq!(admin.call("ACL DELUSER bob"), Reply::Int(1));
     assert!(can_log_in(&third, "bob", "sesame"));
