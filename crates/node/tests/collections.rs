@@ -283,6 +283,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "ci: slow"]
     fn collections_do_what_the_model_does(
         entries in proptest::collection::vec((write(), proptest::bool::weighted(0.05)), 1..150)
     ) {

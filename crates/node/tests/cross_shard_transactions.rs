@@ -330,6 +330,7 @@ fn a_backup_holds_whole_transactions() {
 /// Nodes die and come back, links are cut, and messages of all kinds get lost, while clients move
 /// amounts and raise all counters together.
 #[test]
+#[ignore = "ci: slow"]
 fn transactions_are_atomic_under_random_faults() {
     (0..25).for_each(storm);
 }

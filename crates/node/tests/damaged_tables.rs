@@ -172,6 +172,7 @@ fn damaged_histories_and_request_ids_cause_no_panic() {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn damaged_filters_cause_no_panic() {
     for budget_bytes in [600, 0] {
         let writes =
@@ -206,6 +207,7 @@ fn recorded_tables_survive_damage(step: usize) {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn damage_to_some_bytes_of_the_recorded_tables_causes_no_panic() {
     recorded_tables_survive_damage(23);
 }

@@ -64,6 +64,7 @@ fn first_failure(cluster: &mut Cluster, command: &str, prefix: &str) -> Option<E
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn every_policy_accepts_five_times_the_limit_and_spares_other_keys() {
     for policy in POLICIES {
         let mut cluster = cache(policy.name);

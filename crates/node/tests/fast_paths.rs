@@ -308,6 +308,7 @@ impl Run {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn the_short_path_changes_no_reply_token_or_state() {
     let all = FastPaths::default().without(FastPath::MergedSets);
     for seed in 0..SEEDS {

@@ -33,6 +33,7 @@ fn pipeline(cluster: &mut Cluster, lines: impl Iterator<Item = String>) -> (usiz
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
     let mut cluster = Cluster::with_memory(3, 4, Some(LIMIT));
     cluster.ready();

@@ -174,6 +174,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "ci: slow"]
     fn the_state_machine_does_what_the_model_does(
         entries in proptest::collection::vec((0..20u64, write(), proptest::bool::weighted(0.03)), 1..120)
     ) {

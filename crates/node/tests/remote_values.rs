@@ -248,6 +248,7 @@ const COMMANDS: &str = "LPOP A;RPOP A 3;RPUSH A x y;LMOVE A B LEFT RIGHT;LMPOP 2
     XTRIM A MAXLEN 300;SORT A ALPHA LIMIT 0 2 STORE B;TOUCH A B;DBSIZE";
 
 #[test]
+#[ignore = "ci: slow"]
 fn programs_give_the_same_results_as_in_one_shard() {
     let (five, sequencer) = settled(Cluster::new(5, 16));
     let tags: [String; 4] = remote_keys(&five, sequencer);

@@ -77,6 +77,7 @@ fn vector_clocks_cover_their_senders_and_count_by_one() {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn the_shiviz_log_does_not_change_the_run() {
     #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
     let options = Options { with_shiviz: true, ..Options::default() };

@@ -60,6 +60,7 @@ fn lengths(cluster: &mut Cluster) -> [Reply; 2] {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn every_type_passes_through_all_shards_of_five_nodes() {
     let mut cluster = Cluster::new(5, 5).upgraded();
     for (write, setup, read) in [

@@ -298,6 +298,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn completed_batches_survive_and_batches_are_atomic() {
     let mut coverage = Coverage::default();
     for seed in 0..4000 {

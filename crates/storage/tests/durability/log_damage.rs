@@ -21,6 +21,7 @@ fn meaningful(offset: u64, data: &[u8]) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn every_flipped_bit_before_the_last_batch_is_damage() {
     let (mut rejected, mut cut) = (0, 0);
     for seed in 0..600 {

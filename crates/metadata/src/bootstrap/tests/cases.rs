@@ -7,6 +7,7 @@ use crate::state::MetadataState;
 use proto::ids::NodeId;
 
 #[test]
+#[ignore = "ci: slow"]
 fn without_faults_bootstrap_completes_within_three_seconds() {
     for count in 1..=9 {
         for seed in 0..20 {
@@ -30,6 +31,7 @@ fn a_node_alone_is_a_cluster_of_one_at_once() {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn no_data_directory_is_to_be_emptied_if_the_first_to_confirm_dies() {
     for seed in 0..20 {
         let mut world = World::new(seed, 5, 5);

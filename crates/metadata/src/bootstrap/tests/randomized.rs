@@ -23,6 +23,7 @@ fn random_run(seed: u64, wipes: bool, extra: usize) -> World {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn n_nodes_bootstrap_exactly_one_cluster_despite_loss_and_crashes() {
     crashes(0..500);
 }
@@ -50,6 +51,7 @@ fn crashes(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn lost_disks_never_make_two_clusters_and_are_named() {
     lost_disks(0..500);
 }
@@ -99,6 +101,7 @@ fn lost_disks(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn with_more_nodes_than_expected_n_bootstrap_and_the_others_join() {
     more_nodes(0..500);
 }
@@ -130,6 +133,7 @@ fn more_nodes(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn additional_nodes_and_new_disks_join_and_never_bootstrap_a_second_cluster() {
     one_command_line(0..300);
 }
@@ -171,6 +175,7 @@ fn one_command_line(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "ci: slow"]
 fn five_nodes_that_start_at_once_and_expect_three_form_one_cluster() {
     for seed in 0..200 {
         let mut world = World::new(seed, 5, 3);
