@@ -2,6 +2,8 @@
 
 use crate::cluster::{Cluster, text};
 use crate::remote_values::leader_of;
+use node::core::inspect::info_stats::InfoStats;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use proto::error::ErrorKind;
 use proto::ids::NodeId;
@@ -27,6 +29,10 @@ fn returning_after_writes(keys: &[String]) -> Cluster {
     cluster
 }
 
+fn statistics(cluster: &Cluster) -> impl Iterator<Item = InfoStats> {
+    cluster.cores.iter().flatten().map(|core| WholeNode(vec![core]).info_stats(cluster.now))
+}
+
 #[test]
 fn a_busy_shard_does_not_outrun_its_snapshot() {
     let mut cluster = returning_after_writes(&["k".to_owned()]);
@@ -44,6 +50,7 @@ fn a_busy_shard_does_not_outrun_its_snapshot() {
         cluster.pass(30);
     }
     assert_eq!(offers.get(), 1);
+    assert!(statistics(&cluster).all(|it| it.outgoing_snapshots == 0));
 }
 
 #[test]
@@ -57,9 +64,10 @@ fn stalled_snapshots_hold_back_a_limited_amount_of_entries() {
     for key in keys.iter().cycle().take(96) {
         assert_eq!(cluster.call(0, &format!("SET {key} <1000000B>")), Reply::OK);
         cluster.pass(10);
-        peak = cluster.cores.iter().flatten().map(|core| core.tail_bytes()).fold(peak, usize::max);
+        peak = statistics(&cluster).map(|it| it.log_memory_bytes as usize).fold(peak, usize::max);
     }
     assert!(peak.abs_diff(MAX_SHARED_TAIL_BYTES) < 3_000_000, "{peak}");
+    assert!(statistics(&cluster).any(|it| it.outgoing_snapshots > 0));
 }
 
 #[test]

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 28] = [
+const GAUGES: [Reading; 30] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -91,6 +91,12 @@ const GAUGES: [Reading; 28] = [
         "Replies to forwarded causal writes that wait for those writes to reach other replicas",
         |_, stats| stats.delayed_replies,
     ),
+    ("log_memory_bytes", "Log entries in memory, including those kept for lagging followers", |_, stats| {
+        stats.log_memory_bytes
+    }),
+    ("snapshots_outgoing", "Snapshots that this node is sending to other nodes", |_, stats| {
+        stats.outgoing_snapshots
+    }),
     (
         "stable_reads",
         "1 if this node serves causal requests from a cut that all its shards have reached, else 0",

@@ -379,6 +379,9 @@ pub const MAX_HELD_BYTES: u64 = 1024 * 1024 * 1024;
 pub const MAX_WAITING_TENTATIVE: usize = 16_384;
 /// Replies to forwarded causal writes that one worker delays. Further ones are sent at once.
 pub const MAX_DELAYED_REPLIES: usize = 16_384;
+/// Unresolved writes of each origin that a replica examines for missing dependencies, to hide them
+/// from a causal request. Later ones can still make the request wait.
+pub const MAX_EXAMINED_WRITES: usize = 16_384;
 /// Keys and fields whose history a shard keeps until its log has a quota. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
 pub const MAX_MARKS: usize = 262_144;

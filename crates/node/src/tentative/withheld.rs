@@ -14,10 +14,8 @@ use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use proto::ids::GroupId;
+use proto::limits::MAX_EXAMINED_WRITES;
 use proto::tentative::{Dots, Operation, Origin};
-
-/// How many writes of each origin are examined. Later ones can still make a result wait.
-const EXAMINED_WRITES: usize = 16_384;
 
 /// The number of each origin's first withheld write in one shard.
 #[derive(Debug, Default)]
@@ -42,7 +40,7 @@ impl Tentative {
         let Some(holdings) = self.shard(id).map(|shard| &shard.holdings) else { return withheld };
         let (marks, safe, own) = (machine.arbitration.marks(), machine.safe_time(), self.own());
         let others = holdings.origins().filter(|origin| *origin != own.origin);
-        let oldest = |origin| holdings.run(origin, marks.of(origin)).take(EXAMINED_WRITES);
+        let oldest = |origin| holdings.run(origin, marks.of(origin)).take(MAX_EXAMINED_WRITES);
         let mut writes: Vec<&Operation> = others.flat_map(oldest).map(|it| &**it).collect();
         // In this order, a write follows its dependencies.
         writes.sort_by_key(|write| write.stamp());

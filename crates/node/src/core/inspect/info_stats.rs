@@ -38,6 +38,10 @@ pub struct InfoStats {
     pub oldest_unresolved: Duration,
     /// Replies to forwarded causal writes that wait for those writes to reach other replicas.
     pub delayed_replies: u64,
+    /// The size of the log entries that the local replicas have in memory.
+    pub log_memory_bytes: u64,
+    /// Snapshots that are being sent to other nodes.
+    pub outgoing_snapshots: u64,
     /// The largest number of spans of independent replies in a local replica.
     pub independent_reply_spans: u64,
     /// Keys with an expiry, in all local replicas.
@@ -92,6 +96,8 @@ impl<C: Borrow<Core>> WholeNode<C> {
             step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
             oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.cores().map(|core| core.tentative.delayed_replies() as u64).sum(),
+            log_memory_bytes: self.cores().map(|core| core.tail_bytes() as u64).sum(),
+            outgoing_snapshots: self.cores().map(|core| core.transfers.outgoing_count() as u64).sum(),
             independent_reply_spans: groups()
                 .filter_map(|group| Some(group.machine.as_shard()?.independent_replies.len() as u64))
                 .max()

@@ -222,6 +222,11 @@ impl SnapshotTransfers {
         !self.outgoing.is_empty()
     }
 
+    /// How many snapshots are being sent.
+    pub fn outgoing_count(&self) -> usize {
+        self.outgoing.len()
+    }
+
     /// Whether a snapshot is being sent to this replica.
     pub fn sends(&self, group: GroupId, to: ReplicaId) -> bool {
         self.outgoing.contains_key(&(group, to))
