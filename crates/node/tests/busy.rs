@@ -9,7 +9,7 @@ use proto::error::ErrorKind;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::limits::MAX_BUSY_MS;
 use proto::outcome::Outcome;
-use proto::peer::Message;
+use proto::peer::{ConsensusKind, Message};
 use proto::reply::Reply;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -185,4 +185,64 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     }
     assert_eq!(crashed.len(), 2);
     assert_withdrawn(&mut cluster, client, request);
+}
+
+/// Also returns a follower whose session is ahead of its replica of the key `a`, and stays so while
+/// messages are lost.
+fn with_lagging_follower() -> (Cluster, usize) {
+    let mut cluster = settled(3, 1);
+    let follower = (leader(&cluster) + 1) % 3;
+    cluster.lost = Some(Box::new(move |message| {
+        matches!(message, Message::Consensus { to, message, .. }
+            if to.node() == NodeId(follower as u64 + 1) && message.kind == ConsensusKind::Append)
+    }));
+    assert_eq!(cluster.call(follower, "SET a 1"), Reply::OK);
+    (cluster, follower)
+}
+
+#[test]
+fn causal_requests_wait_for_a_replica_that_a_busy_node_delays() {
+    for is_own_node_busy in [false, true] {
+        for (line, reply) in [("GET@causal a", text("1")), ("INCR@causal a", Reply::Int(2))] {
+            let (mut cluster, at) = with_lagging_follower();
+            let busy = if is_own_node_busy { at } else { leader(&cluster) };
+            let request = cluster.send(at, line);
+            cluster.pass(10);
+            stall(&mut cluster, &[busy], 6_000, 6_000);
+            cluster.lost = None;
+            assert_eq!(cluster.reply_to(at, request), reply);
+        }
+    }
+}
+
+#[test]
+fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
+    for busy_ms in [0, 40, 80, 120, 200, 280, 1_000] {
+        let (mut cluster, at) = with_lagging_follower();
+        let (busy, request) = (leader(&cluster), cluster.send(at, "INCR@causal a"));
+        stall(&mut cluster, &[busy], busy_ms, busy_ms);
+        let outcome = cluster.outcome_of(at, request, "INCR");
+        assert!(
+            matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::Behind),
+            "{busy_ms}: {outcome:?}"
+        );
+        cluster.lost = None;
+        cluster.pass(1_000);
+        assert_eq!(cluster.call(at, "GET a"), text("1"));
+    }
+}
+
+#[test]
+fn an_extension_does_not_reorder_causal_writes() {
+    for gap_ms in [0, 1_000, 1_960, 1_990, 2_500] {
+        let (mut cluster, at) = with_lagging_follower();
+        let (busy, first) = (leader(&cluster), cluster.send(at, "SET@causal a first"));
+        stall(&mut cluster, &[busy], gap_ms, gap_ms);
+        let second = cluster.send(at, "SET@causal a second");
+        stall(&mut cluster, &[busy], 3_000, 3_000);
+        cluster.lost = None;
+        cluster.outcome_of(at, first, "SET");
+        assert_eq!(cluster.reply_to(at, second), Reply::OK, "{gap_ms} ms");
+        assert_eq!(cluster.call(at, "GET a"), text("second"), "{gap_ms} ms");
+    }
 }

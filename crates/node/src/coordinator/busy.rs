@@ -64,7 +64,7 @@ impl Coordinator {
                         }
                     }
                     PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
-                    PartOperation::Tentative(_) => {}
+                    PartOperation::Tentative(id) => self.tentative.extend(id, flight.deadline),
                 }
             }
         }

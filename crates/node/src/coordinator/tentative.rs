@@ -7,7 +7,8 @@
 //! is final. If no reply arrives, the client gets *unknown*.
 //!
 //! The replica's deadline is slightly earlier than the client's. If the replica is too far behind
-//! the session, its rejection therefore arrives in time to try the next ladder step.
+//! the session, its rejection therefore arrives in time to try the next ladder step. If the
+//! client's deadline was extended meanwhile (`busy`), the write is sent again.
 //!
 //! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
 //! happens if this node has no replica of the shard, and either has reached none for a while or the
@@ -42,6 +43,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How much earlier the replica's deadline is than the client's, capped at a quarter of the
 /// remaining time.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(60);
+/// A write that has timed out at a replica is sent again only with this much time left. With less,
+/// the margin would shrink, and a second rejection could arrive too late.
+const MIN_TIME_AFTER_TIMEOUT: Duration = DEADLINE_MARGIN.saturating_mul(4);
 /// How long all replicas of a shard must be unreachable before this node stores hints for it.
 const HINT_DELAY: Duration = Duration::from_millis(250);
 
@@ -75,6 +79,8 @@ struct Entry {
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
     is_behind: bool,
+    /// Whether its deadline has passed at a replica.
+    has_timed_out: bool,
     rejections: Rejections,
     send_at: Mono,
 }
@@ -99,6 +105,7 @@ impl PendingWeakWrites {
             holder: None,
             rejected_by: None,
             is_behind: false,
+            has_timed_out: false,
             rejections: Rejections::default(),
             send_at: Mono(0),
         })
@@ -163,7 +170,8 @@ impl PendingWeakWrites {
             let target = target.or_else(|| is_hint().then(|| outbox.me()));
             let is_understood =
                 matches!(asked.action, WeakAction::Command(_)) || routing.protocol() >= Versions::LIFETIMES;
-            let is_time = now >= entry.send_at && now < asked.until && is_understood;
+            let needed = if entry.has_timed_out { MIN_TIME_AFTER_TIMEOUT } else { Duration::ZERO };
+            let is_time = now >= entry.send_at && now + needed < asked.until && is_understood;
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
                 still_unsent.insert(id);
                 waiting.insert(place);
@@ -214,14 +222,21 @@ impl PendingWeakWrites {
         Some((part, group, self.insert(entry)))
     }
 
-    /// Handles a replica's report that it cannot catch up with the session in time. No other
-    /// replica is tried at this ladder step. Returns the same as `rejected`.
+    /// Handles a replica's report that it cannot catch up with the session in time. Only an
+    /// extension leaves time for another attempt at this ladder step. Returns the same as `rejected`.
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);
-        (entry.is_behind, entry.send_at) = (true, entry.asked.until);
+        (entry.is_behind, entry.has_timed_out, entry.rejected_by) = (true, true, None);
         let (part, group) = (entry.asked.part, entry.asked.group);
         Some((part, group, self.insert(entry)))
+    }
+
+    /// Sets a later deadline.
+    pub(super) fn extend(&mut self, id: u64, deadline: Mono) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.asked.until = deadline;
+        }
     }
 
     /// Records that the replica that has a write cannot catch up with its session. If no other
