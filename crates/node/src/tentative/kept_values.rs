@@ -148,6 +148,13 @@ impl Keeper<'_> {
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }
 
+    /// Whether this origin's first renewal of a key after these marks has found this value.
+    fn has_renewal_after(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
+        let mut own = self.holdings.of_origin(key, self.own, marks.of(self.own), u64::MAX);
+        let found = own.find(|held| held.operation.is_renewal()).and_then(|held| held.operation.found());
+        found.is_some_and(|found| Some(found.born_ms) == kept.born_ms())
+    }
+
     /// Records a value that a renewal has found, unless the committed value has all of it.
     fn record(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item, renewal: &Operation) {
         if !machine
@@ -416,7 +423,12 @@ impl KeptValues {
             }
         }
         let is_back = committed.is_some_and(|item| Some(item.past.born_ms()) == kept.born_ms());
-        if let Some(machine) = machine.filter(|_| kept.may_be_lost || !is_back) {
+        let is_needed = !is_back && holdings.has_key_after(key, marks);
+        let is_current = is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key));
+        // A renewal that was committed as a partition began has expired since, but that is no loss
+        // while a later one can restore the value.
+        let may_return = is_current && keeper.has_renewal_after(key, &kept, marks);
+        if let Some(machine) = machine.filter(|_| !may_return && (kept.may_be_lost || !is_back)) {
             record_loss(
                 keeper,
                 machine,
@@ -425,8 +437,7 @@ impl KeptValues {
                 if is_back { u64::MAX } else { marks.of(keeper.own) },
             );
         }
-        let is_needed = !is_back && holdings.has_key_after(key, marks);
-        if is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key)) {
+        if is_current {
             self.changed.insert(Bytes::copy_from_slice(key));
         }
         match machine {

@@ -3,7 +3,7 @@
 use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, heal, lose_from};
 use crate::cluster::Cluster;
 use node::planted::Planted;
-use proto::conflict_record::Loss;
+use proto::conflict_record::{ConflictRecord, Loss};
 use proto::peer::Message;
 use proto::reply::Reply;
 
@@ -181,4 +181,34 @@ fn a_released_value_from_the_journal_does_not_replace_a_new_one() {
     expire(cluster, 6);
     catch_up(cluster);
     assert_eq!(members_after_renewal(cluster), Reply::Int(1));
+}
+
+#[test]
+fn a_renewal_that_was_committed_unnoticed_causes_a_record_only_if_the_value_is_lost() {
+    let is_lost = |(_, record): &&(usize, ConflictRecord)| matches!(record.loss, Loss::NotRestored(_));
+    let pasts: [&[fn(&mut Cluster)]; 4] =
+        [&[catch_up], &[fill_log, catch_up], &[restart, catch_up], &[fill_log, catch_up, restart]];
+    for deletes in [false, true] {
+        let results = pasts.map(|steps| {
+            let cluster = &mut cluster();
+            cluster.call(HOME, "SADD cart tea");
+            cluster.call(HOME, "PEXPIRE cart 1000");
+            cluster.pass(30);
+            cluster.lost =
+                Some(Box::new(|it| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3)));
+            cluster.call(AWAY, "PEXPIRE@eventual cart 2000");
+            cluster.pass(100);
+            assert!(matches!(cluster.call(HOME, "PTTL cart"), Reply::Int(1_000..)));
+            cluster.part(&[AWAY]);
+            lose_from(cluster, 2);
+            cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
+            cluster.pass(3_000);
+            steps.iter().for_each(|step| step(cluster));
+            if deletes {
+                cluster.call(HOME, "DEL cart");
+            }
+            (members_after_renewal(cluster), cluster.conflicts.iter().filter(is_lost).count())
+        });
+        assert_eq!(results, pasts.map(|_| (Reply::Int(i64::from(!deletes)), usize::from(deletes))));
+    }
 }
