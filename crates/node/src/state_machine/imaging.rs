@@ -169,9 +169,13 @@ impl ShardMachine {
         let Before { mut images, mut deletions, moves_base } = before;
         deletions.retain(|(slot, deletion)| self.state.newest_deletion(*slot) != *deletion);
         if let Some(kept) = &mut self.images {
-            deletions
-                .into_iter()
-                .for_each(|(slot, deletion)| kept.deletions.keep(slot, deletion, self.state.last()));
+            for (slot, deletion) in deletions {
+                kept.deletions.keep(slot, deletion, self.state.last());
+                // A read sees a batch's deletions from its commit on, and must depend on that.
+                if let Applied::Batch(BatchProgress::Applied(_, committed)) = applied {
+                    kept.deletions.keep(slot, *committed, self.state.last());
+                }
+            }
         }
         match (entry, applied) {
             _ if moves_base => return self.rebase(),

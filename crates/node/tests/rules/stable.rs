@@ -429,6 +429,26 @@ fn a_batch_is_visible_from_its_commit_time_on() {
     story(Planted::VersionNotCapped, reads_both);
 }
 
+/// Sessions join that version, and a sequential read of several shards compares it.
+#[test]
+fn a_key_that_a_batch_has_deleted_has_the_commit_time_as_its_version() {
+    let cluster = &mut settled(Planted::Nothing);
+    let client = Client::new(cluster, AWAY);
+    let certificate = |cluster: &mut Cluster, line| {
+        let request = client.send(cluster, line, None);
+        let Outcome::Done { certificate, .. } = cluster.outcome_of(AWAY, request, line) else {
+            panic!("{line} has failed")
+        };
+        certificate
+    };
+    let committed = certificate(cluster, "DEL a b").as_of;
+    cluster.pass(15);
+    cut_off(cluster);
+    for line in ["GET@causal a", "GET@causal b", "GET@sequential a", "GET@sequential b"] {
+        assert_eq!(certificate(cluster, line).version, committed, "{line}");
+    }
+}
+
 #[test]
 fn the_cut_stays_before_a_lock() {
     story(Planted::CutPassesLock, |cluster| {
