@@ -1,12 +1,13 @@
 //! A node that runs a slow command keeps its leaderships, and a script does not follow a failover
 //! that it may have caused. All times are virtual.
 
-use crate::cluster::lines::script;
+use crate::cluster::lines::{script, words};
 use crate::cluster::{Cluster, text};
 use node::io::{Busy, Input};
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::level::Ladder;
 use proto::limits::MAX_BUSY_MS;
 use proto::outcome::Outcome;
 use proto::peer::{ConsensusKind, Message};
@@ -187,15 +188,19 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     assert_withdrawn(&mut cluster, client, request);
 }
 
+fn lose_appends_to(cluster: &mut Cluster, follower: usize) {
+    cluster.lost = Some(Box::new(move |message| {
+        matches!(message, Message::Consensus { to, message, .. }
+            if to.node() == NodeId(follower as u64 + 1) && message.kind == ConsensusKind::Append)
+    }));
+}
+
 /// Also returns a follower whose session is ahead of its replica of the key `a`, and stays so while
 /// messages are lost.
 fn with_lagging_follower() -> (Cluster, usize) {
     let mut cluster = settled(3, 1);
     let follower = (leader(&cluster) + 1) % 3;
-    cluster.lost = Some(Box::new(move |message| {
-        matches!(message, Message::Consensus { to, message, .. }
-            if to.node() == NodeId(follower as u64 + 1) && message.kind == ConsensusKind::Append)
-    }));
+    lose_appends_to(&mut cluster, follower);
     assert_eq!(cluster.call(follower, "SET a 1"), Reply::OK);
     (cluster, follower)
 }
@@ -244,5 +249,21 @@ fn an_extension_does_not_reorder_causal_writes() {
         cluster.outcome_of(at, first, "SET");
         assert_eq!(cluster.reply_to(at, second), Reply::OK, "{gap_ms} ms");
         assert_eq!(cluster.call(at, "GET a"), text("second"), "{gap_ms} ms");
+    }
+}
+
+#[test]
+fn a_write_whose_step_has_ended_at_a_busy_replica_steps_down() {
+    let (at, ladder) = (3, Ladder::parse(b"causal;300ms, eventual").unwrap());
+    for (replica, busy_ms) in (0..3).flat_map(|replica| [1_000, 1_010].map(|ms| (replica, ms))) {
+        let mut cluster = settled(4, 1);
+        lose_appends_to(&mut cluster, replica);
+        assert_eq!(cluster.call(at, "SET a 1"), Reply::OK);
+        let write = proto::commands::parse_request(&words("SET a 2")).unwrap().request;
+        let request = cluster.send_request(at, Request { ladder, ..write });
+        cluster.pass(10);
+        stall(&mut cluster, &[replica], busy_ms, busy_ms);
+        cluster.pass(200);
+        assert!(matches!(cluster.answers.get(&(at, request)), Some(Outcome::Done { .. })), "{replica}");
     }
 }

@@ -64,6 +64,8 @@ impl Coordinator {
                         }
                     }
                     PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
+                    // Its step is over, so it steps down once the replica has rejected it.
+                    PartOperation::Tentative(_) if flight.ladder_position.has_next() => {}
                     PartOperation::Tentative(id) => self.tentative.extend(id, flight.deadline),
                 }
             }

@@ -8,7 +8,8 @@
 //!
 //! The replica's deadline is slightly earlier than the client's. If the replica is too far behind
 //! the session, its rejection therefore arrives in time to try the next ladder step. If the
-//! client's deadline was extended meanwhile (`busy`), the write is sent again.
+//! client's deadline was extended meanwhile (`busy`), the write is sent again, unless that could
+//! reorder its pipeline.
 //!
 //! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
 //! happens if this node has no replica of the shard, and either has reached none for a while or the
