@@ -427,7 +427,10 @@ impl KeptValues {
         let is_current = is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key));
         // A renewal that was committed as a partition began has expired since, but that is no loss
         // while a later one can restore the value.
-        let may_return = is_current && keeper.has_renewal_after(key, &kept, marks);
+        let may_return = is_current
+            && kept.value.bytes(key) <= MAX_COPY_BYTES
+            && keeper.has_renewal_after(key, &kept, marks);
+        kept.may_be_lost |= may_return;
         if let Some(machine) = machine.filter(|_| !may_return && (kept.may_be_lost || !is_back)) {
             record_loss(
                 keeper,
