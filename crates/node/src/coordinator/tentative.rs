@@ -224,7 +224,8 @@ impl PendingWeakWrites {
     }
 
     /// Handles a replica's report that it cannot catch up with the session in time. Only an
-    /// extension leaves time for another attempt at this ladder step. Returns the same as `rejected`.
+    /// extension leaves time for another attempt at this ladder step. Returns the same as
+    /// `rejected`.
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);

@@ -1,37 +1,43 @@
-//! The earlier values of the slots' newest deletions, for reads at the node's cut.
+//! The earlier versions of absent keys, for reads at the node's cut.
 //!
 //! An absent key has its slot's newest deletion as its version. A read of an earlier state must
 //! report the version of that state, or a session would see versions move backward.
 //!
+//! A batch changes that deletion only at its outcome, but such a read misses the batch's keys from
+//! the commit on. In between, those keys alone have the commit time as their version.
+//!
 //! Invariant: each value is kept until the cut has passed the entry that replaced it.
 
 use proto::hlc::Timestamp;
-use proto::ids::Slot;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The memory of one value.
 const VALUE_BYTES: u64 = 96;
 
-/// The earlier deletions of one shard.
-#[derive(Debug, Default)]
-pub(super) struct EarlierDeletions {
+/// The earlier deletions of one shard. A place `P` is a slot or the hash of a key.
+#[derive(Debug)]
+pub(super) struct EarlierDeletions<P> {
     /// The time of the last entry that may have replaced each.
-    replaced: BTreeMap<(Slot, Timestamp), Timestamp>,
+    replaced: BTreeMap<(P, Timestamp), Timestamp>,
     /// The same in the order of the entries.
-    queue: VecDeque<(Timestamp, (Slot, Timestamp))>,
+    queue: VecDeque<(Timestamp, (P, Timestamp))>,
 }
 
-impl EarlierDeletions {
-    /// Keeps a slot's deletion that the entry at this time may replace.
-    pub(super) fn keep(&mut self, slot: Slot, deletion: Timestamp, at: Timestamp) {
-        if self.replaced.insert((slot, deletion), at) != Some(at) {
-            self.queue.push_back((at, (slot, deletion)));
+impl<P: Copy + Ord> EarlierDeletions<P> {
+    pub(super) fn new() -> Self {
+        EarlierDeletions { replaced: BTreeMap::new(), queue: VecDeque::new() }
+    }
+
+    /// Keeps a deletion that the entry at this time may replace.
+    pub(super) fn keep(&mut self, place: P, deletion: Timestamp, at: Timestamp) {
+        if self.replaced.insert((place, deletion), at) != Some(at) {
+            self.queue.push_back((at, (place, deletion)));
         }
     }
 
-    /// A slot's newest kept deletion up to this time.
-    pub(super) fn newest_by(&self, slot: Slot, time: Timestamp) -> Option<Timestamp> {
-        self.replaced.range((slot, Timestamp::ZERO)..=(slot, time)).next_back().map(|((_, at), _)| *at)
+    /// The newest kept deletion of a place up to this time.
+    pub(super) fn newest_by(&self, place: P, time: Timestamp) -> Option<Timestamp> {
+        self.replaced.range((place, Timestamp::ZERO)..=(place, time)).next_back().map(|((_, at), _)| *at)
     }
 
     /// Drops those that were replaced by this time.

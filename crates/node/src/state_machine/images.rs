@@ -15,8 +15,10 @@ use super::earlier_deletions::EarlierDeletions;
 use crate::by_id::IdMap;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
+use proto::ids::Slot;
 use proto::log_entry::ClientRequestId;
 use proto::session::Session;
+use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Origin};
 use std::collections::VecDeque;
 use storage::state::{Item, LazyFree};
@@ -73,7 +75,8 @@ pub(crate) struct Images {
     by_key: IdMap<u64, KeyImages>,
     /// When each request ID was consumed.
     ids: IdMap<u64, Timestamp>,
-    pub(super) deletions: EarlierDeletions,
+    pub(super) deletions: EarlierDeletions<Slot>,
+    batch_deletions: EarlierDeletions<u64>,
     /// The images that were taken of locked keys since the lock began.
     under_lock: Vec<u64>,
     /// The writes of the images before this number have stable dots.
@@ -94,7 +97,8 @@ impl Images {
             first: 0,
             by_key: IdMap::default(),
             ids: IdMap::default(),
-            deletions: EarlierDeletions::default(),
+            deletions: EarlierDeletions::new(),
+            batch_deletions: EarlierDeletions::new(),
             under_lock: Vec::new(),
             checked: 0,
             bytes: 0,
@@ -129,7 +133,7 @@ impl Images {
 
     /// About how much memory they occupy.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes + self.deletions.bytes()
+        self.bytes + self.deletions.bytes() + self.batch_deletions.bytes()
     }
 
     /// How many images were ever taken.
@@ -194,10 +198,22 @@ impl Images {
         }
     }
 
+    /// Records that a key which existed for a batch is absent after the outcome at this time.
+    pub(super) fn keep_batch_deletion(&mut self, key: &[u8], committed: Timestamp, at: Timestamp) {
+        self.batch_deletions.keep(self.hash(key), committed, at);
+    }
+
+    /// The version that an absent key had at this time, if a later deletion has replaced it.
+    pub(super) fn deletion_at(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+        let of_slot = self.deletions.newest_by(slot_of(key), time)?;
+        Some(self.batch_deletions.newest_by(self.hash(key), time).map_or(of_slot, |at| at.max(of_slot)))
+    }
+
     /// Drops the images that the cut has reached.
     pub(super) fn drop_up_to(&mut self, cut: Timestamp, remains: &mut LazyFree) {
         self.dropped = self.dropped.max(cut);
         self.deletions.drop_up_to(cut);
+        self.batch_deletions.drop_up_to(cut);
         while let Some(image) = self.queue.pop_front_if(|image| image.at <= cut) {
             let hash = self.hash(&image.key);
             let of_key = self.by_key.get_mut(&hash).expect("each image is indexed");

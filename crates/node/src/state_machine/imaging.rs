@@ -25,10 +25,13 @@ const PATH_BYTES: usize = 4_096;
 const WRITE_BYTES: usize = 384;
 
 /// What `images_before` has seen of an entry.
+#[derive(Default)]
 pub(super) struct Before {
     images: SmallVec<[Image; 1]>,
     /// The newest deletions of the slots that the entry may change.
     deletions: SmallVec<[(Slot, Timestamp); 1]>,
+    /// For the outcome of a batch: the keys that existed when it locked them.
+    locked: Vec<Bytes>,
     /// Whether images cannot undo the entry.
     moves_base: bool,
 }
@@ -133,7 +136,7 @@ impl ShardMachine {
             || self.two_phase.prepared().is_some()
             || empties(entry, &self.two_phase, &self.batches)
         {
-            return Some(Before { images: SmallVec::new(), deletions: SmallVec::new(), moves_base: true });
+            return Some(Before { moves_base: true, ..Before::default() });
         }
         let keys = match entry {
             LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
@@ -154,26 +157,29 @@ impl ShardMachine {
             first.id = id.map(|id| images.hash_of_id(id));
         }
         let mut slots: SmallVec<[Slot; 1]> = taken.iter().map(|image| slot_of(&image.key)).collect();
+        let mut locked = Vec::new();
         // The outcome of a batch also dates the expiries under its lock.
         if let (Some(part), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
             (self.batches.prepared(), entry)
         {
             slots.extend(part.saved.keys().map(|key| slot_of(key)));
+            locked.extend(part.locks.named().iter().filter(|key| self.original(key).is_some()).cloned());
         }
         let deletions = slots.into_iter().map(|slot| (slot, self.state.newest_deletion(slot))).collect();
-        Some(Before { images: taken, deletions, moves_base: false })
+        Some(Before { images: taken, deletions, locked, moves_base: false })
     }
 
     /// Keeps those images, now that the entry is applied.
     pub(super) fn keep_images(&mut self, before: Before, entry: &LogEntry, applied: &Applied) {
-        let Before { mut images, mut deletions, moves_base } = before;
+        let Before { mut images, mut deletions, locked, moves_base } = before;
         deletions.retain(|(slot, deletion)| self.state.newest_deletion(*slot) != *deletion);
         if let Some(kept) = &mut self.images {
             for (slot, deletion) in deletions {
                 kept.deletions.keep(slot, deletion, self.state.last());
-                // A read sees a batch's deletions from its commit on, and must depend on that.
-                if let Applied::Batch(BatchProgress::Applied(_, committed)) = applied {
-                    kept.deletions.keep(slot, *committed, self.state.last());
+            }
+            if let Applied::Batch(BatchProgress::Applied(_, committed)) = applied {
+                for key in locked.iter().filter(|key| self.state.get(key).is_none()) {
+                    kept.keep_batch_deletion(key, *committed, self.state.last());
                 }
             }
         }

@@ -85,10 +85,10 @@ impl ShardMachine {
         }
     }
 
-    /// The newest deletion in a key's slot at this time.
+    /// The version of a key that was absent at this time.
     fn deletion_at(&self, key: &[u8], time: Timestamp) -> Timestamp {
         let slot = slot_of(key);
-        let earlier = || self.images().and_then(|images| images.deletions.newest_by(slot, time));
+        let earlier = || self.images().and_then(|images| images.deletion_at(key, time));
         Some(self.state.newest_deletion(slot)).filter(|at| *at <= time).or_else(earlier).unwrap_or(time)
     }
 

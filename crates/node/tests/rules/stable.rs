@@ -15,7 +15,7 @@ use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::level::{Ladder, Level};
-use proto::outcome::{Outcome, State};
+use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
@@ -44,6 +44,14 @@ impl Client {
     fn ask(self, cluster: &mut Cluster, line: &str) -> Option<Reply> {
         let request = self.send(cluster, line, None);
         reply_of(cluster, self.0, request)
+    }
+
+    fn certified(self, cluster: &mut Cluster, line: &str) -> (Reply, Certificate) {
+        let request = self.send(cluster, line, None);
+        match cluster.outcome_of(self.0, request, line) {
+            Outcome::Done { reply, certificate } => (reply, certificate),
+            other => panic!("{line}: {other:?}"),
+        }
     }
 
     /// Whether these causal reads return these strings. An empty one stands for an absent key.
@@ -434,19 +442,33 @@ fn a_batch_is_visible_from_its_commit_time_on() {
 fn a_key_that_a_batch_has_deleted_has_the_commit_time_as_its_version() {
     let cluster = &mut settled(Planted::Nothing);
     let client = Client::new(cluster, AWAY);
-    let certificate = |cluster: &mut Cluster, line| {
-        let request = client.send(cluster, line, None);
-        let Outcome::Done { certificate, .. } = cluster.outcome_of(AWAY, request, line) else {
-            panic!("{line} has failed")
-        };
-        certificate
-    };
-    let committed = certificate(cluster, "DEL a b").as_of;
+    let committed = client.certified(cluster, "DEL a b").1.as_of;
     cluster.pass(15);
     cut_off(cluster);
     for line in ["GET@causal a", "GET@causal b", "GET@sequential a", "GET@sequential b"] {
-        assert_eq!(certificate(cluster, line).version, committed, "{line}");
+        assert_eq!(client.certified(cluster, line).1.version, committed, "{line}");
     }
+    // No lock keeps a replica without the outcome from serving this key.
+    assert!(client.certified(cluster, "GET@causal {a}neighbour").1.version < committed);
+}
+
+#[test]
+fn a_key_that_a_batch_has_read_does_not_expire_before_its_commit() {
+    let mut expired = 0;
+    for (from, to, ms) in (4..16).flat_map(|ms| [("a", "b", ms), ("b", "a", ms)]) {
+        let cluster = &mut settled(Planted::Nothing);
+        let client = Client::new(cluster, AWAY);
+        client.ask(cluster, &format!("PEXPIRE {from} {ms}"));
+        let (copied, batch) = client.certified(cluster, &format!("COPY {from} {to} REPLACE"));
+        cluster.pass(15);
+        cut_off(cluster);
+        let (value, read) = client.certified(cluster, &format!("GET@sequential {from}"));
+        if (copied, value) == (Reply::Int(1), Reply::Nil) {
+            assert!(read.version >= batch.as_of, "{from} after {ms} ms");
+            expired += 1;
+        }
+    }
+    assert!(expired > 0);
 }
 
 #[test]
