@@ -95,10 +95,7 @@ fn rust_tests() -> Vec<Step> {
         Step {
             name: "instructions",
             tools: &[PYTHON, Tool::Program("valgrind")],
-            commands: &[
-                "python3 tests/instructions/run.py {target}/debug/examples/hot_paths",
-                "python3 tests/instructions/scaling.py {target}/debug/examples/command_costs",
-            ],
+            commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
             ..Step::TEST
         },
         Step {

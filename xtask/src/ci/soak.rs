@@ -20,7 +20,7 @@ const BUILD_SIMULATOR: &str = "cargo test --profile soak --locked -p sim --test 
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
-    [release_binary(), real_faults(), three_cores(), simulation()].concat()
+    [release_binary(), test_build(), three_cores(), simulation()].concat()
 }
 
 fn release_binary() -> Vec<Step> {
@@ -181,15 +181,23 @@ fn release_binary() -> Vec<Step> {
     ]
 }
 
-fn real_faults() -> Vec<Step> {
-    vec![Step {
-        name: "soak-tests",
-        tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
-        commands: &[
-            "cargo nextest run --workspace --locked --profile soak --run-ignored only -E {tests:soak}",
-        ],
-        ..TEST
-    }]
+fn test_build() -> Vec<Step> {
+    vec![
+        Step {
+            name: "soak-tests",
+            tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
+            commands: &[
+                "cargo nextest run --workspace --locked --profile soak --run-ignored only -E {tests:soak}",
+            ],
+            ..TEST
+        },
+        Step {
+            name: "command-costs",
+            tools: &[PYTHON, Tool::Program("valgrind")],
+            commands: &["python3 tests/instructions/scaling.py {target}/debug/examples/command_costs"],
+            ..TEST
+        },
+    ]
 }
 
 /// By default a node on a small machine has one worker thread. These steps give each node three.

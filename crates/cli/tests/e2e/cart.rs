@@ -185,7 +185,7 @@ fn cart_edits_on_both_sides_of_a_partition_merge() {
 }
 
 #[test]
-#[ignore = "ci: starts processes"]
+#[ignore = "soak: slow"]
 fn cart_1500_clients_that_finalize_after_each_request_never_use_the_metadata_group() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;

@@ -51,7 +51,7 @@ fn crashes(seeds: Range<u64>) {
 }
 
 #[test]
-#[ignore = "ci: slow"]
+#[ignore = "soak: slow"]
 fn lost_disks_never_make_two_clusters_and_are_named() {
     lost_disks(0..500);
 }
@@ -101,7 +101,7 @@ fn lost_disks(seeds: Range<u64>) {
 }
 
 #[test]
-#[ignore = "ci: slow"]
+#[ignore = "soak: slow"]
 fn with_more_nodes_than_expected_n_bootstrap_and_the_others_join() {
     more_nodes(0..500);
 }
@@ -133,7 +133,7 @@ fn more_nodes(seeds: Range<u64>) {
 }
 
 #[test]
-#[ignore = "ci: slow"]
+#[ignore = "soak: slow"]
 fn additional_nodes_and_new_disks_join_and_never_bootstrap_a_second_cluster() {
     one_command_line(0..300);
 }
