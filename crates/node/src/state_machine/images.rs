@@ -20,7 +20,7 @@ use proto::log_entry::ClientRequestId;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Origin};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use storage::state::{Item, LazyFree};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -79,6 +79,8 @@ pub(crate) struct Images {
     batch_deletions: EarlierDeletions<u64>,
     /// The images that were taken of locked keys since the lock began.
     under_lock: Vec<u64>,
+    /// While an outcome is applied: those of these keys on which the batch's writes had no effect.
+    pub(super) unchanged: BTreeSet<Bytes>,
     /// The writes of the images before this number have stable dots.
     checked: u64,
     bytes: u64,
@@ -100,6 +102,7 @@ impl Images {
             deletions: EarlierDeletions::new(),
             batch_deletions: EarlierDeletions::new(),
             under_lock: Vec::new(),
+            unchanged: BTreeSet::new(),
             checked: 0,
             bytes: 0,
         }
@@ -181,6 +184,12 @@ impl Images {
         }
         self.bytes += image.bytes;
         self.queue.push_back(image);
+    }
+
+    /// Whether a key has an image from under the present lock.
+    pub(super) fn has_under_lock(&self, key: &[u8]) -> bool {
+        let newest = self.by_key.get(&self.hash(key)).and_then(|of_key| of_key.numbers.back());
+        newest.is_some_and(|number| self.under_lock.binary_search(number).is_ok())
     }
 
     /// Dates the images of the keys that have expired under a lock, which ends at `until`. An
@@ -319,6 +328,7 @@ impl Images {
             assert!(times.is_sorted(), "the images of a key are out of order");
             assert!(of_key.strong_at <= of_key.foreign_at, "a strong write could pass for an own one");
         }
+        assert!(self.unchanged.is_empty(), "the next batch would lose an image");
         assert!(self.ids.len() <= self.queue.len(), "a request ID would never be dropped");
     }
 }

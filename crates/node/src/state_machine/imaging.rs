@@ -9,6 +9,7 @@ use super::{Applied, ShardMachine, StateMachine};
 use crate::planted::Planted;
 use crate::tentative::LAST_NUMBER;
 use bytes::Bytes;
+use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::log_entry::LogEntry;
@@ -128,6 +129,25 @@ impl ShardMachine {
         self.keep_image(image);
     }
 
+    /// Before a batch's outcome, keeps the items that have expired under its lock without an image:
+    /// they were not swept yet, or the images began later.
+    pub(super) fn keep_saved(&mut self, id: BatchId) {
+        let part = self.batches.prepared().filter(|it| it.part.id == id && self.takes_images());
+        let (Some(part), Some(images)) = (part, self.images()) else { return };
+        let keys: Vec<Bytes> = part.saved.keys().filter(|key| !images.has_under_lock(key)).cloned().collect();
+        keys.iter().for_each(|key| self.keep_expiring(key, None));
+    }
+
+    /// Records that a batch's writes had no effect on a key that has expired under its lock. The
+    /// key then lives until its expiry, and not only until the commit.
+    pub(super) fn keep_unchanged(&mut self, key: &Bytes) {
+        if self.takes_images()
+            && let Some(images) = self.images.as_mut().filter(|images| images.has_under_lock(key))
+        {
+            images.unchanged.insert(key.clone());
+        }
+    }
+
     /// Takes the images of the keys that an entry at this time may change.
     pub(super) fn images_before(&self, entry: &LogEntry, at: Timestamp) -> Option<Before> {
         let images = self.images().filter(|images| images.are_needed_at(at))?;
@@ -217,14 +237,15 @@ impl ShardMachine {
     }
 
     /// Dates the images of a batch's keys, whose lock ends at this time.
-    fn unlock(&mut self, written: &mut [Image], until: Timestamp) {
+    fn unlock(&mut self, written: &mut SmallVec<[Image; 1]>, until: Timestamp) {
+        let Some(images) = &mut self.images else { return };
+        let unchanged = std::mem::take(&mut images.unchanged);
+        written.retain(|image| !unchanged.contains(&image.key));
         written.sort_by(|one, other| one.key.cmp(&other.key));
         for image in written.iter_mut() {
             (image.at, image.lock) = (until, image.lock.map(|(since, _)| (since, until)));
         }
-        if let Some(images) = &mut self.images {
-            images.unlock(until, |key| written.binary_search_by(|image| image.key[..].cmp(key)).is_ok());
-        }
+        images.unlock(until, |key| written.binary_search_by(|image| image.key[..].cmp(key)).is_ok());
     }
 }
 

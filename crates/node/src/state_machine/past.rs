@@ -48,6 +48,10 @@ fn delaying_lock_end(image: &Image, expiry_ms: Option<u64>, time: Timestamp) -> 
     (time < until && since.wall_ms() < expiry_ms && expiry_ms <= time.wall_ms()).then_some(until)
 }
 
+fn is_locked_at(image: &Image, time: Timestamp) -> bool {
+    image.lock.is_some_and(|(_, until)| time < until)
+}
+
 fn with_expiry(item: Item, expires_at_ms: Option<u64>) -> Item {
     let mut changed = Item::new(item.value, item.version, expires_at_ms);
     changed.past = item.past;
@@ -112,7 +116,7 @@ impl ShardMachine {
         let mut is_locked = false;
         for key in keys {
             let image = self.images().and_then(|images| images.at(key, time));
-            is_locked |= image.and_then(|image| image.lock).is_some_and(|(_, until)| time < until);
+            is_locked |= image.is_some_and(|image| is_locked_at(image, time));
             arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
             state.note_deletion(key, self.deletion_at(key, time));
             if let Some(item) = image
@@ -131,20 +135,149 @@ impl ShardMachine {
     /// The key space at such a time, for listing and counting. `None` if no key has changed since.
     pub(crate) fn past_keyspace(&self, time: Timestamp) -> Option<PastState> {
         let mut images = self.images()?.all_at(time).peekable();
-        images.peek()?;
-        let mut state = self.state.overlay();
+        if images.peek().is_none() && self.state.overdue_len() == 0 {
+            return None;
+        }
+        let mut state = self.state.overlay_before(time);
         for image in images {
             state.discard(&image.key);
             let Some(item) = item_of(image, time) else { continue };
             match item.expires_at_ms() {
                 Some(ms) if ms <= self.state.expired_by_ms(time) => {}
-                // The copy's own time is later.
+                // With this expiry, each page of a listing would wait for the cut.
                 Some(ms) if ms <= self.state.last().wall_ms() => {
                     state.put_with_past(&image.key, with_expiry(item, None));
                 }
                 _ => state.put_with_past(&image.key, item),
             }
+            if !is_locked_at(image, time) {
+                state.sweep_fields_of(&image.key);
+            }
         }
         Some(PastState { state, arbitration: self.arbitration.without_keys() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state_machine::StateMachine;
+    use proto::batch::{BatchId, BatchPart};
+    use proto::command::Command;
+    use proto::ids::NodeId;
+    use proto::log_entry::LogEntry;
+    use proto::ops::Step;
+    use proto::tentative::Origin;
+
+    static KEY: Bytes = Bytes::from_static(b"k");
+
+    fn at(ms: u64) -> Timestamp {
+        Timestamp::from_wall_ms(ms)
+    }
+
+    struct Log(StateMachine);
+
+    impl Log {
+        fn with(lines: &[&str]) -> Log {
+            let mut log = Log(StateMachine::shard(slot_of(&KEY), 1));
+            log.prepare(1, lines);
+            log.commit(2, 3);
+            log
+        }
+
+        fn shard(&self) -> &ShardMachine {
+            self.0.as_shard().unwrap()
+        }
+
+        fn begin_images(&mut self) {
+            self.0.begin_images(Origin::first_of(NodeId(1)), 0);
+        }
+
+        fn prepare(&mut self, ms: u64, lines: &[&str]) {
+            let step = |line: &&str| {
+                let words: Vec<_> = line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
+                match proto::commands::parse(&words).unwrap() {
+                    Command::Read { read, .. } => Step::Read(read),
+                    Command::Write { write, .. } => Step::Write(write),
+                    other => panic!("{other:?}"),
+                }
+            };
+            let (id, steps) = (BatchId { time: at(ms), node: NodeId(1) }, lines.iter().map(step).collect());
+            let part = Box::new(BatchPart { id, attempt: 1, time: at(ms), steps, ..BatchPart::default() });
+            self.0.apply_decoded(Some(&mut LogEntry::BatchPrepare { proposed: at(ms), part }));
+        }
+
+        fn commit(&mut self, commit_ms: u64, outcome_ms: u64) {
+            let id = self.shard().batches.prepared().unwrap().part.id;
+            let (proposed, committed) = (at(outcome_ms), Some(at(commit_ms)));
+            let mut entry = LogEntry::BatchOutcome { is_awaited: false, proposed, id, committed };
+            self.0.apply_decoded(Some(&mut entry));
+        }
+
+        fn expire(&mut self, ms: u64, most: u32) {
+            self.0.apply_decoded(Some(&mut LogEntry::Expire { proposed: at(ms), most }));
+        }
+
+        fn had_key(&self, ms: u64) -> bool {
+            self.shard().past_of(&[&KEY], at(ms)).state.get(&KEY).is_some()
+        }
+
+        fn keys_at(&self, ms: u64) -> usize {
+            let past = self.shard().past_keyspace(at(ms));
+            let state = self.shard().committed_at(at(ms), past.as_ref()).state;
+            assert_eq!(state.iter().count(), state.len());
+            state.len()
+        }
+    }
+
+    #[test]
+    fn a_key_lives_from_a_commit_until_its_expiry_unless_the_batch_has_deleted_it() {
+        for line in ["SCARD k", "SADD k b", "SADD k a", "SREM k b", "SET k v NX", "EXPIRE k 9 NX", "SREM k a"]
+        {
+            for expires_before_outcome in [false, true] {
+                let mut log = Log::with(&["SADD k a", "PEXPIREAT k 30"]);
+                log.begin_images();
+                log.prepare(10, &[line]);
+                if expires_before_outcome {
+                    log.expire(35, 9);
+                }
+                log.commit(20, 40);
+                let expected = [true, line != "SREM k a", false, false];
+                assert_eq!([15, 25, 32, 38].map(|ms| log.had_key(ms)), expected, "{line}");
+                assert_eq!([15, 25, 32, 38].map(|ms| log.keys_at(ms) == 1), expected, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_lock_delays_an_expiry_that_preceded_the_first_image() {
+        for (line, swept) in [("SCARD k", 9), ("SCARD k", 0), ("SREM k b", 9), ("SADD k b", 9)] {
+            let mut log = Log::with(&["SADD k a", "PEXPIREAT k 15"]);
+            log.prepare(10, &[line]);
+            log.expire(20, swept);
+            log.begin_images();
+            log.commit(30, 40);
+            assert_eq!([25, 35].map(|ms| log.had_key(ms)), [true, false], "{line}");
+            assert_eq!(log.shard().expiry_delayed_until(Some(&[&KEY]), at(25)), Some(at(30)), "{line}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_key_space_does_not_depend_on_which_items_were_swept() {
+        for swept in 0..4 {
+            let mut log = Log::with(&["SET k v PXAT 10", "SET {k}2 v PXAT 20", "SET {k}3 v PXAT 30"]);
+            log.begin_images();
+            log.expire(40, swept);
+            assert_eq!([5, 10, 25, 35].map(|ms| log.keys_at(ms)), [3, 2, 1, 0], "{swept}");
+        }
+    }
+
+    #[test]
+    fn a_hash_leaves_an_earlier_key_space_with_its_last_field() {
+        let mut log =
+            Log::with(&["HSET k f 1 g 2", "HPEXPIREAT k 10 FIELDS 1 f", "HPEXPIREAT k 20 FIELDS 1 g"]);
+        log.begin_images();
+        log.expire(40, 0);
+        assert_eq!([15, 25].map(|ms| (log.had_key(ms), log.keys_at(ms))), [(true, 1), (false, 0)]);
     }
 }

@@ -48,6 +48,13 @@ impl ShardState {
         ShardState { last: at.max(self.last), ..self.overlay() }
     }
 
+    /// Like [`ShardState::overlay`], at an earlier time: the overdue items that had not expired by
+    /// then exist again.
+    pub fn overlay_before(&self, at: Timestamp) -> ShardState {
+        let expiry = self.expiry.counts_before(self.expired_by_ms(at));
+        ShardState { last: at.min(self.last), expiry, ..self.overlay() }
+    }
+
     /// Makes a key absent without a trace, in a copy that is turned back to an earlier time.
     pub fn discard(&mut self, key: &[u8]) {
         self.take_out(key, Timestamp::ZERO);

@@ -67,6 +67,17 @@ impl Expiries {
         Expiries { keys: ExpiryPages::default(), overdue: self.overdue.clone(), ..*self }
     }
 
+    /// Like [`Expiries::counts`], as if the time had not passed this millisecond.
+    pub(super) fn counts_before(&self, ms: u64) -> Expiries {
+        let (mut counts, ms) = (self.counts(), ms.min(self.passed_ms));
+        for due in self.keys.range(self.keys.count_by(ms)..self.keys.count_by(self.passed_ms)) {
+            counts.remove(due);
+            counts.ahead = (counts.ahead.0 + 1, counts.ahead.1 + u128::from(due.0));
+        }
+        counts.overdue.values_mut().for_each(|slot| slot.latest_ms = slot.latest_ms.min(ms));
+        Expiries { passed_ms: ms, ..counts }
+    }
+
     /// Removes a key that was added, here or before [`Expiries::counts`].
     pub(super) fn remove(&mut self, due: Due) {
         self.keys.remove(due);

@@ -275,6 +275,7 @@ impl ShardMachine {
     ) -> Option<BatchProgress> {
         self.batches.begin_use(at);
         self.batches.decided = self.batches.decided.max(id);
+        self.keep_saved(id);
         let mut prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
         // A forced recovery can lose chunks of a committed part. The whole part is lost then.
         let committed = committed.filter(|_| !prepared.staged.are_missing(&prepared.part));

@@ -64,7 +64,7 @@ impl ShardMachine {
             {
                 item
             }
-            Some(_) => return,
+            Some(_) => return self.keep_unchanged(key),
             None if self.state.get(key).is_none() => return,
             None => {
                 reached(Mark::TrialResultInstalled);
