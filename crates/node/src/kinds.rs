@@ -155,5 +155,7 @@ kinds! {
         ShardWeights "shard-weights" = Message::ShardWeights { .. },
         Region "region" = Message::Region(_),
         Idle "idle" = Message::Idle { .. },
+        SummariesWanted "summaries-wanted" = Message::SummariesWanted { .. },
+        Summaries "summaries" = Message::Summaries { .. },
     }
 }

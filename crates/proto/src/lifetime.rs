@@ -110,3 +110,30 @@ impl<Item> ValueCopy<Item> {
         ValueCopy { item, as_of: self.as_of, includes, dots, folded: self.folded }
     }
 }
+
+/// What an origin without a replica needs to tell whether the log has restored a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ValueSummary {
+    /// When the committed value was created.
+    pub born_ms: u64,
+    /// The number of its elements; 0 for a string.
+    pub elements: u64,
+}
+
+impl ValueSummary {
+    /// About how large a key with its summary is in a message.
+    pub fn weight_bytes(key: &[u8]) -> usize {
+        key.len() + size_of::<ValueSummary>()
+    }
+}
+
+/// One state of a shard's leader, for such an origin.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ValuesReport {
+    /// For each origin the number up to which its writes are resolved.
+    pub resolved: Dots,
+    /// The time of the state.
+    pub at: Timestamp,
+    /// The requested keys. An absent one has no summary.
+    pub values: Vec<(Bytes, Option<ValueSummary>)>,
+}

@@ -350,6 +350,8 @@ pub const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
 pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
 /// Writes whose copies a leader requests at once.
 pub const MAX_COPIES_WANTED: usize = 1_024;
+/// An origin without a replica asks for about this much of keys and their summaries at once.
+pub const MAX_SUMMARY_QUERY_BYTES: usize = 32 * 1024;
 /// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that
 /// only a dropped watermark covered maps to the later time of the next one.
 pub const MAX_WATERMARKS_PER_ORIGIN: usize = 64;

@@ -117,6 +117,8 @@ impl Layout {
             | Message::ForwardTentativeSteps { group, .. }
             | Message::CopiesWanted { group, .. }
             | Message::Copies { group, .. }
+            | Message::SummariesWanted { group, .. }
+            | Message::Summaries { group, .. }
             | Message::HintPromiseWanted { group, .. }
             | Message::HintPromise { group, .. }
             | Message::ChangeQuota { group, .. }

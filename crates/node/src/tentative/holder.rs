@@ -12,7 +12,9 @@ use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::Supply;
 use crate::state_machine::followed::{Followed, Interest};
 use proto::ids::GroupId;
-use proto::tentative::{Dots, Operation, Origin};
+use proto::lifetime::ValuesReport;
+use proto::peer::Message;
+use proto::tentative::{Operation, Origin};
 
 impl Shard {
     fn memory_bytes(&self) -> u64 {
@@ -92,8 +94,29 @@ impl Tentative {
     }
 
     /// The same for writes that were left behind, and that the shard's leader reports as resolved.
-    pub(super) fn follow_report(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, resolved: &Dots) {
-        self.with_keeper(ctx, id, |kept, keeper, _| kept.follow(keeper, None, Vec::new(), (resolved, &[])));
+    /// Returns whether they can be dropped. If not, it asks for the summaries that are missing.
+    pub(super) fn follow_report(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        report: &ValuesReport,
+    ) -> bool {
+        let (mut keys, mut is_repeat) = (Vec::new(), false);
+        self.with_keeper(ctx, id, |kept, keeper, _| {
+            is_repeat = !kept.check_report(keeper, report) && !report.values.is_empty();
+            keys = kept.unchecked_keys(keeper, report);
+            if keys.is_empty() {
+                kept.follow(keeper, None, Vec::new(), (&report.resolved, &[]));
+            }
+        });
+        if keys.is_empty() {
+            return true;
+        }
+        // A repeated reply does not start a second series of queries.
+        if let Some((_, leader)) = ctx.routing.group_leader(id).filter(|_| !is_repeat) {
+            ctx.outbox.send(leader, Message::SummariesWanted { group: id, keys });
+        }
+        false
     }
 
     /// Journals the kept values that have changed. Call it before a promise.

@@ -19,9 +19,12 @@ use super::journal::JournalEntry;
 use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::lifetime::{ValueSummary, ValuesReport};
 use proto::peer::Message;
+use proto::slots::slot_of;
 use proto::tentative::{Dots, Origin};
 
 impl Tentative {
@@ -59,7 +62,7 @@ impl Tentative {
     pub(super) fn query_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
         let (now, origin) = (ctx.now.mono, self.origin);
         for (id, shard) in self.shards.iter_mut() {
-            let is_left = ctx.groups.shard(*id).is_none() && !ctx.rebuilding.contains(*id);
+            let is_left = is_left_behind(ctx, *id);
             let Some((_, leader)) = ctx.routing.group_leader(*id).filter(|_| is_left) else { continue };
             if !shard.query.poll(now, ctx.outbox.round_trips().request_timeout(leader)) {
                 continue;
@@ -109,22 +112,60 @@ impl Tentative {
         at: Timestamp,
     ) {
         // A replica that was created here in the meantime has newer information.
-        if origin != self.origin || ctx.groups.shard(id).is_some() || ctx.rebuilding.contains(id) {
+        if origin != self.origin || !is_left_behind(ctx, id) {
             return;
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
         shard.listed = listed;
         let is_over = listed.is_none() && shard.holdings.is_empty();
         let at = if ctx.config.planted.is(Planted::FoldWithoutTime) { Timestamp::ZERO } else { at };
-        self.follow_report(ctx, id, resolved);
-        if self.prune(id, resolved, at, LogIndex(0)) {
-            reached(Mark::LeftBehindResolved);
-            self.journal.release(id);
-            self.keep_numbers(ctx);
-        }
+        self.values_reported(ctx, id, &ValuesReport { resolved: resolved.clone(), at, values: Vec::new() });
         if is_over {
             reached(Mark::OriginLeft);
             self.shards.remove(&id);
         }
     }
+
+    /// At the leader, reports what has become of the values that such an origin has renewed.
+    pub(crate) fn summaries_wanted(
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        keys: Vec<Bytes>,
+    ) {
+        let Some((machine, _)) = ctx.groups.led(id) else { return };
+        let with_summary = |key: Bytes| {
+            let summary = machine.state.get(&key).map(|item| ValueSummary {
+                born_ms: item.past.born_ms(),
+                elements: item.value.elements() as u64,
+            });
+            (key, summary)
+        };
+        let values =
+            keys.into_iter().filter(|key| machine.state.covers(slot_of(key))).map(with_summary).collect();
+        let report =
+            ValuesReport { resolved: machine.arbitration.marks().clone(), at: machine.state.last(), values };
+        ctx.outbox.send(from, Message::Summaries { group: id, report: Box::new(report) });
+    }
+
+    /// Drops the writes that the leader reports as resolved, once their values are checked.
+    pub(crate) fn values_reported(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        report: &ValuesReport,
+    ) {
+        if is_left_behind(ctx, id)
+            && self.follow_report(ctx, id, report)
+            && self.prune(id, &report.resolved, report.at, LogIndex(0))
+        {
+            reached(Mark::LeftBehindResolved);
+            self.journal.release(id);
+            self.keep_numbers(ctx);
+        }
+    }
+}
+
+fn is_left_behind(ctx: &TentativeContext<'_>, id: GroupId) -> bool {
+    ctx.groups.shard(id).is_none() && !ctx.rebuilding.contains(id)
 }

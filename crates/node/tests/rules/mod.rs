@@ -10,6 +10,7 @@ mod large_values;
 mod late_renewals;
 pub(crate) mod locks;
 mod offline;
+mod replaced_origin;
 mod returns;
 mod shipped_calls;
 mod stable;

@@ -28,7 +28,7 @@ use crate::changed_keys::ChangedKeysStep;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId};
-use crate::lifetime::Supplied;
+use crate::lifetime::{Supplied, ValuesReport};
 use crate::log_entry::ClientRequestId;
 use crate::ops::Step;
 use crate::ops::{Read, Write};
@@ -569,5 +569,20 @@ pub enum Message {
         leads: GroupBits,
         /// Those in which it follows the recipient.
         follows: GroupBits,
+    },
+    /// An origin without a replica asks a shard's leader what has become of the values that it has
+    /// renewed (`Versions::LIFETIMES`).
+    SummariesWanted {
+        /// The shard's group.
+        group: GroupId,
+        /// Their keys.
+        keys: Vec<Bytes>,
+    },
+    /// The reply to `SummariesWanted`.
+    Summaries {
+        /// The shard's group.
+        group: GroupId,
+        /// The leader's state.
+        report: Box<ValuesReport>,
     },
 }

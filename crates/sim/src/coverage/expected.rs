@@ -21,6 +21,12 @@ const RAREST: &[(Family, &str, &str)] = &[
         "slow-peers",
         "links differ little, so a peer must stay behind relays or a queue; covered by the stories in `slow_nodes`",
     ),
+    (
+        Family::Messages,
+        "summaries-wanted",
+        "a replica must move away while its origin has an unresolved renewal",
+    ),
+    (Family::Messages, "summaries", "as summaries-wanted"),
     (Family::Messages, "region", "only `--aim regions` has regions"),
     (Family::Events, "node marked as slow or unmarked", "as slow-peers, for a majority at once"),
     (

@@ -89,6 +89,8 @@ fn message(message: &Message) -> String {
         | Message::HintPromise { group, .. }
         | Message::CopiesWanted { group, .. }
         | Message::Copies { group, .. }
+        | Message::SummariesWanted { group, .. }
+        | Message::Summaries { group, .. }
         | Message::GcFloorWanted { group } => {
             format!("g{group} {name}")
         }

@@ -22,7 +22,7 @@ use crate::siblings::messages::WorkerMessage;
 use crate::sleep::Offers;
 use crate::state_machine::rebuilds::Rebuild;
 use crate::tentative::WeakAction;
-use crate::tentative::{Weak, WeakRequest, WriteBatch};
+use crate::tentative::{Tentative, Weak, WeakRequest, WriteBatch};
 use bytes::Bytes;
 use proto::abridged;
 use proto::blocking::WaitingStep;
@@ -246,6 +246,12 @@ impl Core {
                 self.with_tentative(|tentative, ctx| {
                     tentative.left_behind(ctx, group, (origin, since), &resolved, at);
                 });
+            }
+            Message::SummariesWanted { group, keys } => {
+                self.with_tentative(|_, ctx| Tentative::summaries_wanted(ctx, from, group, keys));
+            }
+            Message::Summaries { group, report } => {
+                self.with_tentative(|tentative, ctx| tentative.values_reported(ctx, group, &report));
             }
             Message::LeftoversWanted { group, origin } => {
                 self.with_tentative(|tentative, ctx| {

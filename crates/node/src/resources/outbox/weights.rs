@@ -1,6 +1,7 @@
 //! The sizes of messages, estimated without encoding them.
 
 use proto::changed_keys::ChangedKeysStep;
+use proto::lifetime::ValueSummary;
 use proto::outcome::Outcome;
 use proto::peer::{Message, SnapshotStep};
 use proto::subscribers::{SubscribersStep, ToSubscribers};
@@ -48,6 +49,10 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             }
             Message::CopiesWanted { dots, .. } => dots.len() * 12,
             Message::Copies { copies, .. } => copies.iter().map(|(_, copy)| copy.weight_bytes()).sum(),
+            Message::SummariesWanted { keys, .. } => keys.iter().map(|key| key.len() + 1).sum(),
+            Message::Summaries { report, .. } => {
+                report.values.iter().map(|(key, _)| ValueSummary::weight_bytes(key)).sum()
+            }
             Message::QuotaReport { shards, .. } => shards.len() * 40,
             Message::SlowPeers { nodes } => nodes.len() * 2,
             Message::ShardWeights { weights } => weights.len() * 12,

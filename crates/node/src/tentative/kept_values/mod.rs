@@ -9,10 +9,12 @@
 //! writes that it lacks. So it is journaled again before those, and not after each write.
 //!
 //! If the log does not restore a value that this origin has renewed, the origin records it as a
-//! conflict.
+//! conflict. Without a replica, it asks the leader (`reported`).
 //!
 //! Invariants: a key with a kept value has unresolved writes, and the value has every write of the
 //! key that this node held and has dropped since.
+
+mod reported;
 
 use super::journal::{Journal, JournalEntry};
 use super::unresolved::Unresolved;
@@ -55,11 +57,13 @@ struct Kept {
     may_be_lost: bool,
     /// Whether its loss has been recorded.
     is_recorded: bool,
+    /// It was compared with a summary that covers this origin's writes up to this number.
+    checked_up_to: u64,
 }
 
 impl Kept {
     fn new(value: KeptValue, may_be_lost: bool) -> Kept {
-        Kept { value, only: None, may_be_lost, is_recorded: false }
+        Kept { value, only: None, may_be_lost, is_recorded: false, checked_up_to: 0 }
     }
 
     /// The state before the last of these writes that began a value.
@@ -126,10 +130,9 @@ impl Keeper<'_> {
         self.renewal_at(key, up_to, |_| self.now.wall_ms)
     }
 
-    /// The same, or if that value lived when another origin's value took its place. A single server
-    /// would have continued it.
-    fn lost_renewal_of(&self, machine: &ShardMachine, key: &Bytes, up_to: u64) -> Option<&SharedOperation> {
-        let born_ms = machine.state.get(key).map(|item| item.past.born_ms());
+    /// The same, or if that value lived when another origin's value took its place at `born_ms`. A
+    /// single server would have continued it.
+    fn lost_renewal_of(&self, key: &Bytes, born_ms: Option<u64>, up_to: u64) -> Option<&SharedOperation> {
         self.renewal_at(key, up_to, |renewal| {
             let is_later = |born_ms: &u64| renewal.found().is_some_and(|found| found.born_ms < *born_ms);
             born_ms.filter(is_later).map_or(self.now.wall_ms, |born_ms| born_ms.min(self.now.wall_ms))
@@ -162,22 +165,32 @@ impl Keeper<'_> {
             .get(key)
             .is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
         {
-            reached(Mark::ValueNotRestored);
-            let loss = Loss::NotRestored(encode_item(key, item));
-            self.records.push(ConflictRecord::new(key, renewal, machine.state.last(), loss));
+            self.record_at(machine.state.last(), key, item, renewal);
         }
+    }
+
+    fn record_at(&mut self, at: Timestamp, key: &Bytes, item: &Item, renewal: &Operation) {
+        reached(Mark::ValueNotRestored);
+        self.records.push(ConflictRecord::new(key, renewal, at, Loss::NotRestored(encode_item(key, item))));
     }
 
     /// Records a value that another write found expired, if this origin had renewed it.
     fn record_ended(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item) {
-        let has_found = |renewal: &SharedOperation| {
-            renewal.found().is_some_and(|found| found.born_ms == item.past.born_ms())
-                || item.expires_at_ms().is_some_and(|at_ms| renewal.time.wall_ms() < at_ms)
-        };
-        if let Some(renewal) = self.lost_renewal_of(machine, key, u64::MAX).cloned().filter(has_found) {
+        let renewal = self.lost_renewal_of(key, committed_birth_ms(machine, key), u64::MAX);
+        if let Some(renewal) = renewal.filter(|renewal| has_found(renewal, item)).cloned() {
             self.record(machine, key, item, &renewal);
         }
     }
+}
+
+fn committed_birth_ms(machine: &ShardMachine, key: &[u8]) -> Option<u64> {
+    machine.state.get(key).map(|item| item.past.born_ms())
+}
+
+/// Whether a renewal continues a value that another write found expired.
+fn has_found(renewal: &Operation, ended: &Item) -> bool {
+    renewal.found().is_some_and(|found| found.born_ms == ended.past.born_ms())
+        || ended.expires_at_ms().is_some_and(|at_ms| renewal.time.wall_ms() < at_ms)
 }
 
 /// The kept values of one shard.
@@ -501,7 +514,9 @@ impl KeptValues {
 /// committed value lacks a part of it.
 fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kept: &mut Kept, up_to: u64) {
     let Some(item) = kept.value.item().filter(|_| !kept.is_recorded) else { return };
-    let Some(renewal) = keeper.lost_renewal_of(machine, key, up_to).cloned() else { return };
+    let Some(renewal) = keeper.lost_renewal_of(key, committed_birth_ms(machine, key), up_to).cloned() else {
+        return;
+    };
     kept.is_recorded = true;
     keeper.record(machine, key, item, &renewal);
 }
