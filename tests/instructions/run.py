@@ -23,11 +23,11 @@ ALLOCATOR_CALLS = re.compile(r"^cfn=(?:malloc|calloc|realloc)\b.*\ncalls=(\d+)",
 
 
 def totals(program, piece, times):
-    """The instructions and allocations of one run."""
-    with tempfile.NamedTemporaryFile("r") as profile:
-        counter = ["valgrind", "-q", "--tool=callgrind", "--compress-strings=no", f"--callgrind-out-file={profile.name}"]
-        subprocess.run([*counter, program, piece, str(times)], check=True)
-        text = Path(profile.name).read_text()
+    """The instructions and allocations of one run, without its setup, which is the first profile."""
+    with tempfile.TemporaryDirectory() as directory:
+        counter = ["valgrind", "-q", "--tool=callgrind", "--compress-strings=no", f"--callgrind-out-file={directory}/profile"]
+        subprocess.run([*counter, "--dump-before=hot_paths::boundary", program, piece, str(times)], check=True)
+        text = Path(directory, "profile.2").read_text()
     allocations = sum(map(int, ALLOCATOR_CALLS.findall(text)))
     if not allocations:
         raise SystemExit("valgrind has found no call of the allocator")
@@ -41,8 +41,7 @@ def main(program, option=None):
         return 0
 
     def count(piece):
-        """Subtracts the setup, which is in both runs."""
-        instructions, allocations = (all - setup for all, setup in zip(totals(program, piece, TIMES), totals(program, piece, 0), strict=True))
+        instructions, allocations = totals(program, piece, TIMES)
         return {"instructions": instructions // TIMES, "allocations": round(allocations / TIMES, 1)}
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:

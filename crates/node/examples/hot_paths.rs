@@ -65,6 +65,18 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
+/// valgrind starts a new profile at each call.
+#[inline(never)]
+fn boundary() {
+    black_box(());
+}
+
+fn measured(piece: impl FnOnce()) {
+    boundary();
+    piece();
+    boundary();
+}
+
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
@@ -78,27 +90,31 @@ fn main() {
     match piece.as_str() {
         "parse" => {
             let argv = words(&format!("SET key:000000000001 {value}"));
-            (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv)))));
+            measured(|| (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv))))));
         }
         "route" => {
             let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
             // Without spare blocks of this size, the allocator's work depends on the heap's past.
             drop(black_box(sets.iter().map(|set| plan(&set.command, None, routing, 0)).collect::<Vec<_>>()));
-            commands.for_each(|command| drop(black_box(plan(command, None, routing, 0))));
+            measured(|| commands.for_each(|command| drop(black_box(plan(command, None, routing, 0)))));
         }
         "apply" => {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
-            for (command, at) in commands.zip(1..) {
-                let Command::Write { write, .. } = command else { panic!("SET is a write") };
-                black_box(apply(&mut state, Timestamp(at), write));
-            }
+            measured(|| {
+                for (command, at) in commands.zip(1..) {
+                    let Command::Write { write, .. } = command else { panic!("SET is a write") };
+                    black_box(apply(&mut state, Timestamp(at), write));
+                }
+            });
         }
         "encode" => {
             let frame = frame_of(&mut cluster, &sets);
-            (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode()))));
+            measured(|| (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode())))));
         }
-        "SET*16" => serve(&mut cluster, &sets, times, 16),
-        set if set.starts_with("SET") => serve(&mut cluster, &requests(set, &value), times, 1),
-        get => serve(&mut cluster, &requests(get, ""), times, 1),
+        "SET*16" => measured(|| serve(&mut cluster, &sets, times, 16)),
+        command => {
+            let requests = requests(command, if command.starts_with("SET") { &value } else { "" });
+            measured(|| serve(&mut cluster, &requests, times, 1));
+        }
     }
 }
