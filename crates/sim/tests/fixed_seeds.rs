@@ -19,18 +19,6 @@ fn seed_1_passes() {
 }
 
 #[test]
-#[ignore = "ci: slow"]
-fn seed_2_passes() {
-    passes(2);
-}
-
-#[test]
-#[ignore = "ci: slow"]
-fn seed_3_passes() {
-    passes(3);
-}
-
-#[test]
 fn seed_4_passes() {
     passes(4);
 }

@@ -101,8 +101,9 @@ fn rust_tests() -> Vec<Step> {
         Step {
             name: "fixed-seeds",
             commands: &[
-                // `cargo test` runs the seeds before these.
-                "{target}/debug/sim --from 5 --seeds 4",
+                // The tests run seeds 1 and 4, and the soak runs all of these at full length.
+                "{target}/debug/sim --from 2 --seeds 2 --short",
+                "{target}/debug/sim --from 5 --seeds 4 --short",
                 "{target}/debug/sim --from 9 --seeds 24 --short --cores 4",
                 // A ladder's step ends while the connection waits for a returned request.
                 "{target}/debug/sim --from 7300210 --seeds 1 --short",

@@ -300,8 +300,18 @@ impl World {
 #[test]
 #[ignore = "ci: slow"]
 fn completed_batches_survive_and_batches_are_atomic() {
+    survives_crashes(800);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn completed_batches_survive_many_more_crashes() {
+    survives_crashes(4_000);
+}
+
+fn survives_crashes(seeds: u64) {
     let mut coverage = Coverage::default();
-    for seed in 0..4000 {
+    for seed in 0..seeds {
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let mut world = World::new(seed);
             for _ in 0..400 {
@@ -331,7 +341,7 @@ fn completed_batches_survive_and_batches_are_atomic() {
         inline_segments,
         failed_syncs,
     ];
-    assert!(rarest.into_iter().min() > Some(100), "insufficient fault coverage: {coverage:?}");
+    assert!(rarest.into_iter().min() > Some(seeds / 40), "insufficient fault coverage: {coverage:?}");
 }
 
 /// Appends a batch, completes it, and runs all maintenance that follows.
