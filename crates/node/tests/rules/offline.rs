@@ -655,3 +655,34 @@ fn a_session_with_a_stranded_write_is_offered_a_token_without_it() {
         assert_eq!(cluster.call(HOME, &format!("WITH k linearizable AFTER {offered} DO SET k 1")), Reply::OK);
     }
 }
+
+/// Removes all but an origin's first write from a message.
+pub(super) fn pass_first_write(_to: usize, message: &mut Message) {
+    if let Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } =
+        message
+    {
+        operations.retain(|operation| operation.dot.number == 1);
+    }
+}
+
+/// How many of the values that were recorded instead of restored contain this text.
+pub(super) fn records_with(cluster: &Cluster, text: &str) -> usize {
+    let has_text =
+        |loss: &Loss| matches!(loss, Loss::NotRestored(item) if String::from_utf8_lossy(item).contains(text));
+    cluster.conflicts.iter().filter(|(_, record)| has_text(&record.loss)).count()
+}
+
+#[test]
+fn a_recorded_value_has_the_writes_that_are_still_unresolved() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "SET cart tea PX 3500");
+    cut_off(cluster);
+    cluster.call(AWAY, "EXPIRE@eventual cart 60");
+    cluster.call(AWAY, "APPEND@eventual cart ,milk");
+    cluster.pass(2_000);
+    cluster.call(HOME, "DEL cart");
+    cluster.tampers = Some(Box::new(pass_first_write));
+    cluster.part(&[]);
+    cluster.until("the value is recorded", |it| records_with(it, "tea") == 1);
+    assert_eq!(records_with(cluster, "tea,milk"), 1);
+}

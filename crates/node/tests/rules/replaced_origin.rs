@@ -1,7 +1,7 @@
 //! An origin renews values in a partition that lasts until its replica is replaced.
 
 use super::group;
-use super::offline::heal;
+use super::offline::{heal, pass_first_write, records_with};
 use crate::cluster::Cluster;
 use node::io::Input;
 use proto::conflict_record::Loss;
@@ -92,4 +92,14 @@ fn a_value_that_was_renewed_in_time_and_then_deleted_is_not_recorded() {
     cluster.lost = None;
     heal(&mut cluster);
     assert!(recorded(&cluster).is_empty());
+}
+
+#[test]
+fn a_record_has_the_writes_that_are_still_unresolved() {
+    let (mut cluster, home, _) = returned(&["cart"], 5_000);
+    cluster.call(home, "SADD cart coffee");
+    cluster.lost = None;
+    cluster.tampers = Some(Box::new(pass_first_write));
+    cluster.until("the value is recorded", |it| !recorded(it).is_empty());
+    assert_eq!(["tea", "milk"].map(|member| records_with(&cluster, member)), [1, 0]);
 }

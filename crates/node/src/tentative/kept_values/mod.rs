@@ -89,6 +89,19 @@ impl Kept {
         self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete)
     }
 
+    /// Its item with the writes that are still unresolved, unless they end the value. A record with
+    /// an older item would undo them when it is run.
+    fn newest_item(
+        &self,
+        key: &Bytes,
+        machine: Option<&ShardMachine>,
+        holdings: &Unresolved,
+    ) -> Option<Item> {
+        let mut newest = Kept { value: self.value.clone(), ..*self };
+        newest.add(key, machine, holdings, &holdings.all_reached());
+        if newest.born_ms() == self.born_ms() { &newest } else { self }.value.item().cloned()
+    }
+
     fn born_ms(&self) -> Option<u64> {
         self.value.item().map(|item| item.past.born_ms())
     }
@@ -158,18 +171,8 @@ impl Keeper<'_> {
         found.is_some_and(|found| Some(found.born_ms) == kept.born_ms())
     }
 
-    /// Records a value that a renewal has found, unless the committed value has all of it.
-    fn record(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item, renewal: &Operation) {
-        if !machine
-            .state
-            .get(key)
-            .is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
-        {
-            self.record_at(machine.state.last(), key, item, renewal);
-        }
-    }
-
-    fn record_at(&mut self, at: Timestamp, key: &Bytes, item: &Item, renewal: &Operation) {
+    /// Records the loss of a value that a renewal has found.
+    fn record(&mut self, at: Timestamp, key: &Bytes, item: &Item, renewal: &Operation) {
         reached(Mark::ValueNotRestored);
         self.records.push(ConflictRecord::new(key, renewal, at, Loss::NotRestored(encode_item(key, item))));
     }
@@ -177,10 +180,17 @@ impl Keeper<'_> {
     /// Records a value that another write found expired, if this origin had renewed it.
     fn record_ended(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item) {
         let renewal = self.lost_renewal_of(key, committed_birth_ms(machine, key), u64::MAX);
-        if let Some(renewal) = renewal.filter(|renewal| has_found(renewal, item)).cloned() {
-            self.record(machine, key, item, &renewal);
+        if let Some(renewal) = renewal.filter(|renewal| has_found(renewal, item)).cloned()
+            && !has_all_of(machine, key, item)
+        {
+            self.record(machine.state.last(), key, item, &renewal);
         }
     }
+}
+
+/// Whether a key's committed value has all of this item.
+fn has_all_of(machine: &ShardMachine, key: &[u8], item: &Item) -> bool {
+    machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
 }
 
 fn committed_birth_ms(machine: &ShardMachine, key: &[u8]) -> Option<u64> {
@@ -518,7 +528,11 @@ fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kep
         return;
     };
     kept.is_recorded = true;
-    keeper.record(machine, key, item, &renewal);
+    if !has_all_of(machine, key, item)
+        && let Some(newest) = kept.newest_item(key, Some(machine), keeper.holdings)
+    {
+        keeper.record(machine.state.last(), key, &newest, &renewal);
+    }
 }
 
 #[cfg(debug_assertions)]

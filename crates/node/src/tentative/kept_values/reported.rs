@@ -84,9 +84,11 @@ impl Kept {
                 born_ms != item.past.born_ms() || elements < item.value.elements() as u64
             })
         };
-        let ended = ended.iter().filter(|item| has_found(&renewal, item));
-        for item in ended.chain(kept.value.item().filter(|_| !may_return)).filter(is_lost) {
-            keeper.record_at(*at, key, item, &renewal);
+        let ended = ended.iter().filter(|item| has_found(&renewal, item)).filter(is_lost);
+        let lost = kept.value.item().filter(|item| !may_return && is_lost(item));
+        let newest = lost.and_then(|_| kept.newest_item(key, None, keeper.holdings));
+        for item in ended.chain(&newest) {
+            keeper.record(*at, key, item, &renewal);
             self.is_recorded = true;
         }
     }
