@@ -64,7 +64,6 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
 /// valgrind starts a new profile at each call.
 #[inline(never)]
 fn boundary() {
@@ -77,6 +76,7 @@ fn measured(piece: impl FnOnce()) {
     boundary();
 }
 
+#[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
