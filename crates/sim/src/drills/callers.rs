@@ -1,7 +1,7 @@
 //! The clients of the drills. Each has one request in flight at most.
 
 use crate::runner::verdict::Failure;
-use crate::world::schedule::MILLISECOND;
+use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Answer, World};
 use node::io::Input;
 use proto::command::{Command, Request};
@@ -29,9 +29,16 @@ pub(crate) struct Callers {
     count: u64,
     /// The outcomes that have not been taken.
     outcomes: BTreeMap<ConnectionId, Outcome>,
+    /// When the sequencer last began to transfer its leadership.
+    handover_at: Option<Instant>,
 }
 
 impl Callers {
+    /// Records that the sequencer has begun to transfer its leadership.
+    pub(crate) fn sequencer_hands_over(&mut self, now: Instant) {
+        self.handover_at = Some(now);
+    }
+
     /// Keeps a reply if it is for one of these clients. Returns whether it was.
     pub(crate) fn receives(&mut self, answer: &Answer) -> bool {
         let is_ours = answer.connection.0 >= FIRST_CONNECTION;
@@ -49,6 +56,11 @@ impl Callers {
 
 fn callers(world: &mut World) -> &mut Callers {
     world.callers.as_mut().expect("a drill is running")
+}
+
+/// Whether the sequencer has begun to transfer its leadership since this moment.
+pub(super) fn has_handover_since(world: &World, since: Instant) -> bool {
+    world.callers.as_ref().is_some_and(|callers| callers.handover_at >= Some(since))
 }
 
 impl Caller {

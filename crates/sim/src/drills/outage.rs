@@ -13,7 +13,7 @@
 //! may wait much longer than a request takes, not even when the nodes return. In the end the shared
 //! key must have every increment once.
 
-use super::callers::{Caller, success};
+use super::callers::{Caller, has_handover_since, success};
 use super::layout::Layout;
 use super::settle;
 use crate::runner::verdict::Failure;
@@ -28,7 +28,8 @@ const INVARIANT: &str = "lost shards delay no request for other shards";
 const PAUSE_NS: u64 = 2_500 * MILLISECOND;
 /// After it, a request may wait for this long, plus `ROUNDS`.
 const MAX_WAIT_NS: u64 = 300 * MILLISECOND;
-/// In consensus rounds: a request may wait for a batch or two, and then needs its own.
+/// In consensus rounds: a request may wait for a batch or two, and then needs its own. If
+/// rebalancing moves the sequencer meanwhile, a cross-shard request starts again at the new one.
 const ROUNDS: u64 = 24;
 /// How long clients send before the failure; and after the pause, and after the return.
 const BEFORE_NS: u64 = 200 * MILLISECOND;
@@ -180,7 +181,7 @@ impl Outage {
                 }
             }
             self.step(world)?;
-            self.check_waiting_times(world.now())?;
+            self.check_waiting_times(world)?;
         }
         Ok(())
     }
@@ -211,12 +212,14 @@ impl Outage {
         world.failure.clone().map_or(Ok(()), Err)
     }
 
-    fn check_waiting_times(&self, now: Instant) -> Result<(), Failure> {
+    fn check_waiting_times(&self, world: &World) -> Result<(), Failure> {
+        let now = world.now();
         for client in self.clients.iter().filter(|client| client.role != Role::Doomed) {
-            if let Some(sent) = client.sent
-                && now > sent.after(self.max_wait_ns).max(self.pause_ends)
-            {
-                let [waited, allowed] = [now.0 - sent.0, self.max_wait_ns].map(|ns| ns / MILLISECOND);
+            let Some(sent) = client.sent else { continue };
+            let starts_again = client.role == Role::CrossShard && has_handover_since(world, sent);
+            let max_wait_ns = self.max_wait_ns + if starts_again { ROUNDS * world.round_ns() } else { 0 };
+            if now > sent.after(max_wait_ns).max(self.pause_ends) {
+                let [waited, allowed] = [now.0 - sent.0, max_wait_ns].map(|ns| ns / MILLISECOND);
                 let explanation =
                     format!("{:?} has waited for {waited} ms, and {allowed} ms are allowed", client.role);
                 return Err(Failure::liveness(INVARIANT, explanation));

@@ -29,6 +29,7 @@ use node::core::Core;
 use node::event::Event as Observation;
 use node::io::{Input, Output};
 use proto::conflict_record::ConflictRecord;
+use proto::sequencer::HOME;
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskJob;
@@ -443,6 +444,10 @@ impl World {
             }
             Observation::ReplicaGone { group, .. } => {
                 self.offline_clients_see_new_replica(node, group);
+            }
+            Observation::TransferBegun { group: HOME, .. } => {
+                self.callers.iter_mut().for_each(|all| all.sequencer_hands_over(self.schedule.now()));
+                self.leader_changes();
             }
             Observation::TransferBegun { .. } | Observation::LeaderElected { .. } => self.leader_changes(),
             _ => {}
