@@ -164,11 +164,12 @@ impl Keeper<'_> {
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }
 
-    /// Whether this origin's first renewal of a key after these marks has found this value.
-    fn has_renewal_after(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
+    /// Whether this origin's first renewal of a key after these marks can restore this value.
+    fn can_restore(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
         let mut own = self.holdings.of_origin(key, self.own, marks.of(self.own), u64::MAX);
         let found = own.find(|held| held.operation.is_renewal()).and_then(|held| held.operation.found());
         found.is_some_and(|found| Some(found.born_ms) == kept.born_ms())
+            && kept.value.bytes(key) <= MAX_COPY_BYTES
     }
 
     /// Records the loss of a value that a renewal has found.
@@ -211,6 +212,8 @@ pub(super) struct KeptValues {
     renewed: BTreeSet<(u64, Bytes)>,
     /// This origin's writes up to this number were examined for `renewed`.
     examined: u64,
+    /// The last query for summaries began with this origin's write of this number.
+    query_start: u64,
     /// The keys whose values are ahead of the journal, and could still be restored.
     changed: BTreeSet<Bytes>,
     bytes: usize,
@@ -450,9 +453,7 @@ impl KeptValues {
         let is_current = is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key));
         // A renewal that was committed as a partition began has expired since, but that is no loss
         // while a later one can restore the value.
-        let may_return = is_current
-            && kept.value.bytes(key) <= MAX_COPY_BYTES
-            && keeper.has_renewal_after(key, &kept, marks);
+        let may_return = is_current && keeper.can_restore(key, &kept, marks);
         kept.may_be_lost |= may_return;
         if let Some(machine) = machine.filter(|_| !may_return && (kept.may_be_lost || !is_back)) {
             record_loss(

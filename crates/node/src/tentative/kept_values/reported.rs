@@ -8,7 +8,7 @@
 use super::{Keeper, Kept, KeptValues, has_found};
 use bytes::Bytes;
 use proto::lifetime::{ValueSummary, ValuesReport};
-use proto::limits::{MAX_COPY_BYTES, MAX_SUMMARY_QUERY_BYTES};
+use proto::limits::MAX_SUMMARY_QUERY_BYTES;
 use proto::ops::single_key;
 use std::collections::BTreeSet;
 use storage::state::Item;
@@ -30,16 +30,19 @@ impl KeptValues {
         has_news
     }
 
-    /// The first keys whose summaries are needed before the writes of a report can be dropped.
+    /// The next keys whose summaries are needed before the writes of a report can be dropped. The
+    /// search starts at the last query and wraps around, so a series of queries takes linear time.
     pub(in crate::tentative) fn unchecked_keys(
-        &self,
+        &mut self,
         keeper: &Keeper<'_>,
         report: &ValuesReport,
     ) -> Vec<Bytes> {
-        let mut own = report.resolved.clone();
-        own.retain(|dot| dot.origin == keeper.own);
+        let mark = report.resolved.of(keeper.own);
+        let start = self.query_start.min(mark);
+        let (holdings, own) = (keeper.holdings, keeper.own);
+        let resolved = holdings.numbered(own, start..=mark).chain(holdings.numbered(own, ..start));
         let (mut keys, mut bytes) = (BTreeSet::new(), 0);
-        for renewal in keeper.holdings.resolved_by(&own).filter(|it| it.is_renewal()) {
+        for renewal in resolved.filter(|it| it.is_renewal()) {
             let expiry_ms = renewal.found().and_then(|found| found.expires_at_ms);
             let may_be_late = expiry_ms.is_some_and(|ms| ms <= report.at.wall_ms());
             if let Some((key, kept)) =
@@ -48,6 +51,9 @@ impl KeptValues {
                 && kept.needs_check(renewal.dot.number)
                 && keys.insert(key)
             {
+                if keys.len() == 1 {
+                    self.query_start = renewal.dot.number;
+                }
                 bytes += ValueSummary::weight_bytes(key);
                 if bytes >= MAX_SUMMARY_QUERY_BYTES {
                     break;
@@ -76,9 +82,7 @@ impl Kept {
         let Some(renewal) = renewal.cloned() else { return };
         let mut kept = Kept { value: self.value.clone(), ..*self };
         let ended = kept.add(key, None, keeper.holdings, resolved);
-        let may_return = summary.is_none()
-            && kept.value.bytes(key) <= MAX_COPY_BYTES
-            && keeper.has_renewal_after(key, &kept, resolved);
+        let may_return = summary.is_none() && keeper.can_restore(key, &kept, resolved);
         let is_lost = |item: &&Item| {
             summary.is_none_or(|ValueSummary { born_ms, elements }| {
                 born_ms != item.past.born_ms() || elements < item.value.elements() as u64

@@ -28,6 +28,7 @@ use proto::wire::SharedOperation;
 use retries::Retries;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeBounds;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The memory of a write beyond its weight: its details, its encoding, and its index entries here
@@ -309,6 +310,16 @@ impl Unresolved {
     /// The first write of an origin after this number.
     pub fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| held)
+    }
+
+    /// An origin's writes with these numbers.
+    pub(super) fn numbered(
+        &self,
+        origin: Origin,
+        numbers: impl RangeBounds<u64>,
+    ) -> impl Iterator<Item = &Operation> {
+        let writes = self.by_origin.get(&origin).map(|writes| writes.operations.range(numbers));
+        writes.unwrap_or_default().map(|(_, held)| &*held.operation)
     }
 
     /// The later writes of a dot's origin, with the lifetimes that they have now.
