@@ -33,7 +33,7 @@ pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
     SECONDS
         .read(text)
         .map(Duration::from_millis)
-        .ok_or_else(|| "expected a duration such as 500ms, 10s, 5m, 2h or 7d".to_owned())
+        .ok_or_else(|| "expected a duration such as 10s, 5m, 2h or 7d".to_owned())
 }
 
 /// Parses a delay, which may be zero. A bare number is seconds.
