@@ -221,6 +221,20 @@ fn causal_requests_wait_for_a_replica_that_a_busy_node_delays() {
 }
 
 #[test]
+fn pipelined_causal_writes_wait_for_a_replica_that_a_busy_node_delays() {
+    for is_own_node_busy in [false, true] {
+        let (mut cluster, at) = with_lagging_follower();
+        let busy = if is_own_node_busy { at } else { leader(&cluster) };
+        let requests = ["x", "y", "z"].map(|value| cluster.send(at, &format!("SET@causal a {value}")));
+        cluster.pass(10);
+        stall(&mut cluster, &[busy], 6_000, 6_000);
+        cluster.lost = None;
+        assert_eq!(requests.map(|request| cluster.reply_to(at, request)), [Reply::OK; 3]);
+        assert_eq!(cluster.call(at, "GET a"), text("z"));
+    }
+}
+
+#[test]
 fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
     for busy_ms in [0, 40, 80, 120, 200, 280, 1_000] {
         let (mut cluster, at) = with_lagging_follower();
@@ -246,10 +260,34 @@ fn an_extension_does_not_reorder_causal_writes() {
         let second = cluster.send(at, "SET@causal a second");
         stall(&mut cluster, &[busy], 3_000, 3_000);
         cluster.lost = None;
-        cluster.outcome_of(at, first, "SET");
+        assert_eq!(cluster.reply_to(at, first), Reply::OK, "{gap_ms} ms");
         assert_eq!(cluster.reply_to(at, second), Reply::OK, "{gap_ms} ms");
         assert_eq!(cluster.call(at, "GET a"), text("second"), "{gap_ms} ms");
     }
+}
+
+#[test]
+fn an_extension_does_not_revive_a_write_that_its_successor_has_passed() {
+    let mut passed = 0;
+    // The replica catches up at about the first write's deadline.
+    for delay_ms in (0..60).step_by(6) {
+        let (mut cluster, at) = with_lagging_follower();
+        cluster.pass(delay_ms);
+        let first = cluster.send(at, "SET@causal a first");
+        cluster.pass(1_930 - delay_ms);
+        let second = cluster.send(at, "SET@causal a second");
+        cluster.lost = None;
+        cluster.until("a write is acknowledged", |it| {
+            [first, second]
+                .iter()
+                .any(|request| matches!(it.answers.get(&(at, *request)), Some(Outcome::Done { .. })))
+        });
+        passed += usize::from(!cluster.answers.contains_key(&(at, first)));
+        cluster.inputs.push_back((at, Input::Busy(Busy::Sequencer)));
+        cluster.send(at, "SET@causal other 1");
+        assert_eq!(cluster.call(at, "GET a"), text("second"), "{delay_ms} ms");
+    }
+    assert!(passed > 0, "no write was passed while it was still queued");
 }
 
 #[test]

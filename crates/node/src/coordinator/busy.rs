@@ -5,9 +5,11 @@
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::PartOperation;
-use proto::ids::NodeId;
+use crate::tentative::Extensions;
+use proto::ids::{GroupId, NodeId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_BUSY_MS};
 use proto::time::Mono;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The longest extension of one default deadline.
@@ -38,8 +40,9 @@ impl Coordinator {
         self.channels.values_mut().for_each(|channel| channel.target_is_lost(node));
     }
 
-    /// Extends all default deadlines by `span`.
-    pub(crate) fn extend_deadlines(&mut self, span: Duration, now: Mono) {
+    /// Extends all default deadlines by `span`. Returns those that the local replicas must learn.
+    pub(crate) fn extend_deadlines(&mut self, span: Duration, now: Mono) -> BTreeMap<GroupId, Extensions> {
+        let mut local = BTreeMap::new();
         self.promote_begun_by(now);
         self.watching.excuse(span);
         for (id, flight) in &mut self.in_flight {
@@ -66,7 +69,9 @@ impl Coordinator {
                     PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
                     // Its step is over, so it steps down once the replica has rejected it.
                     PartOperation::Tentative(_) if flight.ladder_position.has_next() => {}
-                    PartOperation::Tentative(id) => self.tentative.extend(id, flight.deadline),
+                    PartOperation::Tentative(id) => {
+                        self.tentative.extend(id, flight.deadline, now, &mut local)
+                    }
                 }
             }
         }
@@ -77,5 +82,6 @@ impl Coordinator {
         {
             waiting.timeout = longest.min(waiting.timeout + span);
         }
+        local
     }
 }

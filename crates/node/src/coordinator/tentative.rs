@@ -8,8 +8,8 @@
 //!
 //! The replica's deadline is slightly earlier than the client's. If the replica is too far behind
 //! the session, its rejection therefore arrives in time to try the next ladder step. If the
-//! client's deadline was extended meanwhile (`busy`), the write is sent again, unless that could
-//! reorder its pipeline.
+//! client's deadline is extended (`busy`), so is that of the local replica, where pipelines wait.
+//! A write that a replica gives up too early is sent again, unless that could reorder its pipeline.
 //!
 //! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
 //! happens if this node has no replica of the shard, and either has reached none for a while or the
@@ -27,7 +27,7 @@ use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::small_map::SmallMap;
-use crate::tentative::WeakAction;
+use crate::tentative::{Extensions, WeakAction};
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
@@ -76,6 +76,8 @@ struct Entry {
     asked: WeakWrite,
     /// The node that was sent the write and has not rejected it.
     holder: Option<NodeId>,
+    /// The deadline that the holder was given, if that is this node.
+    local_deadline: Option<Mono>,
     /// The node that rejected it last.
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
@@ -104,6 +106,7 @@ impl PendingWeakWrites {
         self.insert(Entry {
             asked,
             holder: None,
+            local_deadline: None,
             rejected_by: None,
             is_behind: false,
             has_timed_out: false,
@@ -184,6 +187,7 @@ impl PendingWeakWrites {
             let left = asked.until - now;
             let deadline_ms =
                 u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX);
+            entry.local_deadline = (target == outbox.me()).then(|| now + Duration::from_millis(deadline_ms));
             let (group, session, client, acks) =
                 (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
             let message = match asked.action.clone() {
@@ -234,10 +238,21 @@ impl PendingWeakWrites {
         Some((part, group, self.insert(entry)))
     }
 
-    /// Sets a later deadline.
-    pub(super) fn extend(&mut self, id: u64, deadline: Mono) {
-        if let Some(entry) = self.entries.get_mut(&id) {
-            entry.asked.until = deadline;
+    /// Sets a later deadline. Adds it to `local` if this node's replica has the write and gains a
+    /// quarter of its remaining time. Smaller steps would fill the queue of a busy worker.
+    pub(super) fn extend(
+        &mut self,
+        id: u64,
+        deadline: Mono,
+        now: Mono,
+        local: &mut BTreeMap<GroupId, Extensions>,
+    ) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        entry.asked.until = deadline;
+        let later = now + (deadline - now).saturating_sub(DEADLINE_MARGIN);
+        if entry.holder.is_some() && entry.local_deadline.is_some_and(|old| later - old > (old - now) / 4) {
+            entry.local_deadline = Some(later);
+            local.entry(entry.asked.group).or_default().insert(id, later);
         }
     }
 

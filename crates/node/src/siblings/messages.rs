@@ -15,7 +15,7 @@ use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
 use crate::subscriptions::Requester;
-use crate::tentative::OriginShare;
+use crate::tentative::{Extensions, OriginShare};
 use metadata::state::MetadataState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
@@ -25,6 +25,7 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
+use proto::time::Mono;
 use storage::log::Record;
 
 /// All messages from one flush of a worker to one sibling.
@@ -57,6 +58,7 @@ impl WorkerBatch {
             WorkerMessage::Output(Output::Conflicts { records }) => {
                 records.iter().map(record_weight_bytes).sum()
             }
+            WorkerMessage::Extended(_, extensions) => extensions.len() * size_of::<(u64, Mono)>(),
             _ => 0,
         };
         self.worker_messages
@@ -88,6 +90,8 @@ pub(crate) enum WorkerMessage {
     Eviction(EvictionState),
     /// A write of this shard has stepped down its ladder.
     SteppedDown(GroupId, Dot),
+    /// The sender's weak writes may wait longer at this shard.
+    Extended(GroupId, Extensions),
     /// About the node's cut.
     Stable(StableMessage),
     /// A backup needs a point-in-time snapshot at this time.

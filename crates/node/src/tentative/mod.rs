@@ -81,6 +81,7 @@ pub use weak_requests::{Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
 pub(crate) use replicate::WriteBatch;
+pub(crate) use request_queue::Extensions;
 pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;

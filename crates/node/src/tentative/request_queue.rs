@@ -11,12 +11,13 @@ use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
 use proto::outcome::Outcome;
 use proto::peer::RejectReason;
 use proto::session::Session;
 use proto::time::Mono;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a causal read waits for a log entry that expires a key.
@@ -36,10 +37,15 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 /// its coordinator, which knows whether any of them are of the same pipeline.
 const ORDERED_LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 
+/// Later deadlines for a coordinator's writes, by their numbers.
+pub(crate) type Extensions = BTreeMap<u64, Mono>;
+
 #[derive(Debug)]
 struct WaitingRequest {
     request: WeakRequest,
     arrived: Mono,
+    /// For how long since then the shard's leader was busy, so that no replica could catch up.
+    excused: Duration,
     /// When it stops waiting for an expiry or for the cut, once it has begun to.
     wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
@@ -49,6 +55,8 @@ struct WaitingRequest {
     lock: Option<(BatchId, Mono)>,
     /// Whether its last attempt, without a cut, lacked only the dependencies of its result.
     awaits_result: bool,
+    /// Whether it was found overdue, so that later writes of its pipeline may have passed it.
+    was_skipped: bool,
 }
 
 /// The requests that wait at one shard.
@@ -70,7 +78,7 @@ impl WaitingRequest {
     /// A session that depends on this origin's backlog would wait elsewhere too.
     fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId, here: &Tentative) -> bool {
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
-        let (round_trips, waited) = (ctx.outbox.round_trips(), ctx.now.mono - self.arrived);
+        let (round_trips, waited) = (ctx.outbox.round_trips(), ctx.now.mono - (self.arrived + self.excused));
         let needed = self.request.session.as_ref().map_or(0, |session| session.dots.of(here.origin));
         let holdings = here.shard(id).map(|shard| &shard.holdings);
         let undelivered = holdings.and_then(|held| held.next(here.origin, held.acknowledged(leader)));
@@ -149,10 +157,12 @@ impl Tentative {
                 shard.waiting.requests.push(WaitingRequest {
                     request,
                     arrived: ctx.now.mono,
+                    excused: Duration::ZERO,
                     wait_ends: None,
                     awaited: None,
                     lock: None,
                     awaits_result: false,
+                    was_skipped: false,
                 });
                 ctx.dirty.insert(id);
                 return;
@@ -194,6 +204,7 @@ impl Tentative {
         for mut waiting in requests {
             waiting.awaits_result = false;
             if now >= waiting.request.deadline {
+                waiting.was_skipped = true;
                 still.push(waiting);
                 continue;
             }
@@ -273,6 +284,26 @@ impl Tentative {
         (shard.waiting.wanted, shard.waiting.lacks) = (wanted, lacks);
         if news || shard.query.is_due(now) {
             self.request_missing(ctx, id);
+        }
+    }
+
+    /// Extends the deadlines of the waiting writes of one of this node's coordinators.
+    pub(crate) fn extend_deadlines(&mut self, id: GroupId, from: CoordinatorId, extensions: &Extensions) {
+        let Some(shard) = self.shards.get_mut(&id) else { return };
+        for WaitingRequest { request, .. } in shard.waiting.requests.iter_mut().filter(|it| !it.was_skipped) {
+            if request.coordinator == from
+                && matches!(request.what, Weak::Write { .. })
+                && let Some(deadline) = extensions.get(&request.id)
+            {
+                request.deadline = request.deadline.max(*deadline);
+            }
+        }
+    }
+
+    /// Records that a shard's leader was busy for this long.
+    pub(crate) fn excuse_leader(&mut self, id: GroupId, span: Duration) {
+        if let Some(shard) = self.shards.get_mut(&id) {
+            shard.waiting.requests.iter_mut().for_each(|waiting| waiting.excused += span);
         }
     }
 

@@ -15,7 +15,8 @@ use crate::core::Core;
 use crate::io::{Busy, Input};
 use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
-use proto::ids::{CoreId, GroupId, NodeId, Term};
+use crate::tentative::Extensions;
+use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, Term};
 use proto::peer::Announce;
 use proto::time::Mono;
 use std::time::Duration;
@@ -138,6 +139,15 @@ impl Core {
         }
     }
 
+    /// Passes a worker's later deadlines to the local replica that has its writes.
+    pub(super) fn extend_weak_writes(&mut self, from: CoreId, group: GroupId, extensions: Extensions) {
+        if self.layout.has(group) {
+            self.tentative.extend_deadlines(group, CoordinatorId::of(self.me, from), &extensions);
+        } else {
+            self.outbox.post(self.layout.core_of(group), WorkerMessage::Extended(group, extensions));
+        }
+    }
+
     /// Extends all timeouts by the reported busy time. Called at the start of a flush.
     pub(in crate::core) fn credit_busy_time(&mut self) {
         let now = self.now.mono;
@@ -147,9 +157,14 @@ impl Core {
         }
         let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
-        self.coordinator.extend_deadlines(span, self.now.mono);
+        for (group, extensions) in self.coordinator.extend_deadlines(span, now) {
+            self.extend_weak_writes(self.layout.me, group, extensions);
+        }
         self.sequencer.extend_deadlines(span);
-        for group in self.groups.values_mut() {
+        for (id, group) in self.groups.iter_mut() {
+            if self.busy.has(group.view().leader.node(), now) {
+                self.tentative.excuse_leader(*id, span);
+            }
             group.leader_state.extend_deadlines(span);
             group.extend_lock_timeout(span, now);
         }

@@ -54,6 +54,9 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
                 WorkerMessage::SteppedDown(group, dot) => self.coordinator.note_stepped_down(group, dot),
+                WorkerMessage::Extended(group, extensions) => {
+                    self.extend_weak_writes(from, group, extensions)
+                }
                 WorkerMessage::Stable(message) => {
                     self.with_stable(|stable, ctx| stable.receive(ctx, from, message))
                 }
