@@ -234,6 +234,32 @@ fn pipelined_causal_writes_wait_for_a_replica_that_a_busy_node_delays() {
     }
 }
 
+/// Sends a causal write and then this request to a follower whose leader is busy.
+fn outcome_after_a_causal_write(line: &str, deadline_ms: Option<u64>, busy_ms: u64) -> Outcome {
+    let mut cluster = settled(3, 1);
+    let busy = leader(&cluster);
+    let at = (busy + 1) % 3;
+    cluster.send(at, "RPUSH@causal a x");
+    let body = proto::commands::parse_request(&words(line)).unwrap().request;
+    let request = cluster.send_request(at, Request { deadline_ms, ..body });
+    stall(&mut cluster, &[busy], busy_ms, busy_ms);
+    cluster.outcome_of(at, request, line)
+}
+
+#[test]
+fn a_strong_write_waits_for_a_causal_write_that_a_busy_leader_must_resolve() {
+    let cases = [(None, 4_000, true), (Some(2_000), 4_000, false), (None, MAX_BUSY_MS + 4_000, false)];
+    for (deadline_ms, busy_ms, succeeds) in cases {
+        let outcomes =
+            ["LPOP a", "BLPOP a 0"].map(|line| outcome_after_a_causal_write(line, deadline_ms, busy_ms));
+        let is_expected = |outcome: &Outcome| match outcome {
+            Outcome::Failed(failure) => !succeeds && failure.kind == ErrorKind::NoQuorum,
+            _ => succeeds,
+        };
+        assert!(outcomes.iter().all(is_expected), "{busy_ms} ms: {outcomes:?}");
+    }
+}
+
 #[test]
 fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
     for busy_ms in [0, 40, 80, 120, 200, 280, 1_000] {

@@ -273,7 +273,11 @@ impl Coordinator {
         let (connection, request) = (client.connection, client.request);
         let until = now + Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
         let session = client.session.clone();
-        self.start_part(RequestPart { connection, request, body, session, until }, now, routing);
+        self.start_part(
+            RequestPart { connection, request, body, session, until, extended: Duration::ZERO },
+            now,
+            routing,
+        );
     }
 
     /// Starts an attempt again that was returned. That of a client which has stopped waiting since
@@ -294,7 +298,7 @@ impl Coordinator {
             None if now >= until => Outcome::Failed(no_quorum()),
             None => {
                 return self.start_part(
-                    RequestPart { connection, request, body, session, until },
+                    RequestPart { connection, request, body, session, until, extended: Duration::ZERO },
                     now,
                     routing,
                 );

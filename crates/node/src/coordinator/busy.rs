@@ -4,7 +4,9 @@
 //! its result instead of a timeout. A deadline set by the client is never extended.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::PartOperation;
+use crate::coordinator::connections::{Connection, QueuedRequest};
+use crate::coordinator::in_flight::{LadderPosition, PartOperation};
+use crate::coordinator::request_plan::RequestPlan;
 use crate::tentative::Extensions;
 use proto::ids::{GroupId, NodeId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_BUSY_MS};
@@ -75,13 +77,41 @@ impl Coordinator {
                 }
             }
         }
-        let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
-        let waiting = self.connections.values_mut().flat_map(|connection| connection.queued_mut());
-        for waiting in
-            waiting.filter(|waiting| waiting.body.deadline_ms.is_none() && waiting.timeout < longest)
-        {
-            waiting.timeout = longest.min(waiting.timeout + span);
+        self.connections.values_mut().for_each(|connection| extend_queued(connection, span));
+        for part in self.parts_waiting.iter_mut().filter(|part| part.body.deadline_ms.is_none()) {
+            let by = span.min(MAX_EXTENSION - part.extended);
+            (part.until, part.extended) = (part.until + by, part.extended + by);
         }
         local
     }
+}
+
+/// Extends the default deadlines of a connection's queued requests. One that waits for its session,
+/// or was returned, has already begun a ladder step.
+fn extend_queued(connection: &mut Connection, span: Duration) {
+    let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
+    let extension = |queued: &QueuedRequest| match queued.body.deadline_ms {
+        None => span.min(longest.saturating_sub(queued.timeout)),
+        Some(_) => Duration::ZERO,
+    };
+    if let Some(first) = connection.waiting.front()
+        && let Some(RequestPlan { ladder_position, until: Some(until), .. }) = &mut connection.planned
+    {
+        extend_step(ladder_position, until, extension(first));
+    }
+    for queued in connection.queued_mut() {
+        let by = extension(queued);
+        queued.timeout += by;
+        if let Some((position, until)) = queued.retry.as_mut().and_then(|retry| retry.ladder.as_mut()) {
+            extend_step(position, until, by);
+        }
+    }
+}
+
+/// Extends a ladder's deadline, and the end of its current step if that is the same.
+fn extend_step(position: &mut LadderPosition, until: &mut Mono, by: Duration) {
+    if *until == position.deadline() {
+        *until = *until + by;
+    }
+    position.extend(by);
 }

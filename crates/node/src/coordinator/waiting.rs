@@ -40,6 +40,7 @@ use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use std::time::Duration;
 
 /// Whether a request's session allows it to start.
 enum Readiness {
@@ -60,6 +61,8 @@ pub(crate) struct RequestPart {
     /// The parent's session. Used unless the request runs in the connection's session.
     pub(crate) session: Session,
     pub(crate) until: Mono,
+    /// By how much `busy` has extended that deadline.
+    pub(crate) extended: Duration,
 }
 
 impl Coordinator {

@@ -125,7 +125,14 @@ impl Coordinator {
         };
         let until = now + Duration::from_millis(MAX_WATCH_SILENCE_MS);
         self.start_part(
-            RequestPart { connection, request, body, session: Session::default(), until },
+            RequestPart {
+                connection,
+                request,
+                body,
+                session: Session::default(),
+                until,
+                extended: Duration::ZERO,
+            },
             now,
             routing,
         );
