@@ -23,7 +23,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions of this build. The oldest is the newest of the previous release.
-    pub const OURS: Versions = Versions { oldest: 13, newest: 14 };
+    pub const OURS: Versions = Versions { oldest: 14, newest: 15 };
     /// The first version in which peers reply to pings, for flow control.
     pub const PINGS: u8 = 14;
     /// The first version in which shards have a quota for their bookkeeping.
