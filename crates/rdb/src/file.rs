@@ -1,7 +1,7 @@
 //! Writes an RDB file as a stream, so that values of any size need no buffer.
 
 use crate::output::{LIBRARY, Output, ValueType};
-use crate::{Dialect, crc};
+use crate::{BackLength, Dialect, crc};
 use std::io::{self, Write};
 use std::str::FromStr;
 
@@ -32,19 +32,42 @@ impl FileVersion {
     }
 }
 
-/// The newest version that a server such as `redis-7.4` or `valkey-9` reads.
-impl FromStr for FileVersion {
+/// What is known about the server that loads a file. The default stands for any server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Server {
+    /// The newest version that it reads.
+    pub version: FileVersion,
+    /// The form that it reads; `None` if that is unknown.
+    pub back_length: Option<BackLength>,
+}
+
+/// Parses a name such as `redis-7.4` or `valkey-9`.
+impl FromStr for Server {
     type Err = &'static str;
 
-    fn from_str(server: &str) -> Result<FileVersion, &'static str> {
-        let (name, version) = server.split_once('-').unwrap_or_default();
-        let numbers: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
-        match (name, &numbers.unwrap_or_default()[..]) {
-            ("redis", [(8..), ..] | [7, (4..), ..]) => Ok(FileVersion::Redis74),
-            ("valkey", [(9..), ..]) => Ok(FileVersion::Valkey9),
-            ("redis" | "valkey", [(7..), ..]) => Ok(FileVersion::Common),
-            _ => Err("expected a server and its version from 7 on, such as redis-7.4, redis-8 or valkey-9"),
-        }
+    fn from_str(server: &str) -> Result<Server, &'static str> {
+        let (name, release) = server.split_once('-').unwrap_or_default();
+        let numbers: Vec<u32> =
+            release.split('.').map(str::parse).collect::<Result<_, _>>().unwrap_or_default();
+        let version = match (name, &numbers[..]) {
+            ("redis", [(8..), ..] | [7, (4..), ..]) => FileVersion::Redis74,
+            ("valkey", [(9..), ..]) => FileVersion::Valkey9,
+            ("redis" | "valkey", [(7..), ..]) => FileVersion::Common,
+            _ => {
+                return Err(
+                    "expected a server and its version from 7 on, such as redis-7.4, redis-8.8 or valkey-9.1",
+                );
+            }
+        };
+        let back_length = match (name, &numbers[..]) {
+            // The form changed within these major versions.
+            ("redis", [8]) | ("valkey", [9]) => None,
+            ("redis", [(9..), ..] | [8, (8..), ..]) | ("valkey", [(10..), ..] | [9, (1..), ..]) => {
+                Some(BackLength::Short)
+            }
+            _ => Some(BackLength::Long),
+        };
+        Ok(Server { version, back_length })
     }
 }
 
@@ -109,6 +132,24 @@ impl<W: Write> Output for FileWriter<W> {
     fn raw(&mut self, bytes: &[u8]) {
         if self.error.is_none() {
             (self.checksum, self.error) = (crc(self.checksum, bytes), self.to.write_all(bytes).err());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_has_a_back_length_only_if_all_its_releases_agree() {
+        for (names, expected) in [
+            ("redis-7 redis-7.4 redis-8.0 redis-8.6.2 valkey-8 valkey-9.0.3", Some(BackLength::Long)),
+            ("redis-8.8 redis-8.10.1 redis-9 valkey-9.1 valkey-10", Some(BackLength::Short)),
+            ("redis-8 valkey-9", None),
+        ] {
+            for name in names.split(' ') {
+                assert_eq!(name.parse::<Server>().unwrap().back_length, expected, "{name}");
+            }
         }
     }
 }

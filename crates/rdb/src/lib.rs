@@ -3,7 +3,8 @@
 //! * `input` reads numbers and strings and computes the checksum, `packed` decodes compact
 //!   encodings, `stream` reads streams, `foreign` skips types that Quartet lacks, `output` writes
 //!   payloads, and `file` whole files.
-//! * `dialect` has the supported versions, and what a type byte means in each.
+//! * `dialect` has the supported versions, and what a type byte means in each. `back_length` has
+//!   a difference between servers that those versions do not show.
 //! * [`read`] decodes a collection and passes each element to an [`Elements`] sink.
 //!
 //! No existing crate can read a collection of any size in parts and report which elements it skips
@@ -15,6 +16,7 @@
 //!
 //! `cli::import::rdb` reads the keys and databases of a file.
 
+mod back_length;
 mod dialect;
 pub mod file;
 pub mod foreign;
@@ -23,6 +25,7 @@ pub mod output;
 mod packed;
 mod stream;
 
+pub use back_length::BackLength;
 pub use dialect::{Dialect, SUPPORTED, open_payload};
 pub use input::{Input, Text, crc};
 pub use stream::{Consumer, Counters, Group, Pending};

@@ -4,7 +4,7 @@
 //! encoding of Redis 7.0, because earlier ones lack the counters, and hashes with field TTLs use
 //! that of 7.4.
 
-use crate::crc;
+use crate::{BackLength, crc};
 
 /// The opcode before the source of a function library.
 pub const LIBRARY: u8 = 245;
@@ -112,13 +112,19 @@ impl Payload {
 }
 
 /// Elements that are packed into one string.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Listpack {
+    back_length: BackLength,
     bytes: Vec<u8>,
     count: usize,
 }
 
 impl Listpack {
+    /// An empty listpack for a server that reads this form.
+    pub fn new(back_length: BackLength) -> Listpack {
+        Listpack { back_length, bytes: Vec::new(), count: 0 }
+    }
+
     /// Adds a number.
     pub fn number(&mut self, number: i64) {
         let from = self.bytes.len();
@@ -147,21 +153,11 @@ impl Listpack {
         self.close(from);
     }
 
-    /// Appends the element's size, in seven bits per byte, most significant first.
+    /// Appends the element's back-length.
     fn close(&mut self, from: usize) {
         self.count += 1;
         let size = self.bytes.len() - from;
-        let groups = match size {
-            0..=127 => 1,
-            128..16_383 => 2,
-            16_383..2_097_151 => 3,
-            2_097_151..268_435_455 => 4,
-            _ => 5,
-        };
-        for group in (0..groups).rev() {
-            let more = if group + 1 < groups { 0x80 } else { 0 };
-            self.bytes.push((size >> (7 * group) & 0x7f) as u8 | more);
-        }
+        self.bytes.extend(self.back_length.encode(size));
     }
 
     /// Its bytes.
@@ -183,7 +179,7 @@ mod tests {
     fn a_listpack_round_trips() {
         let long = vec![b'x'; 5_000];
         let texts: [&[u8]; 4] = [b"", b"short", &long[..100], &long];
-        let mut pack = Listpack::default();
+        let mut pack = Listpack::new(BackLength::Long);
         [0, 127, 128, -1, i64::MIN].into_iter().for_each(|number| pack.number(number));
         texts.into_iter().for_each(|text| pack.text(text));
         let bytes = pack.end();

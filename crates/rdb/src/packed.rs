@@ -1,9 +1,10 @@
 //! Decodes collections that Redis stores as one string: listpack and intset, and the older ziplist
 //! and zipmap. The result is a flat list of elements.
 //!
-//! Each encoding has back pointers or counts. The reader neither needs nor trusts them: it reads
-//! from the first element to the end marker.
+//! The reader goes from the first element to the end marker, and does not rely on counts. It checks
+//! a listpack's back-lengths, because a wrong width would turn the next element into another value.
 
+use crate::BackLength;
 use bytes::Bytes;
 
 /// The compact encodings.
@@ -120,16 +121,8 @@ impl<'a> Packed<'a> {
             0xf4 => self.integer(8)?,
             _ => return None,
         };
-        // Each element is followed by its size, in seven bits per byte.
-        let size_bytes = match before - self.rest.len() {
-            0..=127 => 1,
-            128..16_383 => 2,
-            16_383..2_097_151 => 3,
-            2_097_151..268_435_455 => 4,
-            _ => 5,
-        };
-        self.take(size_bytes)?;
-        Some(element)
+        let form = if self.rest.starts_with(&[0]) { BackLength::Long } else { BackLength::Short };
+        form.encode(before - self.rest.len()).all(|byte| self.byte() == Some(byte)).then_some(element)
     }
 
     fn of_ziplist(&mut self) -> Option<Bytes> {

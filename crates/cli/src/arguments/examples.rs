@@ -157,7 +157,7 @@ pub(super) const EXPORT: &str = "Examples:
       Export the keys with these prefixes. pipefail exposes a failure.
   quartet export | jq -r 'select(.type == \"hash\") | .key'
       List the keys of all hashes.
-  quartet export --rdb --for valkey-9 > dump.rdb
+  quartet export --rdb --for valkey-9.1 > dump.rdb
       Write the data of one point in time as a file that Valkey loads.
 
 JSON lines are not a point-in-time snapshot: each key is read at a different time.";

@@ -20,9 +20,9 @@ pub(crate) struct Export {
     /// Write an RDB file for Redis or Valkey, with the data of one point in time
     #[arg(long)]
     pub(crate) rdb: bool,
-    /// The server that loads it, such as redis-7.4 or valkey-9; needed if hash fields expire
+    /// The server that loads it, such as redis-8.8 or valkey-9.1; some hashes and streams need it
     #[arg(long = "for", id = "for", value_name = "SERVER", requires = "rdb")]
-    pub(crate) version: Option<rdb::file::FileVersion>,
+    pub(crate) version: Option<rdb::file::Server>,
     /// Write the file for the primary of a Redis Cluster that has these slots
     #[arg(long, value_name = "A-B", requires = "rdb", value_parser = slots)]
     pub(crate) slots: Option<RangeInclusive<u16>>,

@@ -51,7 +51,11 @@ pub(crate) fn run(arguments: &Export, mut progress: Progress) -> Result<Exit, Fa
 fn failure_of(error: ExportError) -> Failure {
     let why = match error {
         ExportError::FieldExpiry(key) => format!(
-            "{} has fields that expire, which only Redis 7.4, Valkey 9 and later store, and differently; use --for redis-7.4 or --for valkey-9",
+            "{} has fields that expire, which only Redis 7.4, Valkey 9 and later store, and differently; name the server and its version, as in --for redis-7.4 or --for valkey-9.1",
+            quoted(&key)
+        ),
+        ExportError::AmbiguousLength(key, bytes) => format!(
+            "the stream {} has an element of {bytes} bytes, whose encoding changed in Redis 8.8 and Valkey 9.1; name the server with its minor version, as in --for redis-8.6 or --for valkey-9.1",
             quoted(&key)
         ),
         ExportError::Numbered(database) => {

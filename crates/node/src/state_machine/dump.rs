@@ -9,12 +9,14 @@ use proto::ops::{ItemPart, KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
-use rdb::Dialect;
 use rdb::output::{Listpack, Output, Payload, ValueType};
+use rdb::{BackLength, Dialect};
 use storage::state::{EntryView, Piece, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
+/// A node takes no further entry beyond this size, because readers limit the size of a listpack.
+const NODE_BYTES: usize = 1024 * 1024;
 /// The bytes of a long string that are copied at once.
 const PIECE_BYTES: usize = 1024 * 1024;
 
@@ -64,7 +66,9 @@ fn payload(value: &Value) -> Option<Vec<u8>> {
     }
     let kind = type_of(value, Dialect::Redis);
     let mut payload = Payload::new(kind);
-    encode(value, kind, &mut payload);
+    // The client cannot name its server. Redis 7.0, whose version the payload has, and every
+    // release of Quartet read this form.
+    encode(value, kind, BackLength::Long, &mut payload);
     Some(payload.end())
 }
 
@@ -82,8 +86,16 @@ pub fn type_of(value: &Value, dialect: Dialect) -> ValueType {
     }
 }
 
+/// The length of an element whose encoding depends on the [`BackLength`], if the value has one.
+pub fn ambiguous_length(value: &Value) -> Option<usize> {
+    let Value::Stream(stream) = value else { return None };
+    stream.iter().find_map(|entry| {
+        entry.pieces().map(|piece| piece.as_slice().len()).find(|bytes| BackLength::is_ambiguous(*bytes))
+    })
+}
+
 /// Writes a value in the encoding of [`type_of`], piece by piece.
-pub fn encode(value: &Value, kind: ValueType, out: &mut dyn Output) {
+pub fn encode(value: &Value, kind: ValueType, back_length: BackLength, out: &mut dyn Output) {
     match value {
         Value::String(content) => {
             let (content, len) = (content.view(), content.view().len());
@@ -123,7 +135,7 @@ pub fn encode(value: &Value, kind: ValueType, out: &mut dyn Output) {
                 out.raw(&ranked.score.get().to_le_bytes());
             }
         }
-        Value::Stream(stream) => encode_stream(stream, out),
+        Value::Stream(stream) => encode_stream(stream, back_length, out),
     }
 }
 
@@ -131,13 +143,32 @@ fn id_bytes(id: StreamId) -> Vec<u8> {
     [id.ms.to_be_bytes(), id.number.to_be_bytes()].concat()
 }
 
-fn encode_stream(stream: &Stream, out: &mut dyn Output) {
-    let (mut entries, nodes) = (stream.iter(), stream.len().div_ceil(NODE_ENTRIES));
-    out.number(nodes as u64);
-    for _ in 0..nodes {
-        let node: Vec<EntryView<'_>> = entries.by_ref().take(NODE_ENTRIES).collect();
+/// The number of entries in each node.
+fn node_lengths(stream: &Stream) -> Vec<usize> {
+    let mut lengths: Vec<usize> = Vec::new();
+    let mut node_bytes = 0;
+    for entry in stream.iter() {
+        let bytes: usize = entry.pieces().map(|piece| piece.as_slice().len()).sum();
+        node_bytes += bytes;
+        match lengths.last_mut() {
+            Some(length) if *length < NODE_ENTRIES && node_bytes <= NODE_BYTES => *length += 1,
+            _ => {
+                lengths.push(1);
+                node_bytes = bytes;
+            }
+        }
+    }
+    lengths
+}
+
+fn encode_stream(stream: &Stream, back_length: BackLength, out: &mut dyn Output) {
+    let lengths = node_lengths(stream);
+    out.number(lengths.len() as u64);
+    let mut entries = stream.iter();
+    for length in lengths {
+        let node: Vec<EntryView<'_>> = entries.by_ref().take(length).collect();
         out.text(&id_bytes(node[0].id));
-        out.text(&packed(&node));
+        out.text(&packed(&node, back_length));
     }
     let id = |out: &mut dyn Output, id: StreamId| {
         out.number(id.ms);
@@ -171,10 +202,10 @@ fn encode_stream(stream: &Stream, out: &mut dyn Output) {
 }
 
 /// A listpack of stream entries. Entries with the same field names as the first store only values.
-fn packed<'a>(entries: &[EntryView<'a>]) -> Vec<u8> {
+fn packed<'a>(entries: &[EntryView<'a>], back_length: BackLength) -> Vec<u8> {
     let names = |entry: &EntryView<'a>| entry.pieces().step_by(2).collect::<Vec<Piece<'a>>>();
     let (first, common) = (entries[0].id, names(&entries[0]));
-    let mut pack = Listpack::default();
+    let mut pack = Listpack::new(back_length);
     // The counts of entries, deleted entries and shared fields.
     [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));
     common.iter().for_each(|name| pack.text(name.as_slice()));

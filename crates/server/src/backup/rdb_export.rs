@@ -10,9 +10,9 @@ use proto::database::{Database, LIBRARIES, plain};
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::slots::slot_of;
-use rdb::Dialect;
-use rdb::file::{FileVersion, FileWriter};
+use rdb::file::{FileWriter, Server};
 use rdb::output::ValueType;
+use rdb::{BackLength, Dialect};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::RangeInclusive;
@@ -55,6 +55,9 @@ impl Selection {
 pub enum ExportError {
     /// This key has a field with an expiry, which the file's version lacks.
     FieldExpiry(Vec<u8>),
+    /// This stream has an element of this length, which servers encode differently, and the
+    /// server's form is unknown.
+    AmbiguousLength(Vec<u8>, usize),
     /// This database has keys, which a Redis Cluster cannot load.
     Numbered(u8),
     /// A node, a file of the backup or the output has failed.
@@ -82,16 +85,16 @@ pub struct Exported {
 #[derive(Debug)]
 pub struct RdbExport<W: Write> {
     file: FileWriter<BufWriter<W>>,
-    version: FileVersion,
+    server: Server,
     selection: Selection,
     done: Exported,
 }
 
 impl<W: Write> RdbExport<W> {
     /// Begins a file.
-    pub fn new(to: W, version: FileVersion, selection: Selection) -> RdbExport<W> {
-        let file = FileWriter::new(BufWriter::with_capacity(BUFFER_BYTES, to), version);
-        RdbExport { file, version, selection, done: Exported::default() }
+    pub fn new(to: W, server: Server, selection: Selection) -> RdbExport<W> {
+        let file = FileWriter::new(BufWriter::with_capacity(BUFFER_BYTES, to), server.version);
+        RdbExport { file, server, selection, done: Exported::default() }
     }
 
     /// Converts the snapshot of a running cluster, through temporary files in `scratch`.
@@ -176,13 +179,18 @@ impl<W: Write> RdbExport<W> {
             Some(slots) if !slots.contains(&slot_of(key).0) => return Ok(()),
             _ => {}
         }
-        let dialect = self.version.field_expiries();
+        let dialect = self.server.version.field_expiries();
         let kind = dump::type_of(&value, dialect.unwrap_or(Dialect::Redis));
         if kind == ValueType::RedisExpiringHash && dialect.is_none() {
             return Err(ExportError::FieldExpiry(key.to_vec()));
         }
+        if self.server.back_length.is_none()
+            && let Some(bytes) = dump::ambiguous_length(&value)
+        {
+            return Err(ExportError::AmbiguousLength(key.to_vec(), bytes));
+        }
         self.file.key(database.number(), key, item.expires_at_ms(), kind);
-        dump::encode(&value, kind, &mut self.file);
+        dump::encode(&value, kind, self.server.back_length.unwrap_or(BackLength::Long), &mut self.file);
         self.done.keys += 1;
         self.file.error().map_or(Ok(()), |error| Err(cannot_write(error)))
     }

@@ -12,7 +12,8 @@ use observe::metrics::Metrics;
 use proto::ids::NodeId;
 use proto::limits::MAX_RDB_TRANSFERS;
 use proto::reply::Reply;
-use rdb::file::FileVersion;
+use rdb::BackLength;
+use rdb::file::{FileVersion, Server};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -94,16 +95,22 @@ fn write(permit: &Arc<Permit>, members: &[NodeId], selection: &Selection) -> Res
     let links = members.iter().map(|node| [link(*node), link(*node)]).collect();
     let text = |(SourceError::Unreachable(why) | SourceError::Rejected(why))| why;
     let (mut source, dir) = (Source::begin(String::new(), links).map_err(text)?, &permit.0.data_dir);
-    let mut version = FileVersion::Common;
+    let mut server = Server::default();
     loop {
         let file = tempfile::tempfile_in(dir).map_err(|error| error.to_string())?;
-        match RdbExport::new(Guarded { file: &file, permit }, version, selection.clone()).of_cluster(
+        match RdbExport::new(Guarded { file: &file, permit }, server, selection.clone()).of_cluster(
             &mut source,
             dir,
             |_| {},
         ) {
             Ok(_) => return Ok(file),
-            Err(ExportError::FieldExpiry(_)) => version = FileVersion::Redis74,
+            Err(ExportError::FieldExpiry(_)) => server.version = FileVersion::Redis74,
+            Err(ExportError::AmbiguousLength(_, bytes)) => {
+                tracing::warn!(
+                    "the RDB file for SYNC has a stream element of {bytes} bytes, which Redis 8.8, Valkey 9.1 and later cannot read in this encoding; for those servers, use `quartet export --rdb --for SERVER`"
+                );
+                server.back_length = Some(BackLength::Long);
+            }
             Err(ExportError::Io(error)) => return Err(text(error)),
             Err(ExportError::Numbered(_)) => unreachable!("no slots are selected"),
         }
