@@ -19,6 +19,8 @@ START_ATTEMPTS = 5
 # `quartet dev` also listens up to this far above its first port.
 PORT_SPAN = 464
 INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
+# A high `hz` makes Redis notice the short timeouts of blocking commands at once.
+FAST_REDIS = ("--save", "", "--hz", "500")
 
 
 class SetupError(Exception):
@@ -117,10 +119,8 @@ def default_redis() -> str:
 
 
 @contextmanager
-def start_redis(redis_server: str, ports: range, redis_options: Sequence[str] = ()) -> Iterator[Address]:
+def start_redis(redis_server: str, ports: range, options: Sequence[str] = FAST_REDIS) -> Iterator[Address]:
     def redis_command(port: int, directory: str) -> list[str]:
-        # A high `hz` makes Redis notice the short timeouts of blocking commands at once.
-        options = ["--save", "", "--hz", "500", *redis_options]
         return [redis_server, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, *options]
 
     with serve(redis_command, lambda out: "Ready to accept connections" in out, ports) as (port, _):
@@ -136,7 +136,7 @@ def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_
         return all(len(addresses(description, field)) == node_count for field in ("standalone", "sentinel"))
 
     with ExitStack() as stack:
-        redis = stack.enter_context(start_redis(redis_server, ports, redis_options))
+        redis = stack.enter_context(start_redis(redis_server, ports, (*FAST_REDIS, *redis_options)))
         _, ready = stack.enter_context(serve(quartet_command, lambda out: out.endswith("\n"), ports, has_all_ports))
         nodes = addresses(ready, "resp")
         found, needed = version_at(redis), version_at(nodes[0])

@@ -141,7 +141,7 @@ def redis_cluster(program: str, ports: range, options: Sequence[str] = ()) -> It
 
     def command(port: int, directory: str) -> list[str]:
         cluster = ["--cluster-enabled", "yes", "--cluster-port", str(port + 1)]
-        return [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "", "--hz", "100", *cluster, *options]
+        return [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, *cluster, *options]
 
     with ExitStack() as stack:
         started = [stack.enter_context(servers.serve(command, lambda out: "Ready to accept" in out, ports)) for _ in range(3)]
@@ -174,7 +174,7 @@ def main() -> int:
     with ExitStack() as stack:
         running = stack.enter_context(servers.start(options.redis, options.quartet, 3, options.ports))
         sentinels = [stack.enter_context(redis_sentinel(options.redis, options.ports, running.redis)) for _ in range(2)]
-        cluster = stack.enter_context(redis_cluster(options.redis, options.ports))
+        cluster = stack.enter_context(redis_cluster(options.redis, options.ports, ("--save", "", "--hz", "100")))
         systems = {
             "Redis": {"cluster": cluster, "sentinel": sentinels, "standalone": [running.redis] * 3},
             "Quartet": {"cluster": running.nodes, "sentinel": running.sentinels, "standalone": running.standalone},

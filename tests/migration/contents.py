@@ -9,7 +9,7 @@ import aof
 from generator import Generator
 from queues import GUIDE
 from resp import words
-from rig import frozen, until
+from rig import DEBUG, Rig, frozen, until
 from templates import FAMILIES
 
 LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
@@ -29,7 +29,7 @@ def fill(server, prefix):
 
 
 def round_trip(rig):
-    source, target = rig.source("--repl-diskless-sync", "no" if rig.kind == "debian" else "yes"), rig.cluster(cores=2)
+    source, target = rig.source(*DEBUG), rig.cluster(cores=2)
     has_field_expiries = fill(source, "copied:")
     source.require("FUNCTION", "LOAD", LIBRARY)
     assert "no problems found" in rig.migrate("check", source)
@@ -51,10 +51,37 @@ def round_trip(rig):
     checks = ["DEBUG DIGEST", "FUNCTION LIST WITHCODE", "PEXPIRETIME copied:events", "XPENDING followed:events g"]
     checks = [words(*line.split()) for line in [*checks, "HPEXPIRETIME copied:fields FIELDS 1 f", "XINFO GROUPS copied:events"]]
     for path in files:
-        assert rig.load(path).pipeline(checks) == source.pipeline(checks), path
+        assert rig.load(path, *DEBUG).pipeline(checks) == source.pipeline(checks), path
     assert "database 15" in rig.export(*version, "--slots", "0-8000", code=3)
     halves = [rig.load(rig.export(*version, "--db", 0, "--slots", slots)) for slots in ("0-8000", "8001-16383")]
     assert sorted(key for half in halves for key in half.require("KEYS", "*").leaves()) == sorted(source.require("KEYS", "*").leaves())
+
+
+def copy_from_disk(rig: Rig) -> None:
+    """The file then has a length instead of an end mark. This is the default of Redis 6.2."""
+    source, _ = rig.source("--repl-diskless-sync", "no"), rig.cluster()
+    fill(source, "copied:")
+    rig.drain(source, rig.follow(source))
+    rig.migrate("verify", source)
+
+
+def small_differences(rig: Rig) -> None:
+    """`verify` reads small keys of every type in pipelines, and never through the RDB parser."""
+    source, target = rig.source(), rig.cluster()
+    lines = f"""SET string a, RPUSH list a b, SADD set a, ZADD zset 1 a, HSET hash f a, HSET fields f a, XADD stream 1-1 f a,
+        XADD last 1-1 f a, XADD pending 1-1 f a, XGROUP CREATE pending g 0, XREADGROUP GROUP g c STREAMS pending >, RPUSH long{" a" * 300}"""
+    for line in lines.split(","):
+        source.require(*line.split())
+    rig.follow(source)
+    rig.migrate("verify", source)
+    assert b"cmdstat_dump" not in source.require("INFO", "commandstats").data
+    lines = f"""SET string b, LSET list 1 c, SADD set b, ZADD zset 2 a, HSET hash f b, HPEXPIREAT fields {LATER_MS} FIELDS 1 f,
+        XDEL stream 1-1, XSETID last 2-1, XACK pending g 1-1, LSET long 299 b"""
+    target.require("QUARTET", "MIGRATION", "ATTACH")
+    for line in lines.split(","):
+        target.require(*line.split())
+    output = rig.migrate("verify", source, code=3)
+    assert all(f'"{line.split()[1]}": its value' in output for line in lines.split(",")), output
 
 
 def generated_commands(rig):
@@ -69,12 +96,12 @@ def generated_commands(rig):
             # Redis 7 sorts an empty string as 0. The others and Quartet reject it, which stops a migration.
             writer.pipeline([argv for argv in batch if rig.kind != "debian" or b"SORT" not in map(bytes.upper, argv)])
         rig.drain(source, follower)
-        source.require("WAIT", 2, 0)
+        source.require("WAIT", 1, 0)
         rig.migrate("verify", replica)
 
 
 def renewed_keys_applied_late(rig):
-    source, target = rig.source(), rig.cluster()
+    source, target = rig.source(*DEBUG), rig.cluster()
     blocked = rig.node(1)
     blocked.send([words("BLPOP", "jobs", 0)])
     observer = rig.node(1)

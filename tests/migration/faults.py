@@ -11,7 +11,7 @@ from random import Random
 
 import topologies
 from resp import words
-from rig import DEADLINE, OPTIONS, PORTS, frozen, until, url
+from rig import DEADLINE, DEBUG, PORTS, frozen, until, url
 
 
 def counted(number):
@@ -27,7 +27,9 @@ def assert_equal(source, target):
 def killed_followers(rig):
     source, target, random = rig.source(), rig.cluster("--nodes", "5", cores=2), Random(1)
     rig.follow(source).kill()
-    with rig.writing(source, counted):
+    has_resumed = threading.Event()
+    # Even if no killed follower makes progress, the writes fit into the source's backlog of 1 MiB.
+    with rig.writing(source, lambda number: counted(number) if number < 10_000 or has_resumed.is_set() else []):
         for _ in range(32):
             for follower in [rig.start_follower(source), rig.start_follower(source)]:
                 time.sleep(random.random() / 3)
@@ -37,6 +39,7 @@ def killed_followers(rig):
             assert int(count.data or 0) == int(length.data)
         sequencer = rig.nodes[json.loads(target.require("QUARTET", "STATUS").data)["shards"][0]["leader"] - 1]
         follower, rig.target = rig.follow(source, "--at", sequencer["resp"]), rig.node(sequencer["id"] % 5)
+        has_resumed.set()
         with frozen(sequencer["pid"]):
             rig.drain(source, follower)
         rig.migrate("verify", source)
@@ -138,7 +141,7 @@ def abort_during_finish(rig):
 
 
 def mistakes_at_the_switch(rig):
-    source, target = rig.source(), rig.cluster()
+    source, target = rig.source(*DEBUG), rig.cluster()
     source.require("DEBUG", "POPULATE", 2_000)
     source.require("FUNCTION", "LOAD", topologies.LIBRARY)
     follower = rig.follow(source)
@@ -157,7 +160,7 @@ def mistakes_at_the_switch(rig):
 
 
 def full_spool(rig):
-    source, target = rig.source(), rig.cluster()
+    source, target = rig.source(*DEBUG), rig.cluster()
     follower, value = rig.follow(source, "--spool-size", "64k"), os.urandom(100_000)
     for copies, limit in ((1, "0"), (2, "1mb")):
         source.require("CONFIG", "SET", "repl-backlog-size", "16kb", "client-output-buffer-limit", f"replica {limit} 0 0")
@@ -186,9 +189,10 @@ def sentinel_failover(rig):
     old, target = rig.source(), rig.cluster()
     address = rig.replica(old).socket.getpeername()
     sentinel = rig.connect(rig.enter_context(topologies.redis_sentinel(rig.program, PORTS, old.socket.getpeername())))
-    sentinel.require("SENTINEL", "SET", "mymaster", "down-after-milliseconds", 2000)
     follower = rig.follow(sentinel)
-    old.pipeline([command for number in range(500) for command in counted(number)] + [words("WAIT", 2, 0)])
+    old.pipeline([command for number in range(500) for command in counted(number)])
+    rig.drain(old, follower)
+    old.require("WAIT", 1, 0)
     with frozen(int(old.info("server", "process_id"))):
         until(lambda: sentinel.require("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").leaves()[1] == b"%d" % address[1], "it fails over")
         new = rig.connect(address)
@@ -201,7 +205,7 @@ def sentinel_failover(rig):
 
 
 def three_primaries(rig):
-    nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program, PORTS, OPTIONS))]
+    nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program, PORTS))]
     target, keys = rig.cluster(), [f"key:{number}" for number in range(900)]
 
     def increment(keys):

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 from resp import encode, words
+from rig import DEBUG
 
 RATE = 20_000
 FILL = "for n = 1, tonumber(ARGV[1]) do redis.call('SET', 'key:' .. n, string.rep('x', 100), 'EX', 3600 + n % 1000) end"
@@ -30,7 +31,7 @@ def write(connection, keys, stop):
 
 
 def figures(rig):
-    source, target, keys = rig.source(), rig.cluster(), int(os.environ.get("KEYS", "1000000"))
+    source, target, keys = rig.source(*DEBUG), rig.cluster(), int(os.environ.get("KEYS", "1000000"))
 
     def timed(name, run):
         began, result = time.monotonic(), run()
@@ -61,4 +62,4 @@ def figures(rig):
             time.sleep(0.02)
     rig.ended(export)
     print(f"export: {time.monotonic() - began:.2f} s, {peak} MiB")
-    assert rig.load(rig.directory / "dump.rdb").require("DEBUG", "DIGEST") == source.require("DEBUG", "DIGEST")
+    assert rig.load(rig.directory / "dump.rdb", *DEBUG).require("DEBUG", "DIGEST") == source.require("DEBUG", "DIGEST")

@@ -1,4 +1,7 @@
-"""The servers and commands of one case. Everything that a case starts ends with it."""
+"""The servers and commands of one case. Everything that a case starts ends with it.
+
+Redis and Valkey run with their default settings. A case changes a setting only to test that setting.
+"""
 
 import itertools
 import json
@@ -21,7 +24,9 @@ PROGRAMS = {
     "debian": "/usr/bin/redis-server",
     "valkey": str(servers.INSTALLED_REDIS.parents[2] / "valkey/bin/valkey-server"),
 }
-OPTIONS = ("--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb", "--enable-debug-command", "yes")
+RELEASES = {"redis": "redis-8.8", "debian": "redis-7.0", "valkey": "valkey-9.1"}
+# For the cases that send DEBUG themselves.
+DEBUG = ("--enable-debug-command", "yes")
 FIRST_PORT, LAST_PORT = map(int, os.environ.get("TEST_PORTS", "12000-29999").split("-"))
 PORTS = range(FIRST_PORT, LAST_PORT)
 
@@ -45,7 +50,7 @@ class Rig(ExitStack):
         return self.enter_context(closing(Connection(address)))
 
     def source(self, *options):
-        return self.connect(self.enter_context(servers.start_redis(self.program, PORTS, (*OPTIONS, *map(str, options)))))
+        return self.connect(self.enter_context(servers.start_redis(self.program, PORTS, [*map(str, options)])))
 
     def replica(self, primary):
         replica = self.source("--replicaof", *primary.socket.getpeername())

@@ -154,7 +154,7 @@ fn external_tests() -> Vec<Step> {
             name: "migration",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 tests/migration/migrate.py --server redis round_trip renewed_keys_applied_late obstacles",
+                "python3 tests/migration/migrate.py --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica",
             ],
             ..Step::TEST
         },

@@ -115,7 +115,7 @@ impl Input {
         match self {
             Input::Lines(from) => lines::read(from, sink),
             Input::Rdb(mut from) => {
-                let end = rdb::read(&mut from, only, sink)?;
+                let end = rdb::read(&mut from, only, sink)?.bytes;
                 let what = match trailer(&mut from)? {
                     Trailer::Nothing => return Ok(()),
                     Trailer::Commands => "commands, which were not applied; import the AOF from a file",

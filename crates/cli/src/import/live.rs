@@ -11,10 +11,11 @@ use super::item::{ImportItem, Issue, Sink, Subject};
 use crate::connect::reply::text_of;
 use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
-use crate::transfer::pages::{Pages, expiries};
+use crate::transfer::pages::{Pages, expiries, expiries_request};
 use crate::transfer::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
 use proto::limits::{MAX_IMPORT_DATABASES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use quartet_client::{Bytes, Reply};
+use std::collections::HashMap;
 use std::time::Duration;
 
 /// The COUNT of each SCAN.
@@ -32,6 +33,17 @@ pub(crate) struct LiveSource {
     /// Whether the server may support PEXPIRETIME, as Redis does since 7.0. Older servers report
     /// only the remaining TTL, which is a millisecond or two less exact.
     has_expiry_times: bool,
+    /// The replies to requests that were sent ahead in a pipeline. Each is used once, and only
+    /// within one call of `small_values`.
+    prefetched: HashMap<Vec<Bytes>, Reply>,
+}
+
+/// What the caller knows about the keys that it reads.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Sizes {
+    Any,
+    /// They fit into memory together, so collections are pipelined too.
+    Small,
 }
 
 /// A string that is to be read.
@@ -45,7 +57,13 @@ impl LiveSource {
     pub(crate) fn open(address: &Address, timeout: Duration) -> Result<LiveSource, Failure> {
         let server = Connection::open(address, timeout)?;
         let reads_all = address.database.is_none();
-        Ok(LiveSource { server, reads_all, has_expiring_fields: true, has_expiry_times: true })
+        Ok(LiveSource {
+            server,
+            reads_all,
+            has_expiring_fields: true,
+            has_expiry_times: true,
+            prefetched: HashMap::new(),
+        })
     }
 
     pub(crate) fn connection(&mut self) -> &mut Connection {
@@ -151,7 +169,7 @@ impl LiveSource {
                 Bytes::from_static(PAGE),
             ])?;
             let (next, keys) = page(reply)?;
-            self.keys(&keys, sink)?;
+            self.keys(&keys, Sizes::Any, sink)?;
             if next == "0" {
                 return Ok(());
             }
@@ -160,14 +178,20 @@ impl LiveSource {
     }
 
     fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
-        Ok(self.server.send(request)?)
+        Ok(self.try_send(request)?)
+    }
+
+    fn try_send(&mut self, request: Vec<Bytes>) -> Result<Reply, RequestError> {
+        self.prefetched.remove(&request).map_or_else(|| self.server.send(request), Ok)
     }
 
     /// Reads these keys of the selected database.
-    pub(crate) fn keys(&mut self, keys: &[Bytes], sink: &mut Sink<'_>) -> Result<(), Failure> {
+    pub(crate) fn keys(&mut self, keys: &[Bytes], sizes: Sizes, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let expiry = if self.has_expiry_times { &b"PEXPIRETIME"[..] } else { b"PTTL" };
-        let about = |key: &Bytes| [b"TYPE", expiry, b"STRLEN"].map(|command| words(&[command, key]));
-        let requests: Vec<Vec<Bytes>> = keys.iter().flat_map(about).collect();
+        let all: [&[u8]; 3] = [b"TYPE", expiry, b"STRLEN"];
+        let commands = if sizes == Sizes::Small { &all[..2] } else { &all[..] };
+        let requests: Vec<Vec<Bytes>> =
+            keys.iter().flat_map(|key| commands.iter().map(move |command| words(&[command, key]))).collect();
         let asked_at_ms = now_ms();
         let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
             RequestError::Connection(failure) => failure,
@@ -175,14 +199,15 @@ impl LiveSource {
                 Failure::bad_input("the source server returned an oversized reply to a key type query")
             }
         })?;
-        if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(is_unavailable) {
+        if self.has_expiry_times && replies.iter().skip(1).step_by(commands.len()).any(is_unavailable) {
             self.has_expiry_times = false;
-            return self.keys(keys, sink);
+            return self.keys(keys, sizes, sink);
         }
         let counted_from_ms = if self.has_expiry_times { 0 } else { asked_at_ms };
+        let mut small = Vec::new();
         let mut strings: Vec<PendingString> = Vec::new();
-        for (key, replies) in keys.iter().zip(replies.chunks_exact(3)) {
-            let [kind, ttl, length] = replies else { continue };
+        for (key, replies) in keys.iter().zip(replies.chunks_exact(commands.len())) {
+            let [kind, ttl, length @ ..] = replies else { continue };
             let subject = Subject::new(self.server.database(), key);
             if let Some(Reply::Error(text)) = [kind, ttl].into_iter().find(|reply| reply.is_error()) {
                 sink(subject.skipped(&format!("skipped: {text}")))?;
@@ -194,7 +219,8 @@ impl LiveSource {
                 // The key was deleted after the scan.
                 (None, _) if name == "none" => {}
                 (None, _) => sink(subject.unsupported_type(&name))?,
-                (Some(Kind::String), Reply::Int(length)) => {
+                (Some(kind), []) => small.push((key, kind, expires_at_ms)),
+                (Some(Kind::String), [Reply::Int(length)]) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
                     if bytes > MAX_STRING_BYTES {
                         let why =
@@ -214,7 +240,47 @@ impl LiveSource {
                 (Some(kind), _) => self.collection(key, kind, expires_at_ms, sink)?,
             }
         }
+        self.small_values(&small, sink)?;
         self.strings(strings, sink)
+    }
+
+    /// Reads keys one by one, after their first requests were sent together.
+    fn small_values(
+        &mut self,
+        keys: &[(&Bytes, Kind, Option<u64>)],
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let read = match self.prefetch(keys) {
+            Err(RequestError::Connection(failure)) => Err(failure),
+            // The key that is too long is reported when it is read alone.
+            Ok(()) | Err(RequestError::TooLong) => keys
+                .iter()
+                .try_for_each(|&(key, kind, expires_at_ms)| self.collection(key, kind, expires_at_ms, sink)),
+        };
+        self.prefetched.clear();
+        read
+    }
+
+    /// Requests the first part of each key, and then its field expiries or stream metadata.
+    fn prefetch(&mut self, keys: &[(&Bytes, Kind, Option<u64>)]) -> Result<(), RequestError> {
+        let first: Vec<Vec<Bytes>> =
+            keys.iter().filter_map(|&(key, kind, _)| Pages::of(key.clone(), kind).request()).collect();
+        let replies = self.server.send_all(&first)?;
+        let mut second = Vec::new();
+        for (&(key, kind, _), reply) in keys.iter().zip(&replies) {
+            if kind == Kind::Stream {
+                second.extend(groups::requests(key));
+            } else if kind == Kind::Hash
+                && self.has_expiring_fields
+                && let Ok(Some(part)) = Pages::of(key.clone(), kind).process_reply(reply.clone())
+            {
+                second.extend(expiries_request(key, &part));
+            }
+        }
+        self.prefetched.extend(first.into_iter().zip(replies));
+        let replies = self.server.send_all(&second)?;
+        self.prefetched.extend(second.into_iter().zip(replies));
+        Ok(())
     }
 
     fn strings(&mut self, strings: Vec<PendingString>, sink: &mut Sink<'_>) -> Result<(), Failure> {
@@ -254,7 +320,7 @@ impl LiveSource {
         let mut pages = Pages::of(key.clone(), kind);
         let (mut number, mut expiries_error) = (0, None);
         while let Some(request) = pages.request() {
-            let reply = match self.server.send(request) {
+            let reply = match self.try_send(request) {
                 Ok(reply) => reply,
                 Err(RequestError::Connection(failure)) => return Err(failure),
                 Err(RequestError::TooLong) => {

@@ -63,6 +63,14 @@ pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
     let primaries = source.primaries()?;
     for primary in &primaries {
         let mut reader = Reader::open(&source.address(&primary.at), source.timeout)?;
+        let replication = Info::of(reader.server(), "replication")?;
+        replication.require_current(&primary.at)?;
+        if replication.is_replica() {
+            report.advice.insert(
+                "note: the source is a replica; its primary may have other settings, users and commands, and `finish` needs the primary's URL"
+                    .to_owned(),
+            );
+        }
         report.inspect_server(reader.server())?;
         let total: u64 = Info::of(reader.server(), "keyspace")?.counts("db").map(|(_, keys)| keys).sum();
         let mut scan = reader.scan()?;

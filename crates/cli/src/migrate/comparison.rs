@@ -82,6 +82,7 @@ impl Comparison {
     pub(super) fn catch_up(&mut self, feed: usize) -> Result<Position, Failure> {
         let (at, primary) = &mut self.primaries[feed];
         let (began, info) = (Instant::now(), Info::of(primary.server(), "replication")?);
+        info.require_current(at)?;
         loop {
             let position = self.target.position(feed)?;
             if position.following(&self.plan)? == info.text("master_replid")
@@ -129,14 +130,14 @@ impl Comparison {
                 .push(key.clone());
         }
         let pairs = primary
-            .quick_digests(&small)?
+            .small_digests(&small)?
             .into_iter()
-            .zip(self.copy.select(database.into())?.quick_digests(&small)?);
+            .zip(self.copy.select(database.into())?.small_digests(&small)?);
         doubtful.extend(
             small
                 .into_iter()
                 .zip(pairs)
-                .filter(|(_, (one, other))| one.is_none() || one != other)
+                .filter(|(_, (one, other))| !one.is_complete() || one != other)
                 .map(|(key, _)| key),
         );
         self.doubtful.extend(doubtful.into_iter().map(|name| Key { database, name }));
@@ -201,10 +202,16 @@ impl Comparison {
             return Ok(unequal);
         }
         let originals = self.primaries[feed].1.select(database.into())?.digests(names)?;
+        let read_at_ms =
+            Info::of(self.primaries[feed].1.server(), "server")?.number("server_time_usec") / 1_000;
         self.catch_up(feed)?;
         for ((name, original), copy) in
             names.iter().zip(originals).zip(self.copy.select(database.into())?.digests(names)?)
         {
+            // A replica hides an expired key, but sends its deletion only when its primary does.
+            if original == Digest::default() && copy.has_expired(read_at_ms) {
+                continue;
+            }
             if let Some(difference) = original.difference(&copy, self.primaries[feed].1.has_exact_expiries())
             {
                 unequal.insert(name.clone(), (original, difference));

@@ -74,6 +74,15 @@ impl Digest {
         }
     }
 
+    /// Whether the key exists, and all of it was read.
+    pub(super) fn is_complete(&self) -> bool {
+        self.kind.is_some() && self.problem.is_none()
+    }
+
+    pub(super) fn has_expired(&self, now_ms: u64) -> bool {
+        self.expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms)
+    }
+
     /// How the cluster's copy differs from this key of the source. Before version 7, Redis
     /// replicates relative expiries, so their times cannot be compared.
     pub(super) fn difference(&self, copy: &Digest, has_exact_expiries: bool) -> Option<String> {

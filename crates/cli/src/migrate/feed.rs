@@ -96,12 +96,9 @@ impl<'a> Feed<'a> {
         }
         let spool = Spool::new(self.spool_bytes)
             .map_err(|error| rejected(format!("cannot create the spool in TMPDIR: {error}")))?;
-        let observed = self.observed.clone();
-        observed.lock().applied = 0;
-        observed.lock().link = Some((at, spool.clone()));
-        link::start(server.into_stream(), [self.psync.clone(), history, offset], spool.clone(), move || {
-            observed.lock().applied
-        });
+        self.observed.lock().applied = 0;
+        self.observed.lock().link = Some((at, spool.clone()));
+        link::start(server.into_stream(), [self.psync.clone(), history, offset], spool.clone());
         Ok(BufReader::with_capacity(BUFFER_BYTES, spool))
     }
 
@@ -110,8 +107,7 @@ impl<'a> Feed<'a> {
         let outage = self.observed.lock().outage.take().unwrap_or_default();
         let (history, mut mark) = match (start, self.writer.position().history.clone()) {
             (Start::Copy { history, offset }, _) => {
-                self.copy(&mut input, &outage)?;
-                (history, Mark { offset, database: 0 })
+                (history, Mark { offset, database: self.copy(&mut input, &outage)? })
             }
             (Start::Continue { history }, Some(known)) => {
                 (history.unwrap_or(known), self.skip_applied(&mut input)?)
@@ -183,8 +179,8 @@ impl<'a> Feed<'a> {
         self.writer.push(0, Vec::new(), after)
     }
 
-    /// Replaces the feed's keys by those of the RDB file.
-    fn copy(&mut self, input: &mut Input, outage: &str) -> Result<(), Failure> {
+    /// Replaces the feed's keys by those of the RDB file. Returns the database of the next command.
+    fn copy(&mut self, input: &mut Input, outage: &str) -> Result<u64, Failure> {
         let mut observed = self.observed.lock();
         (observed.history, observed.copied_keys, observed.copies) = (None, 0, observed.copies + 1);
         if observed.copies >= MAX_MIGRATION_COPIES {
@@ -213,7 +209,7 @@ impl<'a> Feed<'a> {
             (Err(Failure { exit: Exit::BadInput | Exit::Unreachable, .. }), Some(cause)) => {
                 self.writer.settle().and(Err(unreachable(cause)))
             }
-            (loaded, _) => loaded.and_then(|()| self.writer.settle()),
+            (loaded, _) => loaded.and_then(|database| self.writer.settle().map(|()| database)),
         }
     }
 
@@ -245,13 +241,13 @@ impl<'a> Feed<'a> {
     }
 
     /// Writes the keys and libraries that `read` produces. The keys must be absent.
-    fn load(
+    fn load<T>(
         &mut self,
         mark: Mark,
-        read: impl FnOnce(&mut Sink<'_>) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        read: impl FnOnce(&mut Sink<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let (mut order, filter) = (StreamOrder::default(), self.filter());
-        read(&mut |item| match item {
+        let result = read(&mut |item| match item {
             ImportItem::Part(part) if filter.skips(&part.key) => Ok(()),
             ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, mark)),
             ImportItem::Library(source) => {
@@ -260,7 +256,7 @@ impl<'a> Feed<'a> {
             ImportItem::Issue(issue) if issue.name.as_ref().is_some_and(|name| filter.skips(name)) => Ok(()),
             ImportItem::Issue(issue) => Err(self.writer.stop(&issue.obstacle())),
         })?;
-        order.finish(&mut |part| self.write(part, mark))
+        order.finish(&mut |part| self.write(part, mark)).map(|()| result)
     }
 
     fn write(&mut self, part: Part, mark: Mark) -> Result<(), Failure> {

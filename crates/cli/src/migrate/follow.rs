@@ -45,6 +45,7 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
             server: None,
             samples: VecDeque::new(),
             reached: None,
+            stale: None,
         });
         let (plan, source, spool_bytes, psync) =
             (plan.clone(), source.clone(), arguments.spool_size, arguments.psync_command.clone());
@@ -171,6 +172,9 @@ fn watch_primaries(mut source: Source, plan: &Plan, feeds: &[Observed]) -> Failu
 }
 
 fn describe(gauges: &[LagGauge], reached: Option<Instant>) -> String {
+    if let Some(why) = gauges.iter().find_map(|gauge| gauge.stale.as_ref()) {
+        return format!("waiting for the source: {why}");
+    }
     let copied = gauges.iter().map(|gauge| gauge.observed.lock().copied_keys).sum();
     let is_copying = gauges.iter().any(|gauge| gauge.observed.lock().history.is_none());
     match (gauges.iter().find_map(|gauge| gauge.observed.lock().outage.clone()), reached) {
@@ -192,16 +196,22 @@ struct LagGauge {
     /// The offsets that the feed has not reached, with their times.
     samples: VecDeque<(Instant, u64)>,
     reached: Option<Instant>,
+    /// Why the offset of the server, a replica, does not show the latest writes.
+    stale: Option<String>,
 }
 
 impl LagGauge {
     /// A time up to which the feed has applied all writes.
     fn measure(&mut self, source: &Source) -> Option<Instant> {
         let (asked, at) = (Instant::now(), self.observed.lock().link.as_ref().map(|(at, _)| at.clone()));
+        self.stale = None;
         let info = at.and_then(|at| {
             let known = self.server.take().filter(|(known, _)| *known == at).map(|(_, server)| server);
             let mut server = known.or_else(|| source.connect(&at).ok())?;
-            Info::of(&mut server, "replication").ok().inspect(|_| self.server = Some((at, server)))
+            let info = Info::of(&mut server, "replication").ok()?;
+            self.stale = info.require_current(&at).err().and_then(|failure| failure.message);
+            self.server = Some((at, server));
+            self.stale.is_none().then_some(info)
         });
         let mut observed = self.observed.lock();
         let Some(history) = &observed.history else {

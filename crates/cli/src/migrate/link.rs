@@ -1,5 +1,12 @@
 //! The replication link to one primary: a thread that copies its socket to a spool, and sends the
 //! acknowledgements that keep it open.
+//!
+//! Invariants:
+//!
+//! * Nothing is sent between `PSYNC` and its reply. The source begins a copy only after the replica
+//!   has been silent for `repl-diskless-sync-delay`.
+//! * The acknowledged offset is always 0. `FAILOVER` promotes the first replica that has
+//!   acknowledged everything, and the follower cannot become a primary.
 
 use super::spool::Spool;
 use bytes::BytesMut;
@@ -17,35 +24,25 @@ const MAX_SILENCE: Duration = Duration::from_secs(60);
 const GATHER_TIME: Duration = Duration::from_millis(2);
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// Sends the request, and copies the response until it ends or the spool is closed. It acknowledges
-/// only the `applied` offset, so the source's `WAIT` counts no write that the cluster lacks.
-pub(super) fn start(
-    socket: Stream,
-    request: [String; 3],
-    spool: Spool,
-    applied: impl Fn() -> u64 + Send + 'static,
-) {
+/// Sends the request, and copies the response until it ends or the spool is closed.
+pub(super) fn start(socket: Stream, request: [String; 3], spool: Spool) {
     std::thread::spawn(move || {
-        if let Err(error) = copy(socket, request, &spool, applied) {
+        if let Err(error) = copy(socket, request, &spool) {
             spool.close(&error.to_string());
         }
     });
 }
 
-fn copy(
-    mut socket: Stream,
-    request: [String; 3],
-    spool: &Spool,
-    applied: impl Fn() -> u64,
-) -> io::Result<()> {
+fn copy(mut socket: Stream, request: [String; 3], spool: &Spool) -> io::Result<()> {
     send(&mut socket, request)?;
     socket.tcp().set_read_timeout(Some(POLL_INTERVAL))?;
     let (mut buffer, mut unspooled) = (vec![0; BUFFER_BYTES], 0..0);
     let (mut heard, mut acknowledged) = (Instant::now(), Instant::now());
+    let mut has_reply = false;
     while !spool.is_closed() {
-        if acknowledged.elapsed() >= ACKNOWLEDGE_INTERVAL {
+        if has_reply && acknowledged.elapsed() >= ACKNOWLEDGE_INTERVAL {
             // If the connection is broken, a read reports that after the remaining bytes.
-            let _broken = send(&mut socket, ["REPLCONF".into(), "ACK".into(), applied().to_string()]);
+            let _broken = send(&mut socket, ["REPLCONF", "ACK", "0"].map(String::from));
             acknowledged = Instant::now();
         }
         if !unspooled.is_empty() {
@@ -60,7 +57,11 @@ fn copy(
         }
         match socket.read(&mut buffer) {
             Ok(0) => return Err(io::Error::other("it closed the connection")),
-            Ok(count) => unspooled = 0..count,
+            Ok(count) => {
+                // Empty lines only keep the link alive.
+                has_reply = has_reply || buffer[..count].iter().any(|byte| *byte != b'\n');
+                unspooled = 0..count;
+            }
             Err(error)
                 if !matches!(
                     error.kind(),

@@ -1,13 +1,14 @@
 //! Reads the keys of a server on either side, without counting as a use of them.
+//!
+//! Invariant: values are read with ordinary commands, never with `DUMP`. The RDB parser has made
+//! the copy, so a comparison that used it could not find its mistakes.
 
 use super::digest::Digest;
 use super::source::{Info, require};
 use crate::import::address::Address;
-use crate::import::collector::KeyInfo;
 use crate::import::connection::{Connection, RequestError};
 use crate::import::item::{ImportItem, Sink};
-use crate::import::live::{LiveSource, page};
-use crate::import::rdb;
+use crate::import::live::{LiveSource, Sizes, page};
 use crate::terminal::exit::Failure;
 use crate::transfer::words;
 use quartet_client::{Bytes, Reply};
@@ -71,13 +72,22 @@ impl Reader {
 
     /// Reads keys of any size, in parts.
     pub(super) fn read(&mut self, keys: &[Bytes], sink: &mut Sink<'_>) -> Result<(), Failure> {
-        self.0.keys(keys, sink)
+        self.0.keys(keys, Sizes::Any, sink)
     }
 
     /// The digests of such keys, which must differ from each other.
     pub(super) fn digests(&mut self, keys: &[Bytes]) -> Result<Vec<Digest>, Failure> {
+        self.digests_of(keys, Sizes::Any)
+    }
+
+    /// The digests of keys that fit into memory together, in a few round trips.
+    pub(super) fn small_digests(&mut self, keys: &[Bytes]) -> Result<Vec<Digest>, Failure> {
+        self.digests_of(keys, Sizes::Small)
+    }
+
+    fn digests_of(&mut self, keys: &[Bytes], sizes: Sizes) -> Result<Vec<Digest>, Failure> {
         let mut digests: BTreeMap<Option<Bytes>, Digest> = BTreeMap::new();
-        self.read(keys, &mut |item| {
+        self.0.keys(keys, sizes, &mut |item| {
             let key = match &item {
                 ImportItem::Part(part) => Some(part.key.clone()),
                 ImportItem::Issue(issue) => issue.name.clone(),
@@ -87,27 +97,5 @@ impl Reader {
             Ok(())
         })?;
         Ok(keys.iter().map(|key| digests.remove(&Some(key.clone())).unwrap_or_default()).collect())
-    }
-
-    /// The digests of small keys, in two round trips. `None` for a key that is absent, or that
-    /// cannot be read this way.
-    pub(super) fn quick_digests(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Digest>>, Failure> {
-        let payloads = match self.each("DUMP KEY", keys) {
-            Err(RequestError::TooLong) => return Ok(vec![None; keys.len()]),
-            payloads => payloads?,
-        };
-        let digest = |replies: (Reply, Reply)| {
-            let (Reply::Bulk(payload), Reply::Int(at_ms @ -1..)) = replies else { return None };
-            let (owner, mut digest) = (
-                KeyInfo { database: 0, key: Bytes::new(), expires_at_ms: at_ms.try_into().ok() },
-                Digest::default(),
-            );
-            let sink = &mut |item| {
-                digest.add(item);
-                Ok(())
-            };
-            rdb::read_payload(&payload, owner, sink).ok().map(|()| digest)
-        };
-        Ok(payloads.into_iter().zip(self.each("PEXPIRETIME KEY", keys)?).map(digest).collect())
     }
 }

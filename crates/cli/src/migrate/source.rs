@@ -289,6 +289,23 @@ impl Info {
         self.counts("db").filter_map(|(number, _)| number.parse().ok())
     }
 
+    /// Of `replication`: whether the server is a replica.
+    pub(super) fn is_replica(&self) -> bool {
+        self.0.contains_key("master_link_status")
+    }
+
+    /// Of `replication`: fails for a replica that does not receive its primary's writes.
+    pub(super) fn require_current(&self, at: &str) -> Result<(), Failure> {
+        if !self.is_replica() || self.text("master_link_status") == "up" {
+            return Ok(());
+        }
+        Err(unreachable(format!(
+            "the replica {at} has no link to its primary {}:{}, so its data may be stale; restore that link, or name the primary",
+            self.text("master_host"),
+            self.text("master_port")
+        )))
+    }
+
     /// Of `replication`: whether the server's history includes everything that a feed has applied.
     /// After a failover, the new primary may lack the last writes of the old one.
     pub(super) fn continues(&self, position: &Position) -> bool {

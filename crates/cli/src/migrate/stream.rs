@@ -79,19 +79,23 @@ pub(super) fn start(from: &mut impl BufRead) -> Result<Start, Failure> {
     }
 }
 
-/// Reads the RDB file, which has either a length or a mark at both ends.
-pub(super) fn snapshot(from: &mut impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
+/// Reads the RDB file, which has either a length or a mark at both ends. Returns the database of
+/// the commands that follow: a replica passes its primary's stream on without a new `SELECT`.
+pub(super) fn snapshot(from: &mut impl BufRead, sink: &mut Sink<'_>) -> Result<u64, Failure> {
     let head = line(from, &mut Vec::new(), &mut 0)?.to_vec();
-    if let Some(mark) = head.strip_prefix(b"$EOF:") {
-        rdb::read(&mut *from, None, sink)?;
-        return expect(from, mark, "the mark after the RDB file");
-    }
-    let length = head.strip_prefix(b"$").and_then(parse_u64).ok_or_else(|| malformed("an RDB file"))?;
-    if rdb::read(from.take(length), None, sink)? == length {
-        Ok(())
+    let summary = if let Some(mark) = head.strip_prefix(b"$EOF:") {
+        let summary = rdb::read(&mut *from, None, sink)?;
+        expect(from, mark, "the mark after the RDB file")?;
+        summary
     } else {
-        Err(malformed("a longer RDB file"))
-    }
+        let length = head.strip_prefix(b"$").and_then(parse_u64).ok_or_else(|| malformed("an RDB file"))?;
+        let summary = rdb::read(from.take(length), None, sink)?;
+        if summary.bytes != length {
+            return Err(malformed("a longer RDB file"));
+        }
+        summary
+    };
+    Ok(summary.stream_database.unwrap_or(0))
 }
 
 pub(super) fn command(from: &mut impl BufRead) -> Result<Command, Failure> {
@@ -123,9 +127,9 @@ mod tests {
     use crate::transfer::words;
 
     #[test]
-    fn both_framings_end_exactly_before_the_first_command() {
-        let file = b"REDIS0009\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0";
-        for (head, end) in [("$23\r\n", ""), ("$EOF:mark\r\n", "mark")] {
+    fn both_framings_end_exactly_before_the_first_command_and_name_its_database() {
+        let file = b"REDIS0009\xfa\x0erepl-stream-db\xc0\x03\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0";
+        for (head, end) in [("$41\r\n", ""), ("$EOF:mark\r\n", "mark")] {
             let all = [
                 b"\n+FULLRESYNC id 7\r\n\n\n",
                 head.as_bytes(),
@@ -140,7 +144,7 @@ mod tests {
                 items.push(item);
                 Ok(())
             };
-            snapshot(from, sink).unwrap();
+            assert_eq!(snapshot(from, sink).unwrap(), 3);
             assert_eq!((items.len(), command(from).unwrap().bytes), (1, 14));
         }
     }

@@ -20,6 +20,8 @@ pub(super) fn run(sides: &Sides) -> Result<Exit, Failure> {
     let count = compare_source_keys(&mut comparison, &mut progress)?;
     find_surplus_keys(&mut comparison, &mut progress)?;
     comparison.compare_unchecked()?;
+    // A replica may have lost its primary meanwhile.
+    comparison.catch_up_all()?;
     drop(progress);
     for (warning, (count, first)) in &comparison.findings.warnings {
         output::print(format_args!(

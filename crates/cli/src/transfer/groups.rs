@@ -65,6 +65,11 @@ pub(crate) struct State {
     pub(crate) has_producers: bool,
 }
 
+/// The requests that [`read`] sends for every stream.
+pub(crate) fn requests(key: &Bytes) -> [Vec<Bytes>; 2] {
+    [words(&[b"XINFO", b"GROUPS", key]), words(&[b"XINFO", b"STREAM", key])]
+}
+
 /// Reads the groups and counters of a stream from a server that speaks the Redis protocol. Call it
 /// after the entries were read, so that the counters cover them.
 pub(crate) fn read(key: &Bytes, send: &mut SendCommand<'_>) -> Result<State, ReadError> {

@@ -183,6 +183,13 @@ impl Pages {
     }
 }
 
+/// The request that [`expiries`] sends for a part; `None` unless it is a part of a hash.
+pub(crate) fn expiries_request(key: &Bytes, part: &Content) -> Option<Vec<Bytes>> {
+    let Content::Hash(pairs) = part else { return None };
+    let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
+    Some(head.into_iter().chain(pairs.iter().map(|(field, _)| field.clone())).collect())
+}
+
 /// Reads the field expiries of a part of a hash. Returns `None` if no field expires, or if the
 /// server does not support field expiry.
 pub(crate) fn expiries(
@@ -190,15 +197,14 @@ pub(crate) fn expiries(
     part: &Content,
     send: impl FnOnce(Vec<Bytes>) -> Result<Reply, Failure>,
 ) -> Result<Option<Content>, ReadError> {
-    let Content::Hash(pairs) = part else { return Ok(None) };
-    let fields = || pairs.iter().map(|(field, _)| field.clone());
-    let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
-    let times = match send(head.into_iter().chain(fields()).collect())? {
+    let (Content::Hash(pairs), Some(request)) = (part, expiries_request(key, part)) else { return Ok(None) };
+    let fields = pairs.iter().map(|(field, _)| field.clone());
+    let times = match send(request)? {
         Reply::Array(times) => times,
         Reply::Error(text) if !is_unknown_command(&text) => return Err(ReadError::Rejected(text)),
         _ => return Ok(None),
     };
-    let expiring = fields().zip(times).filter_map(|(field, time)| match time {
+    let expiring = fields.zip(times).filter_map(|(field, time)| match time {
         Reply::Int(at_ms @ 0..) => Some((field, at_ms.unsigned_abs())),
         // The field has been removed since it was read, and must not become permanent.
         Reply::Int(-2) => Some((field, 0)),

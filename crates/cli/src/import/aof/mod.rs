@@ -50,7 +50,8 @@ pub(super) fn read(
     read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
     let has_preamble = rdb::is_rdb(&head);
     let mut from = Read::chain(Cursor::new(head), from);
-    let end = if has_preamble { replay.load(sink, |load| rdb::read(&mut from, None, load))? } else { 0 };
+    let end =
+        if has_preamble { replay.load(sink, |load| rdb::read(&mut from, None, load))?.bytes } else { 0 };
     let mut commands = Commands { from, buffer: BytesMut::new(), end };
     let mut database = 0;
     // Where the open transaction begins, and its commands.

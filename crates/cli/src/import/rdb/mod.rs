@@ -10,6 +10,7 @@ use super::collector::{Collector, KeyInfo};
 use super::item::{ImportItem, Issue, Sink};
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
+use proto::commands::number::parse_u64;
 use proto::limits::{MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use rdb::{Dialect, Input, SUPPORTED, Text, foreign};
 use std::io::BufRead;
@@ -29,7 +30,8 @@ pub(crate) fn is_rdb(head: &[u8]) -> bool {
 pub(crate) fn is_preamble(start: &[u8]) -> bool {
     let mut input = Input::new(start.get(HEAD_BYTES..).unwrap_or_default());
     while input.byte() == Ok(AUXILIARY) {
-        if let (Ok(Text::Whole(name)), Ok(Text::Whole(value))) = (input.string(64), input.string(64))
+        if let (Ok(Text::Whole(name)), Ok(Text::Whole(value))) =
+            (input.string(AUXILIARY_BYTES), input.string(AUXILIARY_BYTES))
             && matches!(&name[..], b"aof-preamble" | b"aof-base")
         {
             return value != "0";
@@ -40,10 +42,24 @@ pub(crate) fn is_preamble(start: &[u8]) -> bool {
 
 /// The opcode of an auxiliary field.
 const AUXILIARY: u8 = 0xfa;
+/// The longest name or value of an auxiliary field that is interpreted.
+const AUXILIARY_BYTES: usize = 64;
+
+/// What is known about a file after it was read.
+pub(crate) struct Summary {
+    /// Its length, including the checksum.
+    pub(crate) bytes: u64,
+    /// The database that is selected in the replication stream that follows it.
+    pub(crate) stream_database: Option<u64>,
+}
 
 /// Reads a file up to its checksum, and emits its function libraries and the keys of one or all
-/// databases. Returns the number of bytes read.
-pub(crate) fn read(from: impl BufRead, database: Option<u64>, sink: &mut Sink<'_>) -> Result<u64, Failure> {
+/// databases.
+pub(crate) fn read(
+    from: impl BufRead,
+    database: Option<u64>,
+    sink: &mut Sink<'_>,
+) -> Result<Summary, Failure> {
     let mut input = Input::new(from);
     let head: [u8; HEAD_BYTES] = input.array()?;
     if !is_rdb(&head) {
@@ -60,7 +76,7 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, sink: &mut Sink<'_
         )));
     };
     let mut reader = Reader { input, dialect, sink, wanted: database, current: 0, has_metadata: false };
-    reader.entries()?;
+    let stream_database = reader.entries()?;
     let computed = reader.input.checksum();
     if version >= 5 {
         let written = u64::from_le_bytes(reader.input.array()?);
@@ -69,7 +85,7 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, sink: &mut Sink<'_
             return Err(reader.input.damaged("checksum mismatch; copy the file again").into());
         }
     }
-    Ok(reader.input.position())
+    Ok(Summary { bytes: reader.input.position(), stream_database })
 }
 
 /// Reads a `DUMP` payload, and emits it as the value of this key.
@@ -88,7 +104,7 @@ pub(super) fn read_libraries(payload: &[u8], sink: &mut Sink<'_>) -> Result<(), 
         .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
     // They are the entries of a file, without its end marker.
     let input = Input::new(std::io::Read::chain(entries, &[0xff][..]));
-    Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false }.entries()
+    Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false }.entries().map(drop)
 }
 
 struct Reader<'a, 'b, R> {
@@ -103,12 +119,14 @@ struct Reader<'a, 'b, R> {
 }
 
 impl<R: BufRead> Reader<'_, '_, R> {
-    fn entries(&mut self) -> Result<(), Failure> {
+    /// Reads up to the end marker, and returns the field `repl-stream-db`.
+    fn entries(&mut self) -> Result<Option<u64>, Failure> {
+        let mut stream_database = None;
         let mut expires_at_ms = None;
         loop {
             match self.input.byte()? {
                 // End of file.
-                0xff => return Ok(()),
+                0xff => return Ok(stream_database),
                 0xfe => self.current = self.input.number()?,
                 0xfd => {
                     let seconds = i64::from(i32::from_le_bytes(self.input.array()?));
@@ -121,8 +139,13 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 // Hash table size hints.
                 0xfb => self.numbers(2)?,
                 AUXILIARY => {
-                    self.input.skip_string()?;
-                    self.input.skip_string()?;
+                    let name = self.input.string(AUXILIARY_BYTES)?;
+                    if let (Text::Whole(name), Text::Whole(value)) =
+                        (name, self.input.string(AUXILIARY_BYTES)?)
+                        && name == "repl-stream-db"
+                    {
+                        stream_database = parse_u64(&value);
+                    }
                 }
                 // LFU frequency and LRU idle time of the next key.
                 0xf9 => self.input.skip(1)?,

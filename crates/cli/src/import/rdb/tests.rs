@@ -41,7 +41,7 @@ fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
         }
         Ok(())
     });
-    Read { keys, libraries, issues, end }
+    Read { keys, libraries, issues, end: end.map(|summary| summary.bytes) }
 }
 
 impl Read {
