@@ -41,6 +41,7 @@ mod point_in_time;
 mod promises;
 mod quarantine;
 mod reclaiming;
+mod released_entries;
 mod remote_values;
 mod removed_leader;
 mod request_ids;

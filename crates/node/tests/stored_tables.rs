@@ -44,14 +44,14 @@ pub(crate) fn dot(node: u64, number: u64) -> Dot {
 }
 
 /// The shard, and the number of strong writes that it has applied.
-struct Life(StateMachine, u64);
+pub(crate) struct Life(pub(crate) StateMachine, pub(crate) u64);
 
 impl Life {
-    fn enter(&mut self, entry: &LogEntry) -> Applied {
+    pub(crate) fn enter(&mut self, entry: &LogEntry) -> Applied {
         self.0.apply(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
     }
 
-    fn strong(&mut self, client: Option<ClientRequestId>, action: EntryAction) -> Outcome {
+    pub(crate) fn strong(&mut self, client: Option<ClientRequestId>, action: EntryAction) -> Outcome {
         self.1 += 1;
         let position = ChannelPosition {
             coordinator: CoordinatorId(9),
@@ -90,7 +90,7 @@ impl Life {
     }
 }
 
-fn new_shard() -> StateMachine {
+pub(crate) fn new_shard() -> StateMachine {
     StateMachine::shard(Slot(0), SLOT_COUNT).with_initial_members([1, 2, 3].map(NodeId).to_vec())
 }
 
@@ -156,7 +156,7 @@ fn life() -> Life {
     life
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.chunks(64).fold(String::new(), |mut text, row| {
         row.iter().for_each(|byte| write!(text, "{byte:02x}").expect("in-memory operations cannot fail"));
         text.push('\n');
@@ -263,6 +263,19 @@ fn entries_of_protocol_13_keep_their_effect_on_a_full_table_of_request_ids() {
     assert_eq!(life.weak_with(id("other", 1), dot(1, 2), 101, "INCR n"), Verdict::Applied);
     assert!(matches!(life.strong(None, increment()), Outcome::Done { reply: Reply::Int(4), .. }));
     assert_eq!(format!("{:032x}", life.0.digest()), "79bf4dfbff3fd37feae94dc4cd800cd9");
+}
+
+#[test]
+fn the_first_quota_frees_a_full_table_and_its_ids_stay_applied() {
+    let mut life = life_with_a_full_table();
+    let increment = || EntryAction::Apply(write("INCR n"));
+    assert_eq!(error(life.strong(id("other", 1), increment())), Some(ErrorKind::Retry));
+    let quota = Quota::of_parts([8 << 20; 3]);
+    life.enter(&LogEntry::Quota { proposed: Timestamp::ZERO, quota, seed: 7 });
+    assert!(matches!(life.strong(id("other", 1), increment()), Outcome::Done { reply: Reply::Int(2), .. }));
+    assert_eq!(error(life.strong(id("worker-0", 1), increment())), Some(ErrorKind::Expired));
+    let newest = life.strong(id("worker-14", 1), increment());
+    assert!(matches!(newest, Outcome::Done { reply: Reply::Bulk(_), .. }));
 }
 
 /// The tables have a reply, a number without its reply, shortened and whole hashes, and compacted

@@ -6,18 +6,22 @@
 //! list; the test prints the missing lines.
 
 use bytes::Bytes;
+use proto::batch::{BatchCommit, BatchId, BatchPart, Effect, StagedChunk, StagedValue};
 use proto::commands;
 use proto::database::Database;
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
+use proto::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
     ListWrite, NameBound, Range, RangeQuery, Read, ScoreBound, ScoreEnd, ScriptResult, SetExpiry,
     SetOperation, SetWrite, SortedSetWrite, Step, StringWrite, Transaction, Watch, Write,
 };
+use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
+use proto::returned::{Return, ReturnReason, Series};
 use proto::score::Score;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::Publication;
@@ -238,7 +242,11 @@ DELEX k IFNE v
 DELEX k IFDEQ d
 XDELEX s DELREF IDS 1 5-1
 XACKDEL s g ACKED IDS 1 5-1
-MOVE k 1";
+MOVE k 1
+BITOP DIFF {k} {k}2 {k}3
+BITOP DIFF1 {k} {k}2 {k}3
+BITOP ANDOR {k} {k}2 {k}3
+BITOP ONE {k} {k}2 {k}3";
 
 fn parsed(line: &str) -> Write {
     let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
@@ -357,11 +365,87 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
     for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5", "XSETID s 5 ENTRIESADDED 7"] {
         let mut command = proto::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
-        command.revise(proto::versions::Versions::OURS.newest);
+        command.revise(14);
         let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };
         all.push((format!("revised {line}"), write(None, EntryAction::Apply(revised))));
     }
+    all.extend(later_actions().into_iter().map(|(name, action)| (name, write(None, action))));
+    let later = batches(proposed, position).into_iter().chain(writes_with_details(proposed));
+    all.extend(later.map(|(name, entry)| (name.to_owned(), entry)));
     all
+}
+
+/// Rejections, returns, and the reads that protocol 14 has revised.
+fn later_actions() -> Vec<(String, EntryAction)> {
+    let mut all = vec![("rejected for a lock".to_owned(), EntryAction::RejectLocked)];
+    for (reason, name) in ReturnReason::ALL {
+        all.push((format!("returned {name}"), EntryAction::Return(Return { reason, series: Series(999) })));
+    }
+    for line in ["SMEMBERS s", "SUNION {s} {s}2", "SSCAN s 0", "HSCAN h 0 NOVALUES", "ZSCAN z 0 MATCH a*"] {
+        let mut command = commands::parse(&line.split(' ').map(b).collect::<Vec<_>>()).expect(line);
+        command.revise(14);
+        let Some(Step::Read(read)) = command.into_step() else { panic!("{line} is a read") };
+        all.push((format!("revised {line}"), EntryAction::from_read(&read)));
+    }
+    all
+}
+
+fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, LogEntry); 3] {
+    let id = BatchId { time: at(7), node: NodeId(2) };
+    let effect = Effect {
+        write: parsed("DEL k"),
+        cause: Some(Box::new(parsed("RENAME k {k}2"))),
+        staged: Some(StagedValue { index: 1, bytes: 300 }),
+    };
+    let part = BatchPart {
+        id,
+        attempt: 3,
+        time: at(8),
+        locks_shard: true,
+        reads: vec![b("r")],
+        watches: vec![Watch { key: b("w"), version: Some(at(5)), as_of: at(6) }],
+        effects: vec![effect],
+        sources: [dot(1, 7)].into_iter().collect(),
+        steps: vec![Step::Write(parsed("INCR n"))],
+        chunk: Some(StagedChunk { records: b("records"), is_last: true }),
+        may_pass_memory_limit: false,
+    };
+    let certificate = Certificate { version: at(4), as_of: at(9), served_by: NodeId(3) };
+    let commit = BatchCommit {
+        id,
+        participants: vec![GroupId(2), GroupId(4)],
+        outcomes: vec![(position, Outcome::Done { reply: Reply::Int(7), certificate })],
+        messages: vec![Publication { channel: b("c"), message: b("m"), is_sharded: true }],
+    };
+    [
+        ("batch prepare", LogEntry::BatchPrepare { proposed, part: Box::new(part) }),
+        ("batch commit", LogEntry::BatchCommit { proposed, commit: Box::new(commit) }),
+        ("batch outcome", LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: Some(at(9)) }),
+    ]
+}
+
+fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 2] {
+    let copy = ValueCopy {
+        item: b("item"),
+        as_of: at(3),
+        includes: [dot(1, 7)].into_iter().collect(),
+        dots: [dot(2, 9)].into_iter().collect(),
+        folded: at(2),
+    };
+    let full = Details {
+        lifetime: Lifetime { until_ms: Some(900), renewed_by: Some((at(5), dot(3, 1))) },
+        found: Some(Found { born_ms: 1, expires_at_ms: Some(800) }),
+        removes: true,
+        is_repeat: false,
+        later_writes: vec![parsed("PERSIST k")],
+        reply: Some(Reply::Int(7)),
+        copy: Some(Supplied::Value(Box::new(copy))),
+    };
+    let repeat = Details { is_repeat: true, copy: Some(Supplied::Nothing), ..Details::default() };
+    [("tentative with details", full), ("tentative repeat", repeat)].map(|(name, details)| {
+        let operation = Operation { details: Some(Box::new(details)), ..operation() };
+        (name, LogEntry::Tentative { proposed, operation })
+    })
 }
 
 fn hex(bytes: &[u8]) -> String {

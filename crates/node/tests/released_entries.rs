@@ -1,0 +1,156 @@
+//! The entries of released protocols keep their encoding and their effect.
+//!
+//! No node writes the entries of protocol 13 any more, so the simulator does not reach their rules.
+//! A shard follows those until its first quota. Release c26d711 computed all fixtures and hashes of
+//! this file, and they never change.
+
+use crate::cluster::lines::words;
+use crate::stored_tables::{Life, hex, new_shard, unhex, write};
+use bytes::{Buf, Bytes};
+use node::state_machine::{Applied, StateMachine};
+use proto::hlc::Timestamp;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{Step, Transaction, Watch};
+use proto::outcome::Outcome;
+use proto::quota::Quota;
+use proto::reply::Reply;
+use proto::watch::Scope;
+use std::path::Path;
+use storage::state::{decode_item, encode_item};
+use xxhash_rust::xxh3::Xxh3;
+
+/// A recorded log is checked after every so many entries.
+const CHECKPOINT_ENTRIES: usize = 100;
+
+fn fixture(name: &str) -> Vec<u8> {
+    std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).expect(name)
+}
+
+/// Compares lines with those of a fixture, and reports the first that differs.
+#[track_caller]
+fn assert_recorded(name: &str, lines: &[String]) {
+    let recorded = String::from_utf8(fixture(name)).expect("it is text");
+    lines.iter().zip(recorded.lines()).for_each(|(line, recorded)| assert_eq!(line, recorded, "{name}"));
+    assert_eq!(lines.len(), recorded.lines().count(), "{name}");
+}
+
+/// The same state, after its tables have passed through a snapshot.
+fn restored(shard: &StateMachine) -> StateMachine {
+    let (frozen, mut restored) = (shard.freeze(), new_shard());
+    assert!(restored.restore(frozen.slots.into_iter().collect(), &frozen.tables), "the tables decode");
+    restored
+}
+
+/// What a client or an origin learns from an entry. The text of a failure may change.
+fn result(applied: &Applied) -> Vec<u8> {
+    let encoded = match applied {
+        Applied::Write { outcome: Outcome::Done { reply, .. }, .. } => postcard::to_stdvec(reply),
+        Applied::Write { outcome: Outcome::Failed(failure), .. } => postcard::to_stdvec(&failure.kind),
+        Applied::Tentative { took_effect, .. } => postcard::to_stdvec(took_effect),
+        _ => Ok(Vec::new()),
+    };
+    encoded.expect("encoding to memory cannot fail")
+}
+
+/// Each file in `fixtures/logs` has the entries of one shard of a simulated cluster under faults,
+/// each after its length as a `u32`. The cluster was upgraded from protocol 13 to 14 on the way.
+#[test]
+fn recorded_logs_give_the_results_and_states_of_their_release() {
+    let mut lines = Vec::new();
+    for name in ["general", "offline", "watches", "cache"] {
+        let mut log = Bytes::from(fixture(&format!("logs/{name}.bin")));
+        let (mut shard, mut results, mut count) = (new_shard(), Xxh3::new(), 0);
+        while !log.is_empty() {
+            let length = log.get_u32_le() as usize;
+            let data = log.split_to(length);
+            count += 1;
+            if !data.is_empty() {
+                let entry: LogEntry = postcard::from_bytes(&data).expect("a released entry decodes");
+                assert_eq!(postcard::to_stdvec(&entry).as_deref(), Ok(&data[..]), "{name}: {entry:?}");
+            }
+            results.update(&result(&shard.apply(&data)));
+            if count % CHECKPOINT_ENTRIES == 0 || log.is_empty() {
+                let (state, snapshot) = (shard.digest() as u64, shard.freeze().digest() as u64);
+                lines.push(format!("{name} {count}: {:016x} {state:016x} {snapshot:016x}", results.digest()));
+                shard = restored(&shard);
+            }
+        }
+    }
+    assert_recorded("logs/digests.txt", &lines);
+}
+
+/// A shard that follows the rules of this protocol, and records the changes of all keys.
+fn shard_of(protocol: u8) -> Life {
+    let (mut life, proposed) = (Life(new_shard(), 0), Timestamp::from_wall_ms(1_700_000_000_000));
+    if protocol >= 14 {
+        life.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 24), seed: 7 });
+    }
+    let scope = Some(Scope::Prefix(Bytes::new()));
+    life.enter(&LogEntry::RecordChanges { proposed, scope, max_bytes: 1 << 20 });
+    life
+}
+
+/// Applies commands that are separated by `;`, in the forms of this protocol. Those joined by `&`
+/// form a transaction.
+fn run(life: &mut Life, protocol: u8, lines: &str) {
+    let step = |line: &str| {
+        let mut command = proto::commands::parse(&words(line)).expect(line);
+        command.revise(protocol);
+        command.into_step().expect(line)
+    };
+    for line in lines.split(';').map(str::trim).filter(|line| !line.is_empty()) {
+        let steps: Vec<Step> = line.split(" & ").map(step).collect();
+        let action = match &steps[..] {
+            [Step::Write(write)] => EntryAction::Apply(write.clone()),
+            _ => EntryAction::Together(Box::new(Transaction { steps, ..Transaction::default() })),
+        };
+        let outcome = life.strong(None, action);
+        assert!(matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error()), "{line}: {outcome:?}");
+    }
+}
+
+/// Whether a command aborts a transaction that watches `k`, and a hash of the resulting state with
+/// its history of changes.
+fn effect(protocol: u8, setup: &str, command: &str) -> String {
+    let mut life = shard_of(protocol);
+    run(&mut life, protocol, setup);
+    let version = life.0.as_shard().expect("it is a shard").state.get(b"k").map(|item| item.version);
+    let watches = vec![Watch { key: "k".into(), version, as_of: life.0.last() }];
+    run(&mut life, protocol, command);
+    let transaction = Transaction { watches, steps: vec![Step::Write(write("INCR n"))], script: None };
+    let verdict = match life.strong(None, EntryAction::Together(Box::new(transaction))) {
+        Outcome::Done { reply: Reply::NilArray, .. } => "aborts",
+        Outcome::Done { .. } => "commits",
+        Outcome::Failed(failure) => panic!("{command}: {failure:?}"),
+    };
+    format!("{verdict} {:08x}", life.0.freeze().digest() as u32)
+}
+
+/// A row has the setup, the command, and its effects under protocols 13 and 14.
+#[test]
+fn commands_keep_their_effect_on_watched_keys_and_on_the_history_of_changes() {
+    let rows = String::from_utf8(fixture("released-changes.txt")).expect("it is text");
+    let computed = |row: &str| {
+        let [setup, command, ..] = row.split('|').collect::<Vec<_>>()[..] else { panic!("{row}") };
+        format!("{setup}|{command}| {} | {}", effect(13, setup, command), effect(14, setup, command))
+    };
+    assert_recorded("released-changes.txt", &rows.lines().map(computed).collect::<Vec<_>>());
+}
+
+/// A row has a protocol, commands, and the encoding and digest of the item that they leave in `k`.
+#[test]
+fn items_keep_their_encoding() {
+    let rows = String::from_utf8(fixture("released-items.txt")).expect("it is text");
+    let computed = |row: &str| {
+        let [protocol, commands, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { panic!("{row}") };
+        let protocol = protocol.parse().expect("it is a version");
+        let mut life = shard_of(protocol);
+        run(&mut life, protocol, commands);
+        let item = life.0.as_shard().expect("it is a shard").state.get(b"k").expect(commands);
+        let encoded = hex(&encode_item(b"k", item)).replace('\n', "");
+        let decoded = decode_item(&Bytes::from(unhex(&encoded))).expect(commands);
+        assert!(decoded.view() == item && decoded.digest(b"k") == item.digest(b"k"), "{commands}");
+        format!("{protocol} | {commands} | {encoded} | {:08x}", item.digest(b"k") as u32)
+    };
+    assert_recorded("released-items.txt", &rows.lines().map(computed).collect::<Vec<_>>());
+}
