@@ -52,7 +52,7 @@ impl Routing {
             next_node_id: state.next_node_id,
             metadata_replicas: state.metadata_replicas(),
             committed_copies: committed_copies(state),
-            protocol: state.protocol().max(Versions::OURS.oldest),
+            protocol: state.protocol(),
             leaders: Vec::new(),
         }
     }
@@ -66,7 +66,7 @@ impl Routing {
         self.geography = state.geography();
         self.metadata_replicas = state.metadata_replicas();
         self.committed_copies = committed_copies(state);
-        self.protocol = state.protocol().max(Versions::OURS.oldest);
+        self.protocol = state.protocol();
         for leader in &mut self.leaders {
             leader.take_if(|(_, node)| !state.members.contains_key(node));
         }
@@ -74,7 +74,13 @@ impl Routing {
 
     /// The peer protocol version to use: the cluster's, and at least the oldest of this build.
     pub fn protocol(&self) -> u8 {
-        self.protocol
+        self.protocol.max(Versions::OURS.oldest)
+    }
+
+    /// Whether the cluster's version is older than this build supports. An earlier release may then
+    /// still start on the data, so a node stores nothing new on its own initiative.
+    pub fn awaits_protocol(&self) -> bool {
+        self.protocol < Versions::OURS.oldest
     }
 
     /// The shard map in use.

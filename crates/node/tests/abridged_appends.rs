@@ -34,11 +34,8 @@ fn copies(cluster: &mut Cluster, damages_list: bool) -> usize {
 }
 
 #[test]
-fn only_the_other_follower_gets_the_value_once_the_cluster_is_upgraded() {
+fn only_the_other_follower_gets_the_value() {
     assert_eq!(copies(&mut Cluster::new(3, 1).upgraded(), false), 1);
-    let mut old = Cluster::new(3, 1).speaking(13);
-    old.ready();
-    assert_eq!(copies(&mut old, false), 2);
 }
 
 #[test]

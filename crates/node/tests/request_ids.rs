@@ -8,7 +8,6 @@ use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
-use proto::versions::Versions;
 
 const INCREMENT: &str = "WITH n linearizable ID other:1 DO INCR n";
 
@@ -25,15 +24,9 @@ fn fill_table(cluster: &mut Cluster) {
 }
 
 #[test]
-fn an_upgrade_frees_a_full_table_and_its_ids_stay_applied() {
-    let mut cluster = Cluster::new(1, 1).speaking(Versions::QUOTA - 1).upgraded();
+fn a_full_table_drops_its_oldest_reply_and_that_id_stays_applied() {
+    let mut cluster = Cluster::new(1, 1).upgraded();
     fill_table(&mut cluster);
-    assert_eq!(cluster.fails(0, INCREMENT), ErrorKind::Retry);
-    cluster.kill(0);
-    cluster.speaks.fill(Versions::OURS.newest);
-    cluster.start(0);
-    let mut cluster = cluster.upgraded();
-    cluster.pass(100);
     assert_eq!(cluster.call(0, "WITH m eventual ID weak:1 DO INCR m"), Reply::Int(1));
     assert_eq!(cluster.call(0, INCREMENT), Reply::Int(1));
     assert_eq!(cluster.fails(0, &read_large(0)), ErrorKind::Expired);

@@ -53,13 +53,6 @@ fn sleeping_groups_send_nothing_keep_their_leaders_and_serve_at_once() {
 }
 
 #[test]
-fn no_group_sleeps_before_the_upgrade() {
-    let mut cluster = Cluster::new(3, 1).speaking(13);
-    cluster.pass(10_000);
-    assert!(raft_messages(&mut cluster, 100) > 0);
-}
-
-#[test]
 fn a_sleeping_leader_that_dies_is_replaced_after_the_usual_timeout() {
     let mut cluster = asleep();
     let ((_, old), began) = (leader(&cluster, 0), cluster.now.mono);

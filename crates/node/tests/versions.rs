@@ -1,4 +1,4 @@
-//! Rolling upgrades. The next version is simulated: nodes announce it, but it adds nothing.
+//! Rolling upgrades. A node stands for the previous release by announcing the older version.
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
@@ -9,11 +9,16 @@ use proto::command::Request;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, NodeId};
+use proto::log_entry::LogEntry;
 use proto::outcome::Outcome;
+use proto::peer::Message;
 use proto::reply::Reply;
 use proto::versions::Versions;
+use std::cell::Cell;
+use std::rc::Rc;
 
-const NEXT: u8 = Versions::OURS.newest + 1;
+const OLD: u8 = Versions::OURS.oldest;
+const NEW: u8 = Versions::OURS.newest;
 
 fn protocols(cluster: &Cluster) -> Vec<u8> {
     cluster.cores.iter().flatten().map(|core: &Core| core.metadata().protocol()).collect()
@@ -21,14 +26,11 @@ fn protocols(cluster: &Cluster) -> Vec<u8> {
 
 #[test]
 fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades() {
-    let mut cluster = Cluster::new(3, 2);
-    cluster.ready();
-    let newest = [Versions::OURS.newest; 3];
-    cluster.until("all use the newest version", |cluster| protocols(cluster) == newest);
+    let mut cluster = Cluster::new(3, 2).speaking(OLD).upgraded();
     for at in 0..3 {
-        assert_eq!(protocols(&cluster), newest, "before node {} is upgraded", at + 1);
+        assert_eq!(protocols(&cluster), [OLD; 3], "before node {} is upgraded", at + 1);
         cluster.kill(at);
-        cluster.speaks[at] = NEXT;
+        cluster.speaks[at] = NEW;
         cluster.start(at);
         assert_eq!(cluster.call((at + 1) % 3, "SET k v"), Reply::OK, "the other nodes continue");
         cluster.ready();
@@ -36,10 +38,10 @@ fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades(
             cluster.pass(2_000);
         }
     }
-    cluster.until("all use the new version", |cluster| protocols(cluster) == [NEXT; 3]);
+    cluster.until("all use the new version", |cluster| protocols(cluster) == [NEW; 3]);
     cluster.pass(300);
     cluster.kill(1);
-    cluster.speaks[1] = Versions::OURS.newest;
+    cluster.speaks[1] = OLD;
     let error = cluster.begin(1).map(|_| ()).expect_err("an earlier version may not understand the log");
     assert!(error.to_string().contains("start a newer version"), "{error}");
     assert!(!error.to_string().contains("rebuild"), "a rebuild would delete valid data: {error}");
@@ -53,12 +55,10 @@ fn metadata(cluster: &Cluster) -> &MetadataState {
 #[test]
 fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
     // The metadata group has seven replicas and the shard three, so the eighth node has none.
-    let mut cluster = Cluster::new(8, 1);
-    cluster.ready();
-    cluster.until("all use our version", |cluster| protocols(cluster) == [Versions::OURS.newest; 8]);
+    let mut cluster = Cluster::new(8, 1).speaking(OLD).upgraded();
     for at in 0..7 {
         cluster.kill(at);
-        cluster.speaks[at] = NEXT;
+        cluster.speaks[at] = NEW;
         cluster.start(at);
         cluster.ready();
     }
@@ -68,12 +68,19 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
     member.peer = members[&NodeId(7)].peer.clone();
     member.incarnation.0 += 1;
     cluster.inputs.push_back((0, Input::Change { change: Change::MemberStarted { member } }));
-    cluster.until("the others use the next version", |cluster| protocols(cluster) == [NEXT; 7]);
+    cluster.until("the others use the next version", |cluster| protocols(cluster) == [NEW; 7]);
 }
 
-/// Commands that a cluster below protocol 13 could not execute.
+/// Commands that a cluster below protocol 14 could not execute.
 fn send_newer_commands(cluster: &mut Cluster, at: usize) -> Vec<u64> {
-    let lines = ["HSETEX h FIELDS 1 f v", "XADD s * f v", "PUBLISH c m", "MSETEX 2 a 1 b 1"];
+    let lines = [
+        "HSETEX h FIELDS 1 f v",
+        "XADD s * f v",
+        "PUBLISH c m",
+        "MSETEX 2 a 1 b 1",
+        "BITOP ONE x y z",
+        "GETEX@causal g PERSIST",
+    ];
     let plain = lines.map(|line| parse_request(&words(line)).expect(line).request);
     let bodies = plain
         .into_iter()
@@ -91,9 +98,9 @@ fn a_new_cluster_serves_every_command_although_an_initial_member_died_at_once() 
     }
     cluster.ready();
     cluster.pass(2_000);
-    assert_eq!(protocols(&cluster), [Versions::OURS.oldest; 2], "the third node's version is unknown");
+    assert_eq!(protocols(&cluster), [OLD; 2], "the third node's version is unknown");
     cluster.start(2);
-    cluster.until("all use the newest version", |cluster| protocols(cluster) == [Versions::OURS.newest; 3]);
+    cluster.until("all use the newest version", |cluster| protocols(cluster) == [NEW; 3]);
 }
 
 #[test]
@@ -124,4 +131,29 @@ fn a_setting_is_never_applied_under_an_unsupported_version() {
     cluster.pass(100);
     let state = metadata(&cluster);
     assert_eq!((state.map.replication_factor, state.settings.get(metadata::settings::REPLICAS)), (5, None));
+}
+
+/// Until then, an earlier release may start on the data again, and it would skip the entry.
+#[test]
+fn a_shard_gets_its_first_quota_only_once_the_oldest_supported_version_is_enabled() {
+    // Two nodes are a quorum of the shard, but not of the metadata group.
+    let mut cluster = Cluster::new(5, 1);
+    (2..5).for_each(|at| cluster.kill(at));
+    let has_quota = Rc::new(Cell::new(false));
+    let seen = has_quota.clone();
+    cluster.tampers = Some(Box::new(move |_, message| {
+        let Message::Consensus { message, .. } = message else { return };
+        let mut entries = message.entries.iter().map(|entry| postcard::from_bytes(&entry.data));
+        seen.set(seen.get() || entries.any(|entry| matches!(entry, Ok(LogEntry::Quota { .. }))));
+    }));
+    let shard = cluster.group_of("k");
+    cluster.until("the shard has a leader", |cluster| {
+        cluster.cores.iter().flatten().all(|core| core.routing().group_leader(shard).is_some())
+    });
+    cluster.pass(3_000);
+    assert!(!has_quota.get());
+    cluster.start(2);
+    cluster.ready();
+    assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
+    assert!(has_quota.get());
 }

@@ -10,9 +10,9 @@ const DELIVERY: &str = "XREADGROUP GROUP g c STREAMS k >";
 /// Keys in all shards.
 const EVERYWHERE: &str = "MSET a 1 b 1 c 1 d 1";
 
-/// A cluster whose shards follow the rules of this protocol version.
-fn speaking(protocol: u8) -> Cluster {
-    let mut cluster = Cluster::new(3, 4).speaking(protocol).upgraded();
+/// A cluster whose shards have their quotas.
+fn settled() -> Cluster {
+    let mut cluster = Cluster::new(3, 4).upgraded();
     cluster.pass(3_000);
     cluster
 }
@@ -52,7 +52,7 @@ fn outcome(cluster: &mut Cluster, setup: &str, between: &str) -> (&'static str, 
 
 #[test]
 fn a_write_aborts_a_transaction_and_emits_events_as_in_redis() {
-    let mut cluster = subscribed(speaking(14), "KAn");
+    let mut cluster = subscribed(settled(), "KAn");
     let rows = include_str!("fixtures/changes-in-redis.txt").lines().filter(|row| !row.starts_with('#'));
     for row in rows {
         let has_other_key = row.split([' ', ';']).any(|word| word == "o");
@@ -71,7 +71,7 @@ fn a_write_aborts_a_transaction_and_emits_events_as_in_redis() {
 
 #[test]
 fn a_write_that_watch_ignores_hides_no_other() {
-    let mut cluster = speaking(14);
+    let mut cluster = settled();
     for (setup, between, expected) in [
         ("", "DEL k; SREM k a; pause; DEL k", "commits"),
         ("", "DEL@causal k; SREM@causal k a; pause", "commits"),
@@ -90,22 +90,6 @@ fn a_write_that_watch_ignores_hides_no_other() {
         (GROUP, &format!("{DELIVERY} & EXPIRE k 100"), "aborts"),
         (GROUP, &format!("XADD k 2 f v & {DELIVERY} & {EVERYWHERE}"), "aborts"),
         (GROUP, &format!("{DELIVERY}; RENAME k a; RENAME a k; XACK k g 1"), "aborts"),
-    ] {
-        assert_eq!(outcome(&mut cluster, setup, between).0, expected, "{setup} | {between}");
-    }
-}
-
-/// Replicas of the previous release apply the same entries.
-#[test]
-fn before_the_upgrade_is_complete_a_transaction_aborts_as_in_protocol_13() {
-    let mut cluster = speaking(13);
-    for (setup, between, expected) in [
-        ("", "DEL k", "aborts"),
-        (GROUP, DELIVERY, "aborts"),
-        ("SETBIT k 1 1", "SETBIT k 1 1", "aborts"),
-        ("RPUSH k a", "LTRIM k 0 -1", "commits"),
-        ("SET k v EXAT 4000000000", "EXPIREAT k 4000000000", "commits"),
-        ("", "MSETEX 1 k v EXAT 1", "commits"),
     ] {
         assert_eq!(outcome(&mut cluster, setup, between).0, expected, "{setup} | {between}");
     }

@@ -94,7 +94,7 @@ pub enum Awaited {
     Entry(StreamId),
     /// A stream entry that has not been delivered to this consumer group.
     EntryFor(Bytes),
-    /// The absence of the key. Since `Versions::LOCK_QUEUES`.
+    /// The absence of the key.
     Absence,
 }
 

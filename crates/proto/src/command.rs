@@ -356,15 +356,6 @@ impl Command {
             Command::Transaction { commands, .. } => {
                 commands.iter().map(Command::protocol).fold(oldest, u8::max)
             }
-            Command::Write { write: Write::Bitmap(write), .. } if write.needs_long_string() => {
-                Versions::LATER_KINDS
-            }
-            Command::Write { write: Write::Bitmap(write), .. } if write.compares_sources() => {
-                Versions::BIT_COMPARISONS
-            }
-            Command::Across(across) if matches!(&across.step, Step::Write(Write::Bitmap(write)) if write.compares_sources()) => {
-                Versions::BIT_COMPARISONS
-            }
             _ => oldest,
         }
     }

@@ -292,8 +292,8 @@ impl Frame {
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        // The previous release labels its frames with the cluster's version, which starts at
-        // `FIRST`.
+        // The previous release labels its frames with the cluster's version, which can be below the
+        // oldest of this build.
         if !(Versions::FIRST..=Versions::OURS.newest).contains(&buffer[4]) {
             return Err(FrameError::Version(buffer[4]));
         }

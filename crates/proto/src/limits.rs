@@ -560,8 +560,6 @@ pub const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
 /// The pairs of a watched key or prefix and a shard that one worker follows. Further watches get
 /// `TRYAGAIN`.
 pub const MAX_WATCH_PULLS: usize = 1_048_576;
-/// The same during an upgrade from protocol 13, in which each pair costs messages.
-pub const MAX_UNSHARED_WATCH_PULLS: usize = 32_768;
 /// The pairs that one worker starts at once, for prefixes in several shards. Further watches wait.
 pub const MAX_STARTING_WATCH_PULLS: usize = 4_096;
 /// A watch that has waited this long for its start gets `TRYAGAIN`, in milliseconds.

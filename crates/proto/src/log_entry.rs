@@ -325,7 +325,7 @@ pub enum LogEntry {
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },
-    /// Sets the memory for the shard's bookkeeping (`Versions::QUOTA`). A shard's first such entry
+    /// Sets the memory for the shard's bookkeeping. A shard's first such entry
     /// ends the rules of protocol 13 for histories, request IDs and watches.
     Quota {
         /// The leader's clock when it proposed.

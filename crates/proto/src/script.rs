@@ -68,11 +68,10 @@ pub enum Part {
     Step(Step),
     /// A script.
     Script(Script),
-    /// Returns the stored names of the keys that the earlier parts have read
-    /// (`Versions::SCRIPT_EFFECTS`). It is the last part, and makes the reply an array.
+    /// Returns the stored names of the keys that the earlier parts have read. It is the last part,
+    /// and makes the reply an array.
     ListReads,
-    /// Has no reply of its own, but attaches `ScriptCalls` to that of the program
-    /// (`Versions::SCRIPT_EFFECTS`).
+    /// Has no reply of its own, but attaches `ScriptCalls` to that of the program.
     ListCalls(Detail),
 }
 

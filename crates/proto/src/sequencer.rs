@@ -141,8 +141,7 @@ pub enum BatchMessage {
     },
     /// To all nodes: the sequencer is transferring a large value, so requests take longer.
     Transferring,
-    /// Like `Prepare`, for a part that is accepted at the memory limit too
-    /// (`Versions::SCRIPT_EFFECTS`).
+    /// Like `Prepare`, for a part that is accepted at the memory limit too.
     PrepareAtLimit(Box<BatchPart>),
     /// To a shard: run these calls on clones of its values.
     CallsWanted(Box<CallsWanted>),

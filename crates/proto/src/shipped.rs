@@ -1,6 +1,6 @@
 //! The sequencer does not copy a large value of another node. It *ships* a program's commands to
 //! the leader of that shard, which runs them on a clone and keeps nothing
-//! (`docs/internals/transactions.md`, *Shipped calls*). This needs `Versions::SHIPPED_CALLS`.
+//! (`docs/internals/transactions.md`, *Shipped calls*).
 
 use crate::batch::BatchId;
 use crate::hlc::Timestamp;

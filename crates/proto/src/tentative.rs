@@ -188,7 +188,7 @@ pub struct Operation {
     pub dots: Dots,
     /// The request ID, if the client gave one.
     pub client: Option<ClientRequestId>,
-    /// What an origin adds from `Versions::LIFETIMES` on. A write without it keeps the expiry rules
+    /// What an origin adds from protocol 14 on. A write without it keeps the expiry rules
     /// of protocol 13.
     pub details: Option<Box<Details>>,
     /// The write itself, or the first one of a transaction. It has one key and supports the weak

@@ -285,7 +285,7 @@ fn consecutive_messages_share_headers_and_frames_without_that_still_decode() {
         let shared = frame(Versions::OURS.newest, messages.clone()).encode();
         assert!(shared.len() - proto::frame::HEADER_BYTES <= plain.len() - 2 * 7);
 
-        // The previous release sends this until its cluster has reached version 13.
+        // Messages that share no fields decode as well.
         let early = frame(Versions::FIRST, messages);
         let mut bytes = [&early.encode()[..proto::frame::HEADER_BYTES], &plain].concat();
         bytes[32..36].copy_from_slice(&(plain.len() as u32).to_le_bytes());

@@ -243,7 +243,6 @@ stories! {
         leaders_leave_a_delayed_node_and_return
         leaders_leave_two_delayed_nodes_of_five_on_every_worker
         no_leader_moves_unless_one_node_stands_out
-        no_node_is_avoided_before_the_upgrade
     }
     regions {
         a_head_office_keeps_all_levels_while_its_shops_are_offline

@@ -37,7 +37,6 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -194,10 +193,7 @@ impl Coordinator {
         let blocked = &mut self.blocked;
         let id = blocked.next;
         blocked.next += 1;
-        let until = match blocking.takes_lock() && routing.protocol() < Versions::LOCK_QUEUES {
-            true => Some(now),
-            false => blocking.timeout_ms.map(|ms| now + Duration::from_millis(ms)),
-        };
+        let until = blocking.timeout_ms.map(|ms| now + Duration::from_millis(ms));
         let queues_first = blocking.takes_lock() && until != Some(now);
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);

@@ -21,7 +21,6 @@ use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{BitmapWrite, KeyWrite, ListWrite, Read, SortedSetWrite, Write};
 use proto::outcome::{Lookups, Outcome, State, WrittenKey};
-use proto::script::Program;
 use proto::session::Session;
 use proto::tentative::Dot;
 use proto::time::Mono;
@@ -133,8 +132,6 @@ pub(crate) struct RequestInFlight {
     pub(crate) client: Option<ClientRequestId>,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
-    /// Under protocol 13: those scripts, which go to the sequencer in that case.
-    pub(crate) program: Option<Box<Program>>,
     /// Its progress, if it is a read of several shards.
     pub(crate) atomic_read: Option<Box<AtomicRead>>,
     pub(crate) wants_token: bool,

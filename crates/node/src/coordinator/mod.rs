@@ -65,12 +65,10 @@ use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
 use crate::coordinator::cut_sessions::KnownCut;
 use crate::coordinator::in_flight::{Body, Observed, Part, PartOperation, RequestInFlight};
-use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::returns::Returns;
-use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::stalled::Stalled;
 use crate::coordinator::stepped_down::SteppedDown;
@@ -101,7 +99,6 @@ use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -167,8 +164,6 @@ pub struct Coordinator {
     pub(crate) hot_keys: HotKeys,
     pub(crate) known_times: KnownTimes,
     pub(crate) returns: Returns,
-    /// Whether the cluster's protocol version has returns.
-    has_returns: bool,
     /// Whether the home shard was available at the last tick.
     is_sequencer_available: bool,
     stalled: Stalled,
@@ -238,7 +233,6 @@ impl Coordinator {
             hot_keys: HotKeys::default(),
             known_times: KnownTimes::default(),
             returns: Returns::default(),
-            has_returns: false,
             is_sequencer_available: true,
             stalled: Stalled::default(),
             written_by_reply: None,
@@ -371,9 +365,7 @@ impl Coordinator {
     ) {
         self.next_seed();
         let connection = self.connections.entry(id).or_default();
-        let mut program = None;
-        let lists_reads =
-            routing.protocol() >= Versions::SCRIPT_EFFECTS && read_lists::ask(&body, &mut planned.operations);
+        let lists_reads = read_lists::ask(&body, &mut planned.operations);
         match &body.command {
             Command::SessionToken => {
                 let token = self.key.seal(&session);
@@ -393,13 +385,6 @@ impl Coordinator {
                 return self.begin_blocking(id, request, (body, blocking), session, now, routing);
             }
             Command::Changes(_) => return self.begin_watch((id, request), body, session, now, routing),
-            // The shard of the declared keys tries it first.
-            _ if planned.script_order == ScriptOrder::Alone => {
-                if let [(_, Operation::Together(EntryAction::Run(run)))] = &planned.operations[..] {
-                    program = Some(run.clone());
-                }
-                planned.ordering = OrderingClass::Sequenced(SequencedKind::Exclusive);
-            }
             Command::Wait { nodes, timeout_ms } => {
                 let until = now + Duration::from_millis(*timeout_ms);
                 return self.begin_wait(id, request, *nodes, until, routing);
@@ -479,7 +464,6 @@ impl Coordinator {
                 acks: body.acks.unwrap_or(1),
                 client: body.client.clone(),
                 scripts,
-                program,
                 atomic_read,
                 wants_token: body.wants_token,
                 returns_old_value: writes

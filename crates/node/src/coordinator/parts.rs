@@ -57,9 +57,7 @@ impl Coordinator {
                     part.what = PartOperation::Write(place);
                     if let Some(connection) = connection.as_deref_mut() {
                         connection.wrote(group, place);
-                        if self.has_returns && flight.program.is_none() {
-                            channel.join_series(connection.series_in(group));
-                        }
+                        channel.join_series(connection.series_in(group));
                     }
                 }
                 Err(failure) => failed.push((waiter, failure)),

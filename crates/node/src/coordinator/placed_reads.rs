@@ -71,9 +71,7 @@ impl Coordinator {
                 (part.what, part.early) = (PartOperation::Placed(number), None);
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.is_placed(group, waiter, number);
-                    if self.has_returns {
-                        channel.join_series(connection.series_in(group));
-                    }
+                    channel.join_series(connection.series_in(group));
                 }
             }
             Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),

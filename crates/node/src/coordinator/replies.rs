@@ -372,16 +372,12 @@ impl Coordinator {
         (part.outcome, part.early) = (Some(outcome), None);
         flight.missing -= 1;
         let (is_last, connection) = (flight.missing == 0, flight.connection);
-        let may_continue =
-            flight.atomic_read.is_some() || flight.program.is_some() || !flight.later.is_empty();
+        let may_continue = flight.atomic_read.is_some() || !flight.later.is_empty();
         if flight.ordering == OrderingClass::Read && flight.atomic_read.is_none() {
             self.advance_read_queue(connection, group, id, as_of);
         }
-        let continues = |this: &mut Coordinator| {
-            this.continue_scan(id.flight)
-                || this.repeat_atomic_read(id.flight)
-                || this.follow_script(id.flight)
-        };
+        let continues =
+            |this: &mut Coordinator| this.continue_scan(id.flight) || this.repeat_atomic_read(id.flight);
         if is_last && !(may_continue && continues(self)) {
             self.finish(id.flight);
         }

@@ -13,8 +13,6 @@ pub(crate) enum ScriptOrder {
     Concurrent,
     /// They wait until it has completed.
     HoldsOtherShards,
-    /// It runs alone, because the cluster's protocol has no returns.
-    Alone,
 }
 
 /// The groups at which a connection's scripts have started since its writes there were last

@@ -153,9 +153,9 @@ impl Coordinator {
         self.unsent.insert(group);
         let series = connection.begin_write(group, number, !is_announcement);
         // Client-side caching recognizes a connection's own writes by their commit times.
-        if self.has_returns && !self.reports_commits && self.fast_paths.has(FastPath::MergedSets) {
+        if !self.reports_commits && self.fast_paths.has(FastPath::MergedSets) {
             channel.merge_newest(slot, series);
-        } else if self.has_returns {
+        } else {
             channel.join_series(series);
         }
         Some((ShortOperation::Write { number, returns_old_value: write.returns_old_value() }, session))
@@ -356,7 +356,6 @@ impl Coordinator {
             acks: 1,
             client: None,
             scripts: None,
-            program: None,
             atomic_read: None,
             wants_token: false,
             returns_old_value: matches!(short.what, ShortOperation::Write { returns_old_value: true, .. }),

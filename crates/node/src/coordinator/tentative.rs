@@ -35,7 +35,6 @@ use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -172,10 +171,8 @@ impl PendingWeakWrites {
             let target = learner.and_then(|_| next_replica(voters, learner, outbox));
             let target = target.or_else(|| next_replica(replicas, entry.rejected_by, outbox));
             let target = target.or_else(|| is_hint().then(|| outbox.me()));
-            let is_understood =
-                matches!(asked.action, WeakAction::Command(_)) || routing.protocol() >= Versions::LIFETIMES;
             let needed = if entry.has_timed_out { MIN_TIME_AFTER_TIMEOUT } else { Duration::ZERO };
-            let is_time = now >= entry.send_at && now + needed < asked.until && is_understood;
+            let is_time = now >= entry.send_at && now + needed < asked.until;
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
                 still_unsent.insert(id);
                 waiting.insert(place);

@@ -39,7 +39,6 @@ use proto::outcome::Outcome;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::time::Duration;
 
 /// Whether a request's session allows it to start.
@@ -129,7 +128,6 @@ impl Coordinator {
 
     /// Holds all requests, or starts those that were held.
     pub(crate) fn await_protocol(&mut self, is_awaited: bool, now: Mono, routing: &Routing) {
-        self.has_returns = routing.protocol() >= Versions::RETURNS;
         if std::mem::replace(&mut self.awaits_protocol, is_awaited) && !is_awaited {
             for planned in self.connections.values_mut().filter_map(|connection| connection.planned.as_mut())
             {
@@ -228,14 +226,14 @@ impl Coordinator {
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
             if let Some(scripts) = planned.scripts {
-                let (queued, has_returns) = (&connection.waiting[0], self.has_returns);
+                let queued = &connection.waiting[0];
                 let is_contended = self.hot_keys.are_used_by(&queued.body.command, now);
                 let is_sequencer_available = self.is_sequencer_available;
                 self.homes.route(
                     queued,
                     &mut planned,
                     scripts,
-                    Circumstances { has_returns, is_sequencer_available, is_contended },
+                    Circumstances { is_sequencer_available, is_contended },
                 );
             }
             let is_in_order =
@@ -250,7 +248,6 @@ impl Coordinator {
                 | Command::ToSubscribers(_) => connection.is_quiet(),
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
                 _ if matches!(planned.ordering, OrderingClass::Sequenced(_)) => true,
-                _ if planned.script_order == ScriptOrder::Alone => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.ordering),
             };
             if !may_begin {
@@ -486,12 +483,6 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
     let strongest = ladder_position.steps()[0].level;
     let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);
-    if strongest.is_weak()
-        && matches!(body.command, Command::Transaction { .. })
-        && routing.protocol() < Versions::LIFETIMES
-    {
-        return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
-    }
     if !is_read && weakest.is_weak() {
         let replicas = |group: &GroupId| routing.replicas(*group).len();
         let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);

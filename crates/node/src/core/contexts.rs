@@ -42,6 +42,7 @@ impl Core {
             scripts: &mut self.scripts,
             subscribers: &self.subscriber_counts,
             protocol: self.routing.protocol(),
+            awaits_protocol: self.routing.awaits_protocol(),
             tentative: &self.tentative,
             key_events: self.key_events,
             changed: &mut self.changed,

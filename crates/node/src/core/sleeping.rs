@@ -5,13 +5,12 @@ use crate::by_group::GroupSet;
 use crate::marks::{Mark, reached};
 use crate::sleep::{Changes, Offers, SWEEP_TICKS};
 use proto::ids::{CoordinatorId, GroupId};
-use proto::versions::Versions;
 
 impl Core {
     /// Lets groups fall asleep or wake. Returns those that get this tick.
     pub(super) fn awake_groups(&mut self) -> GroupSet {
         let (local, newest) = (self.groups.ids().clone(), self.clock.newest_seen());
-        let may_sleep = self.routing.protocol() >= Versions::SLEEP && self.stopping.is_none();
+        let may_sleep = self.stopping.is_none();
         // Every shard must keep up with a new time.
         let news = (newest, self.metadata_index);
         if std::mem::replace(&mut self.news_at_tick, news) != news || !may_sleep {

@@ -120,6 +120,8 @@ pub struct GroupContext<'a> {
     pub subscribers: &'a SubscriberCounts,
     /// The protocol version that the cluster uses.
     pub protocol: u8,
+    /// Whether the cluster has yet to enable that version.
+    pub awaits_protocol: bool,
     /// The unresolved tentative writes of this node.
     pub tentative: &'a Tentative,
     /// The cluster's keyspace notification setting.

@@ -14,7 +14,6 @@ use proto::abridged::{abridge, may_abridge};
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
-use proto::versions::Versions;
 use storage::log::{HardState, Record};
 
 /// Work of the library that is not yet durable.
@@ -39,7 +38,7 @@ impl Group {
             let entries = self.replica.0.entries(append.entries.clone());
             // A follower that needs entries again may have dropped their values.
             let is_new = work.entries.contains(&append.entries.start);
-            if is_new && entries.clone().any(may_abridge) && ctx.protocol >= Versions::ABRIDGED_APPENDS {
+            if is_new && entries.clone().any(may_abridge) {
                 let mut message =
                     ConsensusMessage { entries: entries.cloned().collect(), ..append.message() };
                 abridge(&mut message, ctx.outbox.worker_at(append.to.node(), self.id));

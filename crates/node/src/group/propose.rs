@@ -8,7 +8,6 @@ use crate::quotas::{budget_bytes, first_quota};
 use crate::state_machine::ShardMachine;
 use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -48,7 +47,7 @@ impl Group {
         }
         // An origin may learn of the new protocol before this node does.
         if self.machine.as_shard().is_some_and(|shard| shard.quota().is_none())
-            && (ctx.protocol >= Versions::QUOTA || self.leader_state.has_seen_lifetime())
+            && (!ctx.awaits_protocol || self.leader_state.has_seen_lifetime())
         {
             let quota = first_quota(budget_bytes(ctx.config, ctx.memory.limit_bytes()), ctx.shards);
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);

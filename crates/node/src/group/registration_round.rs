@@ -3,7 +3,7 @@
 //! Their nodes register them again, but not at the same moment, and an early wake-up would overtake
 //! the late ones. So the leader sends each coordinator a `Ready` that is meant for no client. The
 //! coordinator sends its pending registrations, and then one without keys, which ends the wait for
-//! it. Protocol 13 replies in the same way to any `Ready` for another incarnation.
+//! it.
 //!
 //! A shard without blocked clients sends nothing. The leader does not wait for a node that is
 //! unreachable or has stopped echoing its announcements.
@@ -54,7 +54,6 @@ impl RegistrationRound {
 
     /// Sends the requests that are due. Returns whether the round has ended.
     pub(super) fn advance(&mut self, group: GroupId, serves: bool, now: Mono, outbox: &mut Outbox) -> bool {
-        // Protocol 13 learns of a leader only by other messages, which precede its first commit.
         if now >= self.until || !serves {
             return now >= self.until;
         }

@@ -1,6 +1,5 @@
 //! The leader's role in the cross-shard transactions of protocol versions below 13. It finishes
-//! those in stored data, and serves nodes of the previous release whose cluster is still below 13.
-//! This build starts none: `batch` is the successor.
+//! those in stored data. No node starts one: `batch` is the successor.
 //!
 //! Between the entry that prepares a part and the entry with its outcome, the leader proposes
 //! nothing else. Writes wait in order, and so do linearizable reads. If the outcome does not
@@ -11,7 +10,7 @@
 
 use super::{Group, GroupContext};
 use crate::planted::Planted;
-use crate::state_machine::two_phase::Fate;
+use crate::state_machine::legacy::two_phase::Fate;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};

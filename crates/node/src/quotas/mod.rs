@@ -20,7 +20,6 @@ use proto::limits::{BOOKKEEPING_SHARE, MAX_BOOKKEEPING_BYTES};
 use proto::peer::Message;
 use proto::quota::{Quota, QuotaUse};
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::time::Duration;
 
 /// The time between two reports while a shard uses half of its quota, and otherwise.
@@ -76,9 +75,6 @@ pub(crate) struct Quotas {
 impl Quotas {
     /// Reports and plans. Called once per tick.
     pub(crate) fn tick(&mut self, ctx: &mut QuotaContext<'_>) {
-        if ctx.routing.protocol() < Versions::QUOTA {
-            return;
-        }
         self.report(ctx);
         if !ctx.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().leads) {
             self.planner = None;

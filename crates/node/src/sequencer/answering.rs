@@ -70,7 +70,7 @@ fn answers(id: GroupId, shard: &ShardMachine, wanted: &CallsWanted, config: &Con
 fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config, units: &mut u64) -> Answer {
     let (mut sandbox, version, bytes) = match &target.key {
         None => {
-            (Sandbox::new(&shard.state, time, Versions::SHIPPED_CALLS), Timestamp::ZERO, shard.state.bytes())
+            (Sandbox::new(&shard.state, time, Versions::OURS.oldest), Timestamp::ZERO, shard.state.bytes())
         }
         Some(key) => {
             match shard

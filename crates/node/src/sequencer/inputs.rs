@@ -18,13 +18,11 @@ use proto::limits::{MAX_BATCH_BYTES, MAX_TRANSFERRED_BYTES};
 use proto::reply::Reply;
 use proto::sequencer::CrossShardRequest;
 use proto::shipped::Calls;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 
 /// Whether calls can be shipped to a shard.
 pub(super) fn takes_calls(group: GroupId, ctx: &SequencerContext<'_>) -> bool {
-    ctx.routing.protocol() >= Versions::SHIPPED_CALLS
-        && !ctx.routing.replicas(group).contains(&ctx.outbox.me())
+    !ctx.routing.replicas(group).contains(&ctx.outbox.me())
 }
 
 impl Batch {

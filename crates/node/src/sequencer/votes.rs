@@ -24,7 +24,6 @@ use proto::ops::{Step, Write};
 use proto::reply::Reply;
 use proto::sequencer::CrossShardRequest;
 use proto::tentative::Dots;
-use proto::versions::Versions;
 
 /// The same votes are checked at most this often. Two checks suffice unless a shard has lost its
 /// locks, because a later sequencer has aborted the batch.
@@ -239,9 +238,7 @@ impl Batch {
     /// Fails the requests for which a shard has no room.
     fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
         let is_disk = *failure == Failure::disk_full();
-        let is_news = !is_disk
-            && ctx.routing.protocol() >= Versions::SCRIPT_EFFECTS
-            && !self.full_shards.contains(&group);
+        let is_news = !is_disk && !self.full_shards.contains(&group);
         self.full_shards.extend(is_news.then_some(group));
         let growers = self.growers(group, is_disk, ctx);
         // The next attempt must differ from the rejected one.

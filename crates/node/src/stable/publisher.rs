@@ -22,7 +22,6 @@ use proto::limits::MAX_IMAGE_BYTES;
 use proto::peer::{GroupBits, Message, NodeReport, RegionMessage};
 use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -110,12 +109,12 @@ impl Publisher {
 
     /// Switches stable reads on or off in `state`. Called once per tick.
     pub(super) fn tick(&mut self, ctx: &mut StableContext<'_>, state: &mut Publication, is_isolated: bool) {
-        let (now, has_protocol) = (ctx.now.mono, ctx.routing.protocol() >= Versions::STABLE_READS);
+        let (now, has_protocol) = (ctx.now.mono, !ctx.routing.awaits_protocol());
         if self.expects_use {
             self.switch.note_use(now, Duration::ZERO);
         }
         let age = if self.expects_use { Some(Duration::ZERO) } else { self.used_at.map(|at| now - at) };
-        if let Some(age) = age.filter(|age| *age < USE_LASTS && now >= self.next_notice && has_protocol) {
+        if let Some(age) = age.filter(|age| *age < USE_LASTS && now >= self.next_notice) {
             let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
             // A peer whose link is about to come up need not wait for the whole interval.
             self.next_notice = now + if ctx.outbox.has_absences() { USE_INTERVAL / 10 } else { USE_INTERVAL };

@@ -29,7 +29,7 @@ pub enum StableStatus {
     Unused,
     /// The setting is `off`.
     Disabled,
-    /// A rolling upgrade is incomplete.
+    /// The cluster has not enabled the oldest protocol version of this build yet.
     Upgrading,
     /// The node lacks a shard, and so do the nodes of its region that keep a cut.
     LacksShards,

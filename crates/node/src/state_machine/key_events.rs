@@ -5,7 +5,7 @@
 //! and the leader publishes its own.
 
 use super::ShardMachine;
-use super::history::Before;
+use super::legacy::changes::Before;
 use bytes::Bytes;
 use datatypes::Report;
 use proto::database::{Database, plain};

@@ -5,7 +5,7 @@
 
 use super::arbitration::Arbitration;
 use super::batch::{Batches, PreparedPart};
-use super::two_phase::TwoPhase;
+use super::legacy::two_phase::TwoPhase;
 use super::{StateMachine, query};
 use bytes::Bytes;
 use proto::batch::BatchPart;

@@ -2,7 +2,7 @@
 
 use super::arbitration::keys_of;
 use super::batch::Batches;
-use super::two_phase::TwoPhase;
+use super::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
 use proto::batch::BatchId;
 use proto::log_entry::{EntryAction, LogEntry};

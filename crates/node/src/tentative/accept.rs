@@ -44,7 +44,6 @@ use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
-use proto::versions::Versions;
 use proto::wire::SharedOperation;
 
 /// The number in the dot of a reply that reflects unresolved writes, if the command itself logged
@@ -165,21 +164,11 @@ impl Tentative {
                 session
                     .iter_mut()
                     .for_each(|session| session.see(certificate.version.max(certificate.as_of)));
-                let drafts: Vec<Draft> = match action {
-                    WeakAction::Command(write) if ctx.routing.protocol() < Versions::LIFETIMES => {
-                        let writes = write.clone().into_tentative(ctx.now.wall_ms).unwrap_or_default();
-                        writes
-                            .into_iter()
-                            .map(|write| Draft { write, details: Default::default(), extra_bytes: 0 })
-                            .collect()
-                    }
-                    _ => action.key().map(Draft::of_repeat).into_iter().collect(),
-                };
                 let with_basis = |draft| {
                     let basis = Basis::of(&draft, machine.into(), None);
                     (draft, basis)
                 };
-                let drafts = drafts.into_iter().map(with_basis).collect();
+                let drafts = action.key().map(Draft::of_repeat).map(with_basis).into_iter().collect();
                 Some(Accepted { drafts, session, reply, version: certificate.version, is_tentative: false })
             }
             Some(known) => return Err(NotAccepted::Rejected(known)),
@@ -190,7 +179,7 @@ impl Tentative {
             // request.
             return Err(if stored.is_some() { Failure::unknown() } else { rejection.failure() }.into());
         }
-        let parts = action.split(ctx.now_ms(machine), client.is_some(), ctx.routing.protocol())?;
+        let parts = action.split(ctx.now_ms(machine), client.is_some())?;
         let is_ours = |part: &WeakAction| {
             part.key().is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id)
         };
@@ -318,7 +307,7 @@ impl Tentative {
                 dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
-                details: (ctx.routing.protocol() >= Versions::LIFETIMES).then(|| Box::new(draft.details)),
+                details: Some(Box::new(draft.details)),
                 write: draft.write,
             });
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
@@ -338,8 +327,7 @@ impl Tentative {
         let as_of = lens.map_or(machine.state.last(), Lens::time);
         let outcome =
             Outcome::Done { reply, certificate: Certificate { version, as_of, served_by: ctx.outbox.me() } };
-        let has_marker = is_tentative && ctx.routing.protocol() >= Versions::LIFETIMES;
-        let dot = last.or(has_marker.then_some(Dot { origin, number: NOTHING_LOGGED }));
+        let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));
         let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {

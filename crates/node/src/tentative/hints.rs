@@ -51,7 +51,6 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
-use proto::versions::Versions;
 use proto::wire::SharedOperation;
 
 /// The hints of one shard.
@@ -212,8 +211,7 @@ impl Tentative {
             return Err(Outcome::Failed(rejection.failure()));
         }
         let now_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
-        let parts =
-            action.split(now_ms, client.is_some(), ctx.routing.protocol()).map_err(Outcome::Failed)?;
+        let parts = action.split(now_ms, client.is_some()).map_err(Outcome::Failed)?;
         let (version, as_of, served_by) = (Timestamp::ZERO, Timestamp::ZERO, ctx.outbox.me());
         let certificate = Certificate { version, as_of, served_by };
         let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
@@ -269,7 +267,7 @@ impl Tentative {
                 dep_hlc: Timestamp::ZERO,
                 dots: Dots::NONE,
                 client: client.clone(),
-                details: (ctx.routing.protocol() >= Versions::LIFETIMES).then(|| Box::new(draft.details)),
+                details: Some(Box::new(draft.details)),
                 write: draft.write,
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));

@@ -5,7 +5,6 @@ use datatypes::grows;
 use proto::error::{ErrorKind, Failure};
 use proto::log_entry::EntryAction;
 use proto::ops::{ReadScope, Step, Transaction, Write, scope_of, single_key};
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 /// A command or a transaction.
 #[derive(Clone, Debug)]
@@ -87,11 +86,7 @@ impl WeakAction {
     }
 
     /// Splits it into actions of one key each, with absolute times that count from `now_ms`.
-    pub(super) fn split(&self, now_ms: u64, has_id: bool, protocol: u8) -> Result<Vec<WeakAction>, Failure> {
-        let is_new = matches!(self, WeakAction::Transaction(_)) || self.writes().any(Write::is_new_weak_form);
-        if is_new && protocol < Versions::LIFETIMES {
-            return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
-        }
+    pub(super) fn split(&self, now_ms: u64, has_id: bool) -> Result<Vec<WeakAction>, Failure> {
         let absolute = |step: &Step| match step {
             Step::Write(write) => write.clone().into_tentative(now_ms)?.pop().map(Step::Write),
             other => Some(other.clone()),

@@ -316,10 +316,7 @@ impl Feed {
                 shard.wake(group, lookouts);
             }
             let (after, skip) = (shard.reached.max(self.from), shard.skip());
-            let kind = match ctx.has_lookouts() {
-                true => PullKind::Page { after, skip: skip as u64, wanted, max_bytes },
-                false => PullKind::Changes { after, wanted, max_bytes },
-            };
+            let kind = PullKind::Page { after, skip: skip as u64, wanted, max_bytes };
             if skip == shard.pending.len() {
                 self.exchange.open(group, kind, since);
             }

@@ -31,14 +31,11 @@ use probe::{Probe, Question, Span};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation};
-use proto::limits::{
-    MAX_UNSHARED_WATCH_PULLS, MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS, MAX_WATCH_SILENCE_MS,
-};
+use proto::limits::{MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS, MAX_WATCH_SILENCE_MS};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::Mono;
-use proto::versions::Versions;
-use proto::watch::{Page, Pulled, Scope, TOO_OLD, WatchQuery, position};
+use proto::watch::{Pulled, Scope, TOO_OLD, WatchQuery, position};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
@@ -58,17 +55,6 @@ pub(crate) struct WatchContext<'a> {
     pub(crate) routing: &'a Routing,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) planted: Planted,
-}
-
-impl WatchContext<'_> {
-    fn has_lookouts(&self) -> bool {
-        self.routing.protocol() >= Versions::LOOKOUTS
-    }
-
-    /// The limit for the pairs of a feed and a shard.
-    fn max_pulls(&self) -> usize {
-        if self.has_lookouts() { MAX_WATCH_PULLS } else { MAX_UNSHARED_WATCH_PULLS }
-    }
 }
 
 /// How much of their limits the watches of a worker use.
@@ -182,13 +168,8 @@ impl Watches {
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
         match pulled {
             Pulled::Page(page) => self.feeds.receive_page(group, number, page),
-            Pulled::Changes { after, up_to, changes } => {
-                self.feeds.receive_page(
-                    group,
-                    number,
-                    Page { after, skip: 0, up_to, changes, renewed_ms: None },
-                );
-            }
+            // Only the previous release asks for this form.
+            Pulled::Changes { .. } => {}
             Pulled::Keys { after, up_to, keys, changes } => {
                 self.feeds.receive_keys(group, (after, up_to), keys.as_deref(), &changes)
             }
@@ -286,7 +267,7 @@ impl Watches {
     /// Fails the readers of silent shards, drops unused feeds and probes, and repeats lost pulls.
     fn check(&mut self, ctx: &mut WatchContext<'_>) {
         self.next_check = ctx.now + CHECK_INTERVAL;
-        let mut failed = self.feeds.check(ctx.now, ctx.wall_ms, self.feeds.pulls() > ctx.max_pulls() / 2);
+        let mut failed = self.feeds.check(ctx.now, ctx.wall_ms, self.feeds.pulls() > MAX_WATCH_PULLS / 2);
         self.probes.retain(|&number, probe| {
             let silent = probe.exchange.silent_group(ctx.now);
             failed.extend(
@@ -382,7 +363,7 @@ impl Watches {
         else {
             let is_linearizable = is_doubtful || !matches!(terms.query, WatchQuery::Read { .. });
             let question = match reader.position() {
-                Some(_) if !is_linearizable && ctx.has_lookouts() => {
+                Some(_) if !is_linearizable => {
                     Question::Time(scope.slot().map(|slot| ctx.routing.shard_of(slot).group()))
                 }
                 _ => Question::Span { scope: scope.clone(), is_linearizable },
@@ -399,7 +380,7 @@ impl Watches {
         {
             return Ok(ReaderState::Reading(number));
         }
-        if self.feeds.pulls() >= ctx.max_pulls() || self.feeds.bytes() >= MAX_WATCH_BUFFER_BYTES {
+        if self.feeds.pulls() >= MAX_WATCH_PULLS || self.feeds.bytes() >= MAX_WATCH_BUFFER_BYTES {
             return Err(too_many());
         }
         let Some((number, groups)) = self.start(scope, true, ctx) else { return Ok(ReaderState::Detached) };

@@ -17,6 +17,7 @@ use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
+use proto::shipped::Answer;
 use std::cell::Cell;
 use std::rc::Rc;
 use storage::disk::Disk;
@@ -150,8 +151,16 @@ fn an_incomplete_move_has_no_effect() {
 
 #[test]
 fn a_script_lists_the_keys_of_remote_shards_although_chunks_are_lost() {
-    // Without shipped calls, the shards are always copied.
-    let mut cluster = Cluster::new(5, 5).speaking(13).upgraded();
+    let mut cluster = Cluster::new(5, 5).upgraded();
+    // The shards are copied, because every result is reported as too large to ship.
+    cluster.tampers = Some(Box::new(|_, message| {
+        let Message::Batch { message: BatchMessage::Answers(reply), .. } = message else { return };
+        for answer in &mut reply.answers {
+            if let Answer::Results { results, needs_copy, .. } = answer {
+                *needs_copy |= !std::mem::take(results).is_empty();
+            }
+        }
+    }));
     KEYS.iter().for_each(|key| fill(&mut cluster, &format!("RPUSH {key} ?"), ELEMENTS));
     let chunks = Rc::new(Cell::new(0));
     let counter = chunks.clone();

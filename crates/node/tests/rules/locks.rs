@@ -1,9 +1,7 @@
 //! The rules of the keys that a batch has locked at the leader of `a`.
 
 use super::batches::BOTH;
-use super::{
-    A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send_losing, story, story_without_returns,
-};
+use super::{A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send_losing, story};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
@@ -14,6 +12,7 @@ use proto::ids::ConnectionId;
 use proto::ops::Watch;
 use proto::peer::Message;
 use proto::reply::Reply;
+use proto::returned::Series;
 use proto::sequencer::BatchMessage;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -128,12 +127,18 @@ fn a_new_leader_takes_over_the_locks() {
 
 #[test]
 fn a_repeated_part_passes_the_writes_that_wait_for_its_batch() {
-    story_without_returns(Planted::RepeatWaitsInQueue, |cluster| {
+    story(Planted::RepeatWaitsInQueue, |cluster| {
+        // A write without a series is not returned, so it stays in the leader's queue.
+        cluster.tampers = Some(Box::new(|at, message| {
+            if let (A, Message::ForwardWrite { forward, .. }) = (at, message) {
+                forward.series = Series::NONE;
+            }
+        }));
         cluster.lost = Some(Box::new(|message| is_news(message, A, B)));
         cluster.call(A, "SET a 5");
         let request = cluster.send_request(CLIENT, Request::new(script("a c", "GET a;SET a ?")));
         cluster.pass(20);
-        cluster.send(A, "INCR a");
+        cluster.send(B, "INCR a");
         cluster.pass(200);
         cluster.answers.contains_key(&(CLIENT, request))
     });

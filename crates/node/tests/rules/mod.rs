@@ -48,18 +48,8 @@ fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
     only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted)));
 }
 
-/// The same in protocol 13, where a write waits in the leader's queue however old its lock is.
-#[track_caller]
-fn story_without_returns(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
-    only_without(bug, |planted| ends_well(&mut with_leaders(Cluster::with_bug(3, 3, planted).speaking(13))));
-}
-
 fn each_leads_its_shard(planted: Planted) -> Cluster {
-    with_leaders(Cluster::with_bug(3, 3, planted))
-}
-
-fn with_leaders(cluster: Cluster) -> Cluster {
-    let mut cluster = cluster.upgraded();
+    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
     cluster.until("each leads its shard", |cluster| {
         let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
         (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))

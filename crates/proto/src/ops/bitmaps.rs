@@ -94,27 +94,6 @@ pub enum BitmapRead {
 }
 
 impl BitmapWrite {
-    /// Whether it needs `Versions::BIT_COMPARISONS`.
-    pub(crate) fn compares_sources(&self) -> bool {
-        use BitOperation::{AndOr, Diff, Diff1, One};
-        matches!(self, BitmapWrite::Combine { operation: Diff | Diff1 | AndOr | One, .. })
-    }
-
-    /// Whether it writes at an offset that only a long string can have.
-    pub fn needs_long_string(&self) -> bool {
-        let is_far = |offset_bits: u64| offset_bits / 8 >= crate::limits::MAX_VALUE_BYTES as u64;
-        match self {
-            BitmapWrite::Set { offset, .. } => is_far(*offset),
-            BitmapWrite::Fields { steps, .. } => steps.iter().any(|step| match step {
-                BitStep::Set(field, ..) | BitStep::IncrBy(field, ..) => is_far(field.offset_bits),
-                BitStep::Get(_) => false,
-            }),
-            BitmapWrite::Combine { .. }
-            | BitmapWrite::HyperLogLogAdd { .. }
-            | BitmapWrite::HyperLogLogMerge { .. } => false,
-        }
-    }
-
     /// The key that it changes, and the others that it reads.
     pub fn keys(&self) -> (&Bytes, &[Bytes]) {
         match self {

@@ -106,13 +106,6 @@ impl Write {
         )
     }
 
-    /// Whether this write supports the weak levels only from `Versions::LIFETIMES` on.
-    pub fn is_new_weak_form(&self) -> bool {
-        self.is_decided_by_origin()
-            || matches!(self, Write::Bitmap(_))
-            || matches!(self.weak_semantics(), Some(WeakSemantics::ImprovesElements(_) | WeakSemantics::Caps))
-    }
-
     /// Whether this write only adds to its value, so that it never loses.
     pub fn is_effect(&self) -> bool {
         use WeakSemantics::{Adds, AddsElements, AddsToElement};

@@ -50,8 +50,7 @@ pub enum ReadRequirement {
         /// Another part may show expiries up to this time, so this one must too.
         at: Timestamp,
     },
-    /// Sequential, from the cut of the coordinator's node if the replica is there
-    /// (`Versions::STABLE_READS`).
+    /// Sequential, from the cut of the coordinator's node if the replica is there.
     AtCut {
         /// The session.
         session: Session,
@@ -80,11 +79,11 @@ pub struct ForwardedWrite {
     pub client: Option<ClientRequestId>,
     /// The write, or the read.
     pub action: EntryAction,
-    /// The revision of the users by which its node has authorized it (`Versions::USERS_REVISION`).
+    /// The revision of the users by which its node has authorized it.
     /// A frame states it once for all writes that follow.
     #[serde(skip)]
     pub users_revision: u32,
-    /// Its series (`Versions::RETURNS`). A frame states it relative to the write's number.
+    /// Its series. A frame states it relative to the write's number.
     #[serde(skip)]
     pub series: crate::returned::Series,
 }
@@ -118,6 +117,6 @@ pub enum RejectReason {
     /// retries shortly.
     Busy,
     /// The replica lacks what the session or the staleness bound needs, and cannot reach the nodes
-    /// that have it (`Versions::STABLE_READS`).
+    /// that have it.
     Behind,
 }

@@ -459,8 +459,7 @@ pub enum Message {
         /// The reply.
         pulled: Pulled,
     },
-    /// Asks for a `Pong`, which shows that the sender's earlier frames have left the link
-    /// (`Versions::PINGS`).
+    /// Asks for a `Pong`, which shows that the sender's earlier frames have left the link.
     Ping {
         /// The sender's monotonic clock.
         sent_ns: u64,
@@ -470,7 +469,7 @@ pub enum Message {
         /// The value in the ping.
         sent_ns: u64,
     },
-    /// A worker's report to the metadata group's leader (`Versions::QUOTA`).
+    /// A worker's report to the metadata group's leader.
     QuotaReport {
         /// The memory that the node allows for the bookkeeping of all shards.
         budget_bytes: u64,
@@ -486,7 +485,7 @@ pub enum Message {
         /// The new quota.
         quota: Quota,
     },
-    /// A shard's leader asks a node for the promise of its hints (`Versions::QUOTA`).
+    /// A shard's leader asks a node for the promise of its hints.
     HintPromiseWanted {
         /// The shard's group.
         group: GroupId,
@@ -498,8 +497,7 @@ pub enum Message {
         /// No hint of the sender, held or future, has a request ID that was used up to this time.
         promise: Timestamp,
     },
-    /// A shard's leader asks a holder for the expired values that these writes need
-    /// (`Versions::LIFETIMES`).
+    /// A shard's leader asks a holder for the expired values that these writes need.
     CopiesWanted {
         /// The shard's group.
         group: GroupId,
@@ -515,7 +513,7 @@ pub enum Message {
         /// The copy for each write.
         copies: Vec<(Dot, Supplied)>,
     },
-    /// Like `ForwardTentative`, for a transaction on one key (`Versions::LIFETIMES`).
+    /// Like `ForwardTentative`, for a transaction on one key.
     ForwardTentativeSteps {
         /// The shard's group.
         group: GroupId,
@@ -534,13 +532,12 @@ pub enum Message {
         /// The commands.
         steps: Vec<Step>,
     },
-    /// The sender's clients make causal requests (`Versions::STABLE_READS`).
+    /// The sender's clients make causal requests.
     CausalUse {
         /// The time since the last one.
         age_ms: u64,
     },
-    /// To a coordinator: the locks for which the leader has returned its writes are released
-    /// (`Versions::RETURNS`).
+    /// To a coordinator: the locks for which the leader has returned its writes are released.
     Unlocked {
         /// The shard's group.
         group: GroupId,
@@ -550,20 +547,20 @@ pub enum Message {
         /// The shard's group.
         group: GroupId,
     },
-    /// The peers that are persistently slow for the sender (`Versions::SLOW_PEERS`). Sent with each
+    /// The peers that are persistently slow for the sender. Sent with each
     /// announcement while there are any.
     SlowPeers {
         /// At most a minority of the members.
         nodes: Vec<NodeId>,
     },
-    /// Follows `Usage`, for the disk space that new replicas need (`Versions::SHARD_WEIGHTS`).
+    /// Follows `Usage`, for the disk space that new replicas need.
     ShardWeights {
         /// The shards in that report whose weight is greater than their memory.
         weights: Vec<(GroupId, u64)>,
     },
-    /// Between the nodes of a region that share a cut (`Versions::REGIONS`).
+    /// Between the nodes of a region that share a cut.
     Region(Box<RegionMessage>),
-    /// Stands for the heartbeats of the idle groups that two workers share (`Versions::SLEEP`).
+    /// Stands for the heartbeats of the idle groups that two workers share.
     Idle {
         /// Those that the sender leads.
         leads: GroupBits,
@@ -571,7 +568,7 @@ pub enum Message {
         follows: GroupBits,
     },
     /// An origin without a replica asks a shard's leader what has become of the values that it has
-    /// renewed (`Versions::LIFETIMES`).
+    /// renewed.
     SummariesWanted {
         /// The shard's group.
         group: GroupId,

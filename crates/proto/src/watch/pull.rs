@@ -36,7 +36,7 @@ pub enum PullKind {
         /// Whether the leader must confirm its leadership first.
         is_linearizable: bool,
     },
-    /// The next changes, in protocol 13.
+    /// The next changes. Only the previous release sends it, until it learns of protocol 14.
     Changes {
         /// The worker has all changes up to this time.
         after: Timestamp,
@@ -45,7 +45,7 @@ pub enum PullKind {
         /// The approximate size of the reply.
         max_bytes: u32,
     },
-    /// The next changes. The reply may end within a commit time (`Versions::LOOKOUTS`).
+    /// The next changes. The reply may end within a commit time.
     Page {
         /// The worker has all changes up to this time.
         after: Timestamp,
@@ -56,14 +56,14 @@ pub enum PullKind {
         /// The reply ends with the commit time at which it reaches this size.
         max_bytes: u32,
     },
-    /// The keys that change under any recorded scope. It ignores the scope (`Versions::LOOKOUTS`).
+    /// The keys that change under any recorded scope. It ignores the scope.
     Keys {
         /// The worker knows all keys that have changed up to this time.
         after: Timestamp,
         /// The leader advances its time to this, and then replies even without keys.
         wanted: Option<Timestamp>,
     },
-    /// The time of the shard's last entry. It ignores the scope (`Versions::LOOKOUTS`).
+    /// The time of the shard's last entry. It ignores the scope.
     Time,
 }
 
@@ -95,7 +95,7 @@ pub struct Page {
     pub up_to: Timestamp,
     /// Those after `up_to` are the beginning of the next commit time.
     pub changes: Vec<StoredChange>,
-    /// When the scope's recording was last renewed. Protocol 13 does not tell.
+    /// When the scope's recording was last renewed.
     pub renewed_ms: Option<u64>,
 }
 

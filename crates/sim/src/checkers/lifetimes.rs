@@ -10,8 +10,6 @@
 //! * What a renewal found is in the committed value afterwards, or has a record, unless it had
 //!   expired before its origin renewed it.
 //! * No limiter is permanent in the end.
-//!
-//! A key is exempt from its first write of the previous protocol on.
 
 use super::records::{self, Records};
 use super::used_ids::{Attempt, UsedIds};
@@ -102,7 +100,6 @@ struct Key {
     /// The writes that set an expiry.
     renewals: Vec<Dot>,
     lacked_copy: bool,
-    is_exempt: bool,
 }
 
 #[derive(Default)]
@@ -392,7 +389,6 @@ impl Lifetimes {
                 let (time_ms, contents) = (operation.time.wall_ms(), change.after.clone());
                 self.resolved.insert(dot, Resolved { time_ms, at: change.at, renewed_until_ms, contents });
                 key.renewals.extend(operation.writes().any(Write::changes_only_expiry).then_some(dot));
-                key.is_exempt |= operation.details.is_none();
                 key.lacked_copy |=
                     operation.details.as_ref().is_some_and(|it| it.copy == Some(Supplied::Nothing));
                 let checked = match attempt {
@@ -406,7 +402,7 @@ impl Lifetimes {
                         .check_returns(operation, &change)
                         .and_then(|()| key.check_verdict(operation, verdict, &change)),
                 };
-                if attempt != Attempt::Duplicate && !key.is_exempt {
+                if attempt != Attempt::Duplicate {
                     self.losses
                         .extend(key.tentative(operation, verdict, &change).into_iter().map(|it| (dot, it)));
                     let sets_expiry = writes.last().is_some_and(|write| write.changes_only_expiry());
@@ -422,7 +418,7 @@ impl Lifetimes {
                 require(attempt == Attempt::First, ONCE, "a strong retry is applied")
             }
         };
-        let Some((invariant, why)) = checked.err().filter(|_| !key.is_exempt) else { return Ok(()) };
+        let Err((invariant, why)) = checked else { return Ok(()) };
         let Change { before, after, .. } = change;
         let (group, index, decision) = (entry.group, entry.index, entry.decision);
         let explanation = format!(
@@ -437,7 +433,7 @@ impl Lifetimes {
     }
 
     fn checked_key(&self, key: &[u8]) -> Option<&Key> {
-        self.keys.get(key).filter(|key| !key.is_exempt && !self.is_incomplete)
+        self.keys.get(key).filter(|_| !self.is_incomplete)
     }
 
     pub(super) fn resolved(&self, dot: Dot) -> Option<&Resolved> {

@@ -249,7 +249,7 @@ impl World {
         }
     }
 
-    /// Whether every shard has a quota, and with it the rules of the newest protocol.
+    /// Whether every shard has a quota, and with it the current rules.
     pub(crate) fn has_all_quotas(&self) -> bool {
         self.checkers.lifetimes.quotas() == self.params.shards
     }

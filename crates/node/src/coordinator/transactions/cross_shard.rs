@@ -47,7 +47,7 @@ pub(in crate::coordinator) fn request_in(operations: &[(GroupId, Operation)]) ->
 }
 
 /// The plan of a program.
-pub(in crate::coordinator) fn of_program(program: Program) -> Plan {
+fn of_program(program: Program) -> Plan {
     plan_of(Gather::Single, CrossShardRequest::Program(program))
 }
 

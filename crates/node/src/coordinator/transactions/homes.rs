@@ -15,12 +15,10 @@ use crate::coordinator::plan::Gather;
 use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::transactions::{cross_shard, plan};
-use crate::group::scripts::ELSEWHERE;
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::database::Database;
 use proto::limits::MAX_OBSERVED_SCRIPTS;
-use proto::reply::Reply;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -54,7 +52,6 @@ impl ScriptHash {
 /// What the coordinator knows about a script's path, apart from its past.
 #[derive(Clone, Copy)]
 pub(crate) struct Circumstances {
-    pub(crate) has_returns: bool,
     pub(crate) is_sequencer_available: bool,
     /// Whether it declares one of the `HotKeys`.
     pub(crate) is_contended: bool,
@@ -85,7 +82,6 @@ impl Homes {
         let (needs_sequencer, is_overtaken) =
             queued.retry.as_ref().map_or((false, false), |retry| (retry.needs_sequencer, retry.is_overtaken));
         planned.script_order = match stays {
-            _ if !now.has_returns => ScriptOrder::Alone,
             Some(true) if !queued.body.orders_writes => ScriptOrder::Concurrent,
             _ => ScriptOrder::HoldsOtherShards,
         };
@@ -99,9 +95,4 @@ impl Homes {
             }
         }
     }
-}
-
-/// Under protocol 13: whether a leader reports by this reply that the script needs other shards.
-pub(in crate::coordinator) fn has_left(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(text) if text == ELSEWHERE)
 }

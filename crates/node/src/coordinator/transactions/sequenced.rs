@@ -5,7 +5,6 @@
 //! each take effect once.
 
 use super::cross_shard;
-use super::homes::has_left;
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
@@ -92,27 +91,10 @@ impl Coordinator {
             Ok(number) => {
                 flight.parts[waiter.part].what = PartOperation::Write(number);
                 // No later request can overtake it, so it is a series of its own.
-                if self.has_returns {
-                    channel.join_series(&mut Series::default());
-                }
+                channel.join_series(&mut Series::default());
             }
             Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),
         }
-    }
-
-    /// Under protocol 13: sends a script to the sequencer if the shard of its declared keys has
-    /// found that it needs others. Returns whether it did.
-    pub(in crate::coordinator) fn follow_script(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let (Some(program), Some(scripts)) = (flight.program.take(), flight.scripts) else { return false };
-        let Some(outcome) = flight.parts[0].outcome.as_ref() else { return impossible() };
-        if !matches!(outcome, Outcome::Done { reply, .. } if has_left(reply)) {
-            return false;
-        }
-        self.homes.observe(scripts, false);
-        flight.scripts = None;
-        self.redirect_to_sequencer(id, cross_shard::of_program(*program));
-        true
     }
 
     /// Splits a command that was meant for the sequencer by shard again, for a weak ladder step.

@@ -20,7 +20,6 @@ use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::BTreeMap;
 use storage::disk::Lane;
 
@@ -80,7 +79,7 @@ impl Core {
     /// Whether deltas and reserved WAL segments would leave room for any full snapshot.
     fn may_spend_space(&self) -> bool {
         let largest_bytes = self.groups.values().map(|group| group.machine.bytes()).max().unwrap_or(0);
-        self.routing.protocol() >= Versions::SNAPSHOT_DELTAS
+        !self.awaits_protocol()
             && self
                 .disk_health
                 .has_room_for(spare_bytes(self.node_data_bytes()) + largest_bytes, &self.config)

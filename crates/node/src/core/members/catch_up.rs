@@ -17,10 +17,9 @@
 //! Invariant: a node that has caught up stays so until it restarts.
 
 use crate::core::Core;
-use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::ids::{GroupId, NodeId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_LEADER_WAIT_MS};
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
@@ -189,17 +188,12 @@ impl Core {
 
     /// Handles a leader's reply to the read for a target.
     #[cold]
-    pub(in crate::core) fn target_received(&mut self, sender: CoordinatorId, reply: Message) {
-        let Message::ReadReply { incarnation, id, outcome: Outcome::Done { certificate, .. }, .. } = reply
+    pub(in crate::core) fn target_received(&mut self, reply: &Message) {
+        let Message::ReadReply { incarnation, id, outcome: Outcome::Done { certificate, .. }, .. } = *reply
         else {
             return;
         };
         let group = GroupId(id as u32);
-        if !self.layout.has(group) {
-            // The previous release replies to the first worker until its cluster has reached
-            // version 12.
-            return self.outbox.post(self.layout.core_of(group), WorkerMessage::Message(sender, reply));
-        }
         let catch_up = &mut self.replica_changes.catch_up;
         if incarnation == self.config.identity.incarnation
             && id == catch_up.read_id(group)

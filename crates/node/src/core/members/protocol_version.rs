@@ -7,7 +7,9 @@
 //! version needs every member.
 //!
 //! The metadata group's leader proposes the version. A leader of the previous release waits for
-//! every member in any case, so another node proposes the oldest version in its place.
+//! every member in any case, so another node proposes the oldest version in its place. Until a
+//! node of that release learns of the new version, it sends the messages of the one before. So this
+//! build still serves those, although it sends none.
 
 use crate::core::Core;
 use metadata::state::{Change, PROTOCOL_SETTING};
@@ -18,8 +20,7 @@ use std::time::Duration;
 
 /// How often a node repeats its proposal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a follower leaves an unchanged version to the leader. A leader of the previous release
-/// raises it one step at a time, and a step in flight would undo the follower's proposal.
+/// How long a follower leaves an unchanged version to the leader, which may know of a newer one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Decides when this node proposes a version.
@@ -53,7 +54,7 @@ impl VersionProposer {
 impl Core {
     /// Whether the cluster's version, as this node knows it, is older than this build supports.
     pub fn awaits_protocol(&self) -> bool {
-        self.metadata.protocol() < Versions::OURS.oldest
+        self.routing.awaits_protocol()
     }
 
     /// Whether every member supports the next protocol version or its version is unknown.

@@ -15,7 +15,6 @@ use crate::core::Core;
 use crate::small_map::SmallMap;
 use metadata::users::Users;
 use proto::ids::{CoreId, LogIndex, NodeId};
-use proto::versions::Versions;
 
 /// A change of users that may have taken a permission away.
 #[derive(Clone, Copy, Debug, Default)]
@@ -130,7 +129,6 @@ impl Core {
     #[inline]
     pub(in crate::core) fn is_write_outdated(&self, node: NodeId, revision: u32) -> bool {
         revision < revision_of(&self.metadata.users)
-            && self.metadata.protocol() >= Versions::USERS_REVISION
             && self.required_of(node).is_some_and(|it| revision < it.revision)
     }
 

@@ -2,21 +2,16 @@
 //!
 //! Nodes are compared only within their region, so distance alone is not slowness.
 //!
-//! Only the first worker does this, with each announcement, and only once the cluster uses
-//! `Versions::SLOW_PEERS`. An older node would plan other leaders and transfer them back.
+//! Only the first worker does this, with each announcement.
 
 use crate::core::Core;
 use proto::ids::NodeId;
 use proto::peer::Message;
-use proto::versions::Versions;
 use std::time::Duration;
 
 impl Core {
     /// Checks the peers, sends this node's report if it has one, and updates the marks.
     pub(in crate::core) fn find_slow_nodes(&mut self) {
-        if self.metadata.protocol() < Versions::SLOW_PEERS {
-            return;
-        }
         let (now, metadata) = (self.now.mono, &self.metadata);
         let mut regions: Vec<Vec<NodeId>> = self.routing.geography().by_region().into_values().collect();
         regions.iter_mut().for_each(|nodes| nodes.retain(|node| !metadata.is_replaced(*node)));

@@ -7,7 +7,6 @@ use crate::core::Core;
 use metadata::capacity::{Capacities, Capacity};
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, Usage};
-use proto::versions::Versions;
 
 impl Core {
     /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
@@ -22,13 +21,9 @@ impl Core {
         let reports = || self.cores.iter().map(|core| &core.report);
         let memory = reports().flat_map(|report| &report.shard_bytes).copied();
         let weights = reports().flat_map(|report| &report.shard_weights).copied();
-        // The memory limit of an earlier release counts the weight.
-        let (shard_bytes, weights) = if self.routing.protocol() >= Versions::SHARD_WEIGHTS {
-            let greater = weights.zip(memory.clone()).filter(|(weight, memory)| weight.1 > memory.1);
-            (memory.collect(), greater.map(|(weight, _)| weight).collect())
-        } else {
-            (weights.collect(), Vec::new())
-        };
+        let greater = weights.zip(memory.clone()).filter(|(weight, memory)| weight.1 > memory.1);
+        let weights: Vec<_> = greater.map(|(weight, _)| weight).collect();
+        let shard_bytes = memory.collect();
         let usage = Usage {
             memory_limit_bytes: self.memory.capacity_bytes(),
             spare_disk_bytes: match self.disk_health.is_low() {

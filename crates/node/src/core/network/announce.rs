@@ -16,7 +16,6 @@ use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::tentative::Watermark;
-use proto::versions::Versions;
 
 impl Core {
     /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
@@ -173,9 +172,7 @@ impl Core {
 
     /// Proposes this node's region until the cluster metadata has it.
     fn register_region(&mut self) {
-        if let Some(region) =
-            self.unrecorded_region().filter(|_| self.metadata.protocol() >= Versions::REGIONS)
-        {
+        if let Some(region) = self.unrecorded_region().filter(|_| !self.awaits_protocol()) {
             self.propose_to_metadata(&Change::Region { node: self.me, region: region.clone() });
         }
     }

@@ -153,7 +153,7 @@ impl Core {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
-            reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => self.target_received(sender, reply),
+            reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => self.target_received(&reply),
             Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
                 let joins = !self.config.planted.is(Planted::ReadDoesNotJoinDots);
                 let observed = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };
@@ -271,12 +271,6 @@ impl Core {
                 });
             }
             Message::Resolved { group, origin, number, at } => {
-                // Earlier versions reply to the first worker, whichever one asked.
-                if self.layout.is_first() {
-                    self.outbox.post_to_all(|| {
-                        WorkerMessage::Message(sender, Message::Resolved { group, origin, number, at })
-                    });
-                }
                 self.tentative.resolved_elsewhere(group, origin, number, at);
             }
             Message::ChangedKeys { group, step } => self.changed_keys_step(from, group, step),

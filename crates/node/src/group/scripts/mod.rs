@@ -39,15 +39,14 @@ use proto::ops::{KeyWrite, ScriptResult, Step, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::script_calls::Recorder;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::ShardState;
 use unnamed_keys::Flush;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
-/// writes. Under protocol 13, coordinators compare the whole text, so it must not change.
-pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
+/// writes. The previous release compares the whole text below protocol 14, so it must not change.
+const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -131,9 +130,7 @@ impl Sandbox {
     /// An empty sandbox for keys of any shard.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(at);
-        if protocol >= Versions::LATER_KINDS {
-            state.use_later_kinds();
-        }
+        state.use_later_kinds();
         Sandbox::on(state, protocol)
     }
 
@@ -368,6 +365,7 @@ mod tests {
     use super::*;
     use proto::database::Database;
     use proto::script::{Data, Script};
+    use proto::versions::Versions;
 
     /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);

@@ -16,7 +16,7 @@ use storage::state::{ItemRef, ShardState, decode_item};
 impl Sandbox {
     /// A sandbox with a clone of one item, which shares its memory.
     pub(crate) fn with_item(key: &Bytes, item: ItemRef<'_>, at: Timestamp, holds_expiry: bool) -> Sandbox {
-        let mut sandbox = Sandbox::empty(at, Versions::SHIPPED_CALLS).holding_expiry(holds_expiry);
+        let mut sandbox = Sandbox::empty(at, Versions::OURS.oldest).holding_expiry(holds_expiry);
         sandbox.state.load(key, item.to_item());
         sandbox
     }

@@ -145,9 +145,9 @@ impl Outbox {
         self.users_revision = revision;
     }
 
-    /// That revision, or 0 while some member would not understand it.
+    /// That revision.
     pub(crate) fn users_revision(&self) -> u32 {
-        if self.version >= Versions::USERS_REVISION { self.users_revision } else { 0 }
+        self.users_revision
     }
 
     /// The measured round trips.
@@ -373,7 +373,7 @@ impl Outbox {
                     last = *core;
                 }
             }
-            if window.end_flush(now) && self.version >= Versions::PINGS {
+            if window.end_flush(now) {
                 pings.push((*node, last));
             }
         }

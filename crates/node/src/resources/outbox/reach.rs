@@ -4,7 +4,6 @@ use super::Outbox;
 use metadata::routing::Routing;
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
 use proto::time::Mono;
-use proto::versions::Versions;
 
 impl Outbox {
     /// Whether this node can be reached now.
@@ -81,13 +80,10 @@ impl Outbox {
         !self.absences.is_empty()
     }
 
-    /// Whether so many voters of a group are absent that the local one cannot advance. Nodes of
-    /// the previous protocol would not understand the rejection that follows from this.
+    /// Whether so many voters of a group are absent that the local one cannot advance.
     pub(crate) fn is_cut_off_from(&self, routing: &Routing, id: GroupId) -> bool {
         let present = || routing.voters(id).iter().filter(|node| !self.is_absent(**node)).count();
-        self.has_absences()
-            && self.version >= Versions::STABLE_READS
-            && present() < routing.committed_copies(id)
+        self.has_absences() && present() < routing.committed_copies(id)
     }
 
     /// The peers that can be reached.

@@ -8,7 +8,6 @@
 
 mod backlog;
 mod changes;
-mod protocol_13;
 mod recording;
 mod scopes;
 mod stored;
@@ -16,7 +15,6 @@ mod stored;
 mod tests;
 
 pub(crate) use changes::Account;
-pub(super) use protocol_13::Before;
 pub(crate) use scopes::Recording;
 pub(crate) use stored::StoredHistory;
 

@@ -5,12 +5,13 @@
 //! part. No watcher has passed that time, because the locks hold back the safe time.
 
 use super::changes::Entry;
-use super::{Before, ChangeHistory, Rules};
+use super::{ChangeHistory, Rules};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::PreparedPart;
 use crate::state_machine::batch::locks::keys_of_write;
 use crate::state_machine::batch::trial::Trial;
+use crate::state_machine::legacy::changes::Before;
 use bytes::Bytes;
 use datatypes::Report;
 use datatypes::keys::summary_of;

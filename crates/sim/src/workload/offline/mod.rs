@@ -8,8 +8,8 @@
 //!   to any node, also after the ID has left its client's window.
 //!
 //! `commands` draws the requests, and `elements` names what they add. Only the client of a private
-//! key waits for its reply. The clients begin once every shard has a quota, because the rules of
-//! the previous protocol promise less. Not here: the checks of the log (`checkers::lifetimes`).
+//! key waits for its reply. The clients begin once every shard has a quota, because the rules
+//! before it promise less. Not here: the checks of the log (`checkers::lifetimes`).
 
 mod commands;
 pub(crate) mod elements;

@@ -21,7 +21,6 @@ use proto::database::Database;
 use proto::migration::SETTING;
 use proto::reply::Reply;
 use proto::time::Now;
-use proto::versions::Versions;
 
 const SYNTAX: &str = "ERR syntax error; this command is for `quartet migrate`";
 
@@ -55,9 +54,9 @@ impl RespFrontend {
         core: &Core,
     ) -> Reply {
         match (&argv[2].to_ascii_lowercase()[..], &argv[3..]) {
-            _ if core.routing().protocol() < Versions::MIGRATIONS => {
+            _ if core.awaits_protocol() => {
                 return Reply::error(
-                    "TRYAGAIN a migration needs this version on all nodes; `quartet doctor` shows theirs",
+                    "TRYAGAIN this node has not reached a quorum since the cluster was created or upgraded; start a majority of the nodes, then retry",
                 );
             }
             (b"attach", []) => connection.session_mut().is_feed = true,

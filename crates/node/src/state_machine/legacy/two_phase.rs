@@ -9,9 +9,9 @@
 //! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
 //! deciding shard aborts it permanently.
 
-use super::ShardMachine;
 use crate::planted::Planted;
 use crate::state_machine::Applied;
+use crate::state_machine::ShardMachine;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
@@ -92,14 +92,14 @@ impl TwoPhase {
     }
 
     /// Drops the abort records of transactions that are past their deadline anyway.
-    pub(super) fn age(&mut self, at: Timestamp) {
+    pub(in crate::state_machine) fn age(&mut self, at: Timestamp) {
         while self.refused.first().is_some_and(|(latest, _)| *latest < at) {
             self.refused.pop_first();
         }
     }
 
     /// All participants have the outcome of these.
-    pub(super) fn forget(&mut self, ids: &[TransactionId]) {
+    pub(in crate::state_machine) fn forget(&mut self, ids: &[TransactionId]) {
         ids.iter().for_each(|id| drop(self.committed.remove(id)));
     }
 }
@@ -127,7 +127,7 @@ impl ShardMachine {
 
     /// Prepares a part. The answer is 1, nil if something that was watched has changed, or a
     /// failure. After the last two the transaction cannot be committed.
-    pub(super) fn prepare(&mut self, at: Timestamp, part: Prepare) -> (Outcome, Dots) {
+    pub(in crate::state_machine) fn prepare(&mut self, at: Timestamp, part: Prepare) -> (Outcome, Dots) {
         if let Some(why) = self.hindrance(at, &part.id) {
             return refused(why);
         }
@@ -143,7 +143,7 @@ impl ShardMachine {
     }
 
     /// Commits a transaction, whose participants have all prepared, and carries out its part here.
-    pub(super) fn commit(&mut self, at: Timestamp, part: &Commit) -> (Outcome, Dots) {
+    pub(in crate::state_machine) fn commit(&mut self, at: Timestamp, part: &Commit) -> (Outcome, Dots) {
         if let Some(why) = self.hindrance(at, &part.id) {
             return refused(why);
         }
@@ -162,7 +162,7 @@ impl ShardMachine {
 
     /// The outcome of a transaction has come. If it was not committed, this shard will not take
     /// part in it any more.
-    pub(super) fn decided(
+    pub(in crate::state_machine) fn decided(
         &mut self,
         at: Timestamp,
         id: TransactionId,

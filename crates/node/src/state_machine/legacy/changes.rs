@@ -17,7 +17,7 @@ use storage::state::{ShardState, Value};
 /// A key before a write.
 #[derive(Debug)]
 pub(in crate::state_machine) struct Before {
-    pub(super) key: Bytes,
+    pub(in crate::state_machine) key: Bytes,
     item: Option<KeyState>,
 }
 
@@ -37,7 +37,7 @@ struct KeyState {
 
 impl Before {
     /// Captures the wanted keys of a write before it is applied.
-    pub(super) fn capture(
+    pub(in crate::state_machine) fn capture(
         state: &ShardState,
         write: &Write,
         is_wanted: impl Fn(&[u8]) -> bool,
@@ -47,7 +47,7 @@ impl Before {
     }
 
     /// The one event that describes the write's effect on the key, if it had one.
-    pub(super) fn event(&self, state: &ShardState, write: &Write) -> Option<&'static str> {
+    pub(in crate::state_machine) fn event(&self, state: &ShardState, write: &Write) -> Option<&'static str> {
         let after = look(state, &self.key, write);
         let event = name(write, &self.key, self.item, after).filter(|_| self.item != after)?;
         Some(if after.is_some() || is_move(event) { event } else { "del" })
