@@ -93,6 +93,11 @@ impl Placement {
         next.or_else(|| self.now.on(node))
     }
 
+    /// Whether this node has the group's only replica.
+    pub fn is_only_on(&self, node: NodeId) -> bool {
+        self.now.iter().map(ReplicaId::node).eq([node])
+    }
+
     /// Whether the group has or will get this replica.
     pub fn has(&self, replica: ReplicaId) -> bool {
         self.now.has(replica) || self.next.as_ref().is_some_and(|next| next.has(replica))

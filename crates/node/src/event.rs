@@ -142,7 +142,14 @@ pub enum Event {
         /// The text of the panic.
         why: String,
     },
-    /// This node has started on an emptied data directory. It rebuilds its replicas from its peers.
+    /// A replica's snapshot was damaged or missing at startup, so the replica is rebuilt.
+    SnapshotDamaged {
+        /// The group.
+        group: GroupId,
+        /// The file and its defect.
+        why: String,
+    },
+    /// This node has started without the state of some replicas. It rebuilds them from its peers.
     RebuildBegun {
         /// The number of these groups.
         groups: usize,

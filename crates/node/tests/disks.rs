@@ -142,3 +142,46 @@ fn a_node_whose_disk_hangs_gives_leadership_away_without_it() {
     cluster.resume_disk();
     cluster.until("leaders are spread again", |cluster| leads(cluster, 2) == 2);
 }
+
+#[test]
+fn nodes_that_restart_without_space_elect_a_leader_and_serve_reads() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.ready();
+    assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
+    cluster.data_dirs.iter_mut().for_each(|data_dir| data_dir.1 = Some(0));
+    fill(&mut cluster);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.inputs.clear();
+    for at in 0..3 {
+        cluster.start(at);
+        cluster.inputs.push_back((at, Input::DiskSpace { free_bytes: 0 }));
+    }
+    cluster.ready();
+    assert_eq!(disk(&cluster), "out");
+    assert_eq!(cluster.call(0, "GET key"), text("value"));
+}
+
+#[test]
+fn a_node_without_room_for_a_vote_serves_eventual_reads_until_there_is_space() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.ready();
+    assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
+    cluster.pass(300);
+    cluster.data_dirs[0].1 = Some(0);
+    assert_eq!(cluster.call(0, &format!("SET filler {}", "x".repeat(4_050_000))), Reply::OK);
+    // Each election takes some of the rest of the segment.
+    let is_used_up = (0..40).any(|_| {
+        cluster.kill(0);
+        cluster.inputs.clear();
+        cluster.start(0);
+        free(&mut cluster, 0, 0);
+        cluster.pass(1_000);
+        written(&cluster) == 0
+    });
+    assert!(is_used_up);
+    assert_eq!(cluster.call(0, "GET@eventual key"), text("value"));
+    cluster.data_dirs[0].1 = None;
+    free(&mut cluster, 0, 400 * MIB);
+    cluster.ready();
+    assert_eq!(cluster.call(0, "SET key other"), Reply::OK);
+}

@@ -15,6 +15,7 @@ mod coordinator;
 mod cross_shard_commands;
 mod cross_shard_scripts;
 mod cross_shard_transactions;
+mod damaged_snapshots;
 mod damaged_tables;
 mod disks;
 mod elections;

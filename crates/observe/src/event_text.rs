@@ -120,6 +120,13 @@ pub fn describe(event: &Event) -> (Level, String) {
             Level::ERROR,
             format!("an assertion failed in {}; restarting its replica from durable state: {why}", name(*group)),
         ),
+        Event::SnapshotDamaged { group, why } => (
+            Level::ERROR,
+            format!(
+                "{why}; the replica of {} is rebuilt from the other nodes, and its old files are then kept as damaged-snapshot-*; check the disk, and run `quartet doctor` if the node does not become ready",
+                name(*group)
+            ),
+        ),
         Event::RebuildBegun { groups, alone: 0 } => (
             Level::WARN,
             format!(

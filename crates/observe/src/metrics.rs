@@ -96,6 +96,7 @@ pub struct Metrics {
     relayed_frames: Counter,
     state_differences: Counter,
     quarantines: Counter,
+    damaged_snapshots: Counter,
     relayed_bytes: Counter,
     term: Family<GroupLabels, Gauge>,
     lag_entries: Family<GroupLabels, Gauge>,
@@ -175,6 +176,7 @@ impl Metrics {
             relayed_frames: Counter::default(),
             state_differences: Counter::default(),
             quarantines: Counter::default(),
+            damaged_snapshots: Counter::default(),
             relayed_bytes: Counter::default(),
             term: Family::default(),
             lag_entries: Family::default(),
@@ -239,6 +241,8 @@ impl Metrics {
         let help = "Replicas on this node that were discarded and rebuilt because their state differed \
                     from the majority's";
         r.register("quarantines", help, self.quarantines.clone());
+        let help = "Replicas on this node whose snapshot was damaged or missing at startup";
+        r.register("damaged_snapshots", help, self.damaged_snapshots.clone());
         let help = "Frames relayed between other nodes whose direct link is down";
         r.register("relayed_frames", help, self.relayed_frames.clone());
         let help = "Bytes relayed between other nodes whose direct link is down";
@@ -316,6 +320,7 @@ impl Metrics {
             Event::PeerHeard { node } => drop(heard(node.0, 1)),
             Event::PeerSilent { node } => drop(heard(node.0, 0)),
             Event::StateDiffers { .. } => drop(self.state_differences.inc()),
+            Event::SnapshotDamaged { .. } => drop(self.damaged_snapshots.inc()),
             Event::Quarantined { .. } => drop(self.quarantines.inc()),
             Event::Relayed { bytes } => {
                 self.relayed_frames.inc();

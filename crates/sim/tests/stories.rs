@@ -208,6 +208,9 @@ stories! {
     }
     rebuild {
         a_damaged_node_is_rebuilt_from_its_peers
+        damaged_snapshots_of_different_groups_heal_by_themselves
+        an_origin_uses_no_number_that_only_its_damaged_snapshot_had
+        a_damaged_replica_moves_away_and_back
         a_missing_log_is_not_a_first_start
         a_rebuilt_origin_uses_no_number_twice
         a_write_on_two_replicas_outlives_its_origins_disk

@@ -4,7 +4,10 @@
 //! new. It is replaced atomically (write, fsync, rename). `docs/internals/formats/identity.md`
 //! describes the format.
 //!
-//! Invariant: [`load`] returns only data with a valid checksum. It does not check that the
+//! A full disk has no room for a second file, so the incarnation is then advanced in place. In a
+//! file of several sectors, a crash can leave the new incarnation with the previous checksum.
+//!
+//! Invariant: [`load`] returns only data that the checksum confirms. It does not check that the
 //! directory belongs to the expected cluster: see [`Identity::check_cluster`].
 
 use crate::disk::{Disk, DiskError};
@@ -18,6 +21,9 @@ const TEMPORARY_FILE: &str = "identity.tmp";
 const MAGIC: [u8; 8] = *b"QRTIDENT";
 const VERSION: u16 = 1;
 const FIXED_BYTES: usize = 52;
+const INCARNATION_OFFSET: usize = 36;
+/// A write within one sector is atomic.
+const SECTOR_BYTES: usize = 512;
 /// The size limit of the bootstrap record. It is enough for the addresses of 64 nodes.
 const MAX_BOOTSTRAP_RECORD_BYTES: usize = 1024 * 1024;
 
@@ -117,7 +123,8 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<Identity>, IdentityError> {
     decode(&bytes).map(Some)
 }
 
-/// Replaces the identity file atomically and durably.
+/// Replaces the identity file atomically and durably. If it only increments the incarnation, it
+/// needs no free space.
 ///
 /// # Errors
 /// [`IdentityError::Disk`].
@@ -125,12 +132,42 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<Identity>, IdentityError> {
 /// # Panics
 /// If the bootstrap record is longer than 1 MiB.
 pub fn store(disk: &mut dyn Disk, identity: &Identity) -> Result<(), IdentityError> {
+    match replace(disk, identity) {
+        Err(error) if error.full => {
+            let precedes = |old: &Identity| {
+                *identity == Identity { incarnation: Incarnation(old.incarnation.0 + 1), ..old.clone() }
+            };
+            let old = load(disk)?.filter(precedes).ok_or(error)?;
+            Ok(overwrite(disk, &old, identity)?)
+        }
+        replaced => Ok(replaced?),
+    }
+}
+
+fn overwrite(disk: &mut dyn Disk, old: &Identity, new: &Identity) -> Result<(), DiskError> {
+    // This completes an interrupted overwrite, so the checksum is never two incarnations behind.
+    disk.write_durably(IDENTITY_FILE, 0, &encode(old))?;
+    let bytes = encode(new);
+    disk.write_durably(IDENTITY_FILE, 0, &bytes[..bytes.len().min(SECTOR_BYTES)])?;
+    disk.write_durably(IDENTITY_FILE, 0, &bytes)
+}
+
+/// Whether a crash has interrupted [`overwrite`]. The checksum can span two sectors, so each of its
+/// bytes belongs to this incarnation or to the previous one.
+fn is_partly_overwritten(body: &[u8], checksum: [u8; 4]) -> bool {
+    let previous = u64::from_le_bytes(array(body, INCARNATION_OFFSET)).wrapping_sub(1);
+    let mut old = body.to_vec();
+    old[INCARNATION_OFFSET..][..8].copy_from_slice(&previous.to_le_bytes());
+    let [old, new] = [&old[..], body].map(|body| crc32c::crc32c(body).to_le_bytes());
+    body.len() + checksum.len() > SECTOR_BYTES && (0..4).all(|at| [old[at], new[at]].contains(&checksum[at]))
+}
+
+fn replace(disk: &mut dyn Disk, identity: &Identity) -> Result<(), DiskError> {
     disk.create(TEMPORARY_FILE, 0)?;
     disk.write(TEMPORARY_FILE, 0, &encode(identity))?;
     disk.sync(TEMPORARY_FILE)?;
     disk.rename(TEMPORARY_FILE, IDENTITY_FILE)?;
-    disk.sync_dir()?;
-    Ok(())
+    disk.sync_dir()
 }
 
 fn encode(identity: &Identity) -> Vec<u8> {
@@ -163,7 +200,7 @@ fn decode(bytes: &Bytes) -> Result<Identity, IdentityError> {
     if body[..8] != MAGIC {
         return Err(damaged("its magic number is wrong"));
     }
-    if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {
+    if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) && !is_partly_overwritten(body, *checksum) {
         return Err(damaged("its checksum does not match"));
     }
     let version = u16::from_le_bytes(array(body, 8));
@@ -178,7 +215,7 @@ fn decode(bytes: &Bytes) -> Result<Identity, IdentityError> {
         cores: u16::from_le_bytes(array(body, 10)),
         cluster: ClusterId(array(body, 12)),
         node: NodeId(u64::from_le_bytes(array(body, 28))),
-        incarnation: Incarnation(u64::from_le_bytes(array(body, 36))),
+        incarnation: Incarnation(u64::from_le_bytes(array(body, INCARNATION_OFFSET))),
         bootstrap_record: bytes.slice(FIXED_BYTES - 4..bytes.len() - 4),
     })
 }

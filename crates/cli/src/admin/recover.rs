@@ -5,7 +5,8 @@
 //! command resends its requests until they take effect.
 //!
 //! Invariant: a node counts as lost only if neither this machine nor any responding member can
-//! reach it. The nodes verify this again before they act.
+//! reach it. The nodes verify this again before they act. A running node whose replica waits to be
+//! rebuilt cannot vote either, but stays a member.
 
 use crate::arguments::Recover;
 use crate::connect::access::Access;
@@ -15,6 +16,7 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::time;
 use quartet_client::Reply;
+use server::doctor::Voters;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -44,9 +46,11 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
             true => "all groups have a leader again",
             false => &format!("recovered {}", plan.names()),
         };
-        output::print(format_args!(
-            "done: {recovered}; start new nodes with `quartet start --join HOST:PORT` to restore the replicas"
-        ))?;
+        let next = match plan.lost.is_empty() {
+            true => "the cluster now restores the replicas, and `quartet status` shows the progress",
+            false => "start new nodes with `quartet start --join HOST:PORT` to restore the replicas",
+        };
+        output::print(format_args!("done: {recovered}; {next}"))?;
     }
     if let Some(rest) = rest {
         output::print(format_args!(
@@ -55,9 +59,12 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
         ))?;
     }
     if !plan.is_empty() && !force {
+        let lost = if plan.lost.is_empty() { "replicas" } else { "nodes" };
         return Err(Failure::new(
             Exit::Rejected,
-            "nothing was changed; if these nodes are permanently lost, run the command again with --force",
+            format!(
+                "nothing was changed; if these {lost} are permanently lost, run the command again with --force"
+            ),
         ));
     }
     Ok(Exit::Done)
@@ -124,6 +131,8 @@ struct Plan {
     shards: BTreeMap<u32, Option<u64>>,
     /// The nodes to remove.
     lost: BTreeSet<u64>,
+    /// The running nodes whose voters of these groups wait to be rebuilt.
+    rebuilding: BTreeSet<u64>,
     /// The number of leaderless shards that still have a quorum.
     waiting: usize,
 }
@@ -197,34 +206,37 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the unreachable voters of a group, if the remaining voters are not a quorum.
-    fn lost_voters(&self, replicas: &[u64], learners: &[u64]) -> Option<Vec<u64>> {
-        let voters = || replicas.iter().copied().filter(|node| !learners.contains(node));
-        let lost: Vec<u64> = voters().filter(|node| self.unreachable.contains(node)).collect();
-        (2 * lost.len() >= voters().count()).then_some(lost)
-    }
-
-    fn is_metadata_lost(&self) -> bool {
-        let placement = self.views.values().find_map(|view| view.metadata_placement.as_ref());
-        placement
-            .is_some_and(|placement| self.lost_voters(&placement.replicas, &placement.learners).is_some())
+    /// The voters of a shard, or with `None` of the metadata group, if too few of them can vote.
+    fn without_quorum(&self, shard: Option<u32>, replicas: &[u64], learners: &[u64]) -> Option<Voters> {
+        let voters = Voters::of(
+            replicas.iter().copied().filter(|node| !learners.contains(node)),
+            |node| !self.unreachable.contains(&node),
+            |node| self.views.get(&node).is_some_and(|view| view.rebuilds(shard)),
+        );
+        (!voters.has_quorum()).then_some(voters)
     }
 
     fn plan(&self, targets: &Targets) -> Plan {
         let mut plan = Plan::default();
-        if targets.metadata && self.is_metadata_lost() {
+        if targets.metadata
+            && let Some(placement) = self.views.values().find_map(|view| view.metadata_placement.as_ref())
+            && let Some(voters) = self.without_quorum(None, &placement.replicas, &placement.learners)
+        {
             plan.metadata = true;
             plan.lost.clone_from(&self.unreachable);
+            plan.rebuilding.extend(voters.rebuilding);
         }
         let first = self.views.values().next().expect("at least one node replied");
         for shard in first.shards.iter().filter(|shard| targets.has(shard.shard)) {
-            let Some(lost) = self.lost_voters(&shard.replicas, &shard.learners) else {
+            let Some(voters) = self.without_quorum(Some(shard.shard), &shard.replicas, &shard.learners)
+            else {
                 let all = self.views.values().flat_map(|view| &view.shards);
                 let is_led = all.filter(|other| other.shard == shard.shard).any(|s| s.leader.is_some());
                 plan.waiting += usize::from(!is_led);
                 continue;
             };
-            plan.lost.extend(lost);
+            plan.lost.extend(voters.unreachable);
+            plan.rebuilding.extend(voters.rebuilding);
             plan.shards.insert(shard.shard, self.longest(shard));
         }
         plan
@@ -269,9 +281,10 @@ impl Plan {
     }
 
     /// The node from which the metadata group continues. All responding nodes have the same
-    /// metadata.
+    /// metadata, but only the group's replicas know which of its voters are being rebuilt.
     fn metadata_node(cluster: &Cluster) -> u64 {
-        *cluster.views.keys().next().expect("at least one node replied")
+        let best = cluster.views.values().min_by_key(|view| (view.metadata.is_none(), !view.rebuilds(None)));
+        best.expect("at least one node replied").node
     }
 
     /// `has_rest`: groups outside this plan are lost.
@@ -290,11 +303,18 @@ impl Plan {
             });
             return lines;
         }
-        let lost: Vec<String> = self.lost.iter().map(u64::to_string).collect();
-        lines.push(format!(
-            "lost: node {}, causing quorum loss; lost nodes are removed and must never be restarted with their old data",
-            lost.join(", node ")
-        ));
+        if !self.lost.is_empty() {
+            lines.push(format!(
+                "lost: {}, causing quorum loss; lost nodes are removed and must never be restarted with their old data",
+                node_list(&self.lost)
+            ));
+        }
+        if !self.rebuilding.is_empty() {
+            lines.push(format!(
+                "damaged: replicas on {}, which cannot be rebuilt without a quorum; these nodes stay members and get new replicas",
+                node_list(&self.rebuilding)
+            ));
+        }
         if self.metadata {
             lines.push(format!("the metadata group continues from node {}", Self::metadata_node(cluster)));
         }
@@ -314,6 +334,10 @@ impl Plan {
         }
         lines
     }
+}
+
+fn node_list(nodes: &BTreeSet<u64>) -> String {
+    nodes.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ")
 }
 
 fn shard_list(numbers: &[u32]) -> String {
@@ -341,6 +365,8 @@ fn ranges(numbers: &[u32]) -> String {
 fn execute(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
     let fallback_node = Plan::metadata_node(cluster);
     if plan.metadata {
+        // It has the new metadata first, so it also gets the later requests first.
+        members.sort_by_key(|member| member.id != fallback_node);
         repeat_until_done(plan, &mut members[..1], |view| {
             let leads = view.metadata.as_ref().is_some_and(|here| here.leader == Some(fallback_node));
             (!leads).then(|| ("DIRECTORY", plan.lost.iter().copied().collect())).into_iter().collect()
@@ -383,8 +409,8 @@ fn repeat_until_done(
 ) -> Result<(), Failure> {
     let (end, mut sent_at, mut why) = (Instant::now() + RECOVERY_TIMEOUT, None::<Instant>, String::new());
     while Instant::now() < end {
-        for member in &mut *members {
-            let view = match member.view(ATTEMPT_TIMEOUT) {
+        for at in 0..members.len() {
+            let view = match members[at].view(ATTEMPT_TIMEOUT) {
                 Ok(view) => view,
                 Err(error) => {
                     why = format!(" ({})", error.message);
@@ -404,11 +430,15 @@ fn repeat_until_done(
             }
             if sent_at.is_none_or(|sent_at| sent_at.elapsed() >= RESEND_INTERVAL) {
                 sent_at = Some(Instant::now());
-                for request in &requests {
-                    match send(member, request) {
-                        Ok(Reply::Error(text)) => why = format!(" ({text})"),
-                        Ok(_) => {}
-                        Err(_) => break, // the next status shows what is still needed
+                // Only a group's replicas know which of its voters are being rebuilt, so a request
+                // that one member rejects goes to the next.
+                'requests: for request in &requests {
+                    for member in &mut members[at..] {
+                        match send(member, request) {
+                            Ok(Reply::Error(text)) => why = format!(" ({text})"),
+                            Ok(_) => break,
+                            Err(_) => break 'requests, // the next status shows what is still needed
+                        }
                     }
                 }
             }

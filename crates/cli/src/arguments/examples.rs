@@ -49,7 +49,7 @@ pub(super) const USERS: &str = "Examples:
 A line of the file looks like this:
   user shop on >sesame ~cart:* +@all -@dangerous";
 
-pub(super) const REBUILD: &str = "Use this when a node cannot start because its write-ahead log or a snapshot is damaged or missing. The contents of the data directory are moved to a subdirectory damaged-<time>, not deleted. The files that identify the node and its cluster stay in place.
+pub(super) const REBUILD: &str = "Use this when a node cannot start because its write-ahead log is damaged or missing. A damaged snapshot needs no command, and a node with the only replica of a shard cannot be rebuilt. The contents of the data directory are moved to a subdirectory damaged-<time>, not deleted. The files that identify the node and its cluster stay in place.
 
 After the next start, the node does not participate until it has received each shard's state from other nodes, so a majority of each shard's other replicas must be running. Causal and eventual writes that only this node held are lost.";
 

@@ -188,6 +188,9 @@ pub struct ShardView {
     pub next: Option<Vec<u64>>,
     /// Its leader, if the responding node has one for it.
     pub leader: Option<u64>,
+    /// Whether the responding node is rebuilding its replica.
+    #[serde(default)]
+    pub rebuilding: bool,
     /// The responding node's replica, if it has one.
     pub local: Option<GroupView>,
 }
@@ -281,6 +284,15 @@ impl View {
         }
         serde_json::from_str(json_of(reply)?)
             .map_err(|error| format!("cannot parse the node's status: {error}"))
+    }
+
+    /// Whether this node is rebuilding its replica of a shard, or with `None`, of the metadata.
+    pub fn rebuilds(&self, shard: Option<u32>) -> bool {
+        let mut rebuilding = self.shards.iter().filter(|shard| shard.rebuilding);
+        match shard {
+            Some(number) => rebuilding.any(|shard| shard.shard == number),
+            None => self.rebuilding > rebuilding.count() as u64,
+        }
     }
 
     /// Returns why this node is not ready, or `None` if it is.

@@ -1,10 +1,10 @@
 //! A full disk with real processes. Writes that add data fail early with `DISKFULL`, reads and
 //! deletes continue, and writes resume automatically when space is freed.
 //!
-//! The cluster is on a small tmpfs, which the test fills. This needs root.
+//! The cluster is on a small file system, which the test fills. This needs root.
 
 use crate::support::TIMEOUT;
-use crate::support::disks::SmallDisk;
+use crate::support::disks::{LoopDisk, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};
 use quartet_client::SetOptions;
 use std::process::Command;
@@ -77,4 +77,39 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     assert!(client.set("grows", "value", &options).expect("there is space"));
     assert!(cluster.exits().is_empty(), "no node has exited");
     drop(cluster);
+}
+
+#[test]
+#[ignore = "soak: needs root"]
+fn nodes_start_and_serve_reads_on_a_completely_full_file_system() {
+    for mkfs in ["mkfs.ext4", "mkfs.xfs"] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let disk = LoopDisk::formatted(dir.path(), mkfs);
+        let mut cluster = TestCluster::start_with(3, |plan| {
+            plan.data = disk.mount.join("cluster");
+            plan.flags.extend(["--shards", "4"].map(Into::into));
+        });
+        let options = SetOptions::default();
+        // The second value uses more than half of the first WAL segment.
+        for (value_bytes, state) in [(10, "low"), (2_200_000, "out")] {
+            let value = "x".repeat(value_bytes);
+            assert!(cluster.client().set("kept", &value, &options).expect("there is space"));
+            assert!(cluster.quartet(&["wait", "--settled"]).status.success());
+            cluster.kill_all(&[1, 2, 3]);
+            for id in 1..=3 {
+                for spare in ["log-0-spare.seg", "log-0-spare.tmp"] {
+                    let _absent = std::fs::remove_file(cluster.node(id).data.join(spare));
+                }
+            }
+            let ballast = disk.fill();
+            (1..=3).for_each(|id| cluster.restart(id).expect("the process starts"));
+            cluster.wait_for_service();
+            disk_is(&cluster, state);
+            let found = cluster.client().get("kept").expect("reads are served").expect("it is there");
+            assert!(found == value.as_bytes());
+            std::fs::remove_dir_all(ballast).expect("space returns");
+            disk_is(&cluster, "ok");
+        }
+        assert!(cluster.client().set("grows", "value", &options).expect("there is space"));
+    }
 }

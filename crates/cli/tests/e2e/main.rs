@@ -26,6 +26,7 @@ mod clients;
 mod command_line;
 mod conflicts;
 mod crash;
+mod damaged_files;
 mod dashboard_api;
 mod dev;
 mod disconnects;

@@ -32,7 +32,7 @@ fn flip_a_bit(data: &Path) -> String {
 }
 
 /// The error message of a node that fails to start.
-fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
+pub(crate) fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
     cluster.restart(id).expect("the process starts");
     let end = Instant::now() + TIMEOUT;
     loop {

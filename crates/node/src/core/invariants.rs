@@ -60,6 +60,9 @@ impl Core {
         self.slow_peers.check_invariants();
         self.slow_nodes.check_invariants();
         self.check_wal_batches();
+        for id in self.damaged.groups() {
+            assert!(self.rebuilding.contains(id), "the damaged files of group {id} were not set aside");
+        }
         self.memory.check_invariants(&mut self.groups.values().map(|group| group.growth()));
         for (id, group) in self.groups.iter() {
             assert!(group.id() == *id && self.layout.has(*id), "group {id} is in the wrong place");

@@ -150,6 +150,8 @@ pub struct Core {
     data_dir: DataDirState,
     /// The replicas that have lost their state. Their groups are not among `groups`.
     rebuilding: RebuildingReplicas,
+    damaged: disk::damage::DamagedSnapshots,
+    rebuilding_peers: members::rebuilding_voters::RebuildingPeers,
     digests: Digests,
     replica_changes: ReplicaChanges,
     point_in_time_leases: PointInTimeLeases,
@@ -365,7 +367,7 @@ impl Core {
             self.eviction.next_deadline(),
         ];
         let next = others.into_iter().flatten().fold(next, Mono::min);
-        if self.log.has_queued() && !self.is_syncing() {
+        if self.log.has_queued() && !self.is_syncing() && !self.awaits_segment() {
             next.min(self.batching.deadline(self.waiters()))
         } else {
             next

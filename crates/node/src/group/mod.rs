@@ -63,6 +63,7 @@ use crate::group::waiting_pops::WaitingPops;
 use crate::planted::Planted;
 use crate::resources::batch_stats::BatchStats;
 use crate::resources::changed_keys::ChangedKeys;
+use crate::resources::disk_health::needs_space;
 use crate::resources::memory::{GroupGrowth, Memory};
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
@@ -295,7 +296,7 @@ impl Group {
         if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.0.configuration().has(from) {
             return false;
         }
-        if !ctx.takes_entries && message.kind == ConsensusKind::Append && !message.entries.is_empty() {
+        if !ctx.takes_entries && message.kind == ConsensusKind::Append && needs_space(message) {
             return false; // the leader sends it again when there is space
         }
         let Err(why) = self.replica.0.step_in_place(from, message) else { return false };

@@ -3,9 +3,9 @@
 //! * *Low*: free space is below the reserve. Leaders reject writes that grow the data with
 //!   `DISKFULL`, through a log entry as for the memory limit (`docs/internals/decisions/0035`). The
 //!   node transfers its leaderships where another replica can lead.
-//! * *Out*: half of the current WAL segment is used, and there is no space for the next one. Only
-//!   votes are then written: no proposals, no entries from other leaders, no tentative writes. The
-//!   rest of the segment is reserved for elections. Reads continue in both states.
+//! * *Out*: half of the current WAL segment is used, and there is no space for the next one. The
+//!   rest of the segment is reserved for elections: votes, and a new leader's first entry. No other
+//!   entries and no tentative writes are written. Reads continue in both states.
 //! * *Stalled*: a WAL batch has been in flight for longer than `Config::stall`. A leader with a
 //!   stalled disk would block its clients, so it transfers leadership, which does not need its
 //!   disk. It is not preferred again until a while after the stall.
@@ -21,6 +21,7 @@ use crate::config::Config;
 use crate::event::Event;
 use crate::group::proposal::GrowthRejection;
 use proto::error::{ErrorKind, Failure};
+use proto::peer::ConsensusMessage;
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskError;
@@ -41,6 +42,9 @@ const BACKOFF_RESET: Duration = Duration::from_secs(60);
 /// The core appends an empty WAL batch this long after the newest one. Without a successor,
 /// corruption of the newest batch would look like a torn write.
 const CAP_AFTER: Duration = Duration::from_millis(200);
+
+/// The most data that a replica without space accepts before a new leader's first entry.
+const MAX_ELECTION_APPEND_BYTES: usize = 256 * 1024;
 
 /// The state of the disk.
 #[derive(Clone, Debug, Default)]
@@ -178,6 +182,13 @@ impl DiskHealth {
 fn segment_with_margin(config: &Config) -> u64 {
     let segment = config.segment_sizes.largest_bytes;
     segment + segment / 4
+}
+
+/// Whether a replica that is out of space must ignore this append. A new leader serves no read
+/// until its first, empty entry is committed, so a short append that ends with it is accepted.
+pub(crate) fn needs_space(append: &ConsensusMessage) -> bool {
+    append.entries.last().is_some_and(|last| !last.data.is_empty() || last.term != append.term)
+        || append.entries.iter().map(|entry| entry.data.len()).sum::<usize>() > MAX_ELECTION_APPEND_BYTES
 }
 
 /// The error for a write that no node has space for.

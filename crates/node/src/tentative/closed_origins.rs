@@ -134,6 +134,7 @@ impl Tentative {
         self.newest = self.newest.max(own);
         self.durable = self.durable.max(own);
         self.own.saw(last);
+        self.own.restore_time(id, last);
         let shard = self.shards.get_or_insert_with(id, Default::default);
         marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
         if ctx.config.planted.is(Planted::CoverageInSnapshot) {

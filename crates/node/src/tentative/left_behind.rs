@@ -32,6 +32,8 @@ impl Tentative {
     pub(crate) fn replica_gone(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         shard.hinters.clear();
+        // The peers' announcements have advanced the clock past any state that was lost here.
+        self.own.restore_time(id, ctx.clock.newest());
         if ctx.config.planted.is(Planted::OutboxGoesWithReplica) {
             self.shards.remove(&id);
             self.own.forget_unresolved();

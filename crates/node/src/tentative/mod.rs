@@ -24,6 +24,7 @@
 //!   request IDs.
 //! * `closed_origins` closes origins whose data directory is gone.
 //! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
+//! * `lost_state` lets this origin continue without a damaged snapshot.
 //! * `context` lists the parts of the node that these modules can access.
 //!
 //! None of this is replicated state. It is one node's view of its own disk.
@@ -52,6 +53,7 @@ mod invariants;
 mod journal;
 mod kept_values;
 mod left_behind;
+mod lost_state;
 mod lost_writes;
 mod overlays;
 mod own_watermark;
@@ -80,6 +82,7 @@ pub use weak_action::WeakAction;
 pub use weak_requests::{Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
+pub(crate) use lost_state::skip_released_numbers;
 pub(crate) use replicate::WriteBatch;
 pub(crate) use request_queue::Extensions;
 pub(crate) use shared_origin::OriginShare;
@@ -208,7 +211,7 @@ pub struct Shard {
 impl Tentative {
     /// Recovers from the journal of the data directory with this number. For each shard, the
     /// callback returns the writes that its recovered state has resolved and the state's time, or
-    /// `None` if this node does not replicate the shard.
+    /// `None` if this node has no state of it. `groups` are the shards that it replicates.
     pub fn recover(
         node: NodeId,
         data_dir_number: u32,
@@ -221,10 +224,13 @@ impl Tentative {
         let mut shards: GroupMap<Shard> = GroupMap::default();
         let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
         for group in groups {
-            let Some((marks, last)) = resolved(*group) else { continue };
+            let shard = shards.get_or_insert_with(*group, Default::default);
+            let Some((marks, last)) = resolved(*group) else {
+                own.await_time(*group);
+                continue;
+            };
             newest = newest.max(marks.of(origin));
             own.saw(last);
-            let shard = shards.get_or_insert_with(*group, Default::default);
             marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
         }
         let mut tentative = Tentative {

@@ -27,6 +27,8 @@ pub(super) struct OwnWatermark {
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
     shards: SmallMap<GroupId, u64>,
     at: Timestamp,
+    /// The shards whose lost state may have resolved writes after `at` (`lost_state`).
+    awaited: BTreeSet<GroupId>,
     /// The durable and resolved numbers that were last announced.
     told: (u64, u64),
 }
@@ -40,6 +42,23 @@ impl OwnWatermark {
     /// Records that a write of this origin may have been resolved at this time.
     pub(super) fn saw(&mut self, at: Timestamp) {
         self.at = self.at.max(at);
+    }
+
+    /// Records that the time by which a shard has resolved this origin's writes is lost.
+    pub(super) fn await_time(&mut self, group: GroupId) {
+        self.awaited.insert(group);
+    }
+
+    /// Supplies that time, if it was lost.
+    pub(super) fn restore_time(&mut self, group: GroupId, at: Timestamp) {
+        if self.awaited.remove(&group) {
+            self.saw(at);
+        }
+    }
+
+    /// The shards whose time is lost.
+    pub(super) fn awaited(&self) -> &BTreeSet<GroupId> {
+        &self.awaited
     }
 
     /// Records that a write is durable here and can be sent to other nodes.
@@ -101,7 +120,10 @@ impl Tentative {
 
     /// Whether there is something for [`Tentative::announce_progress`].
     pub(crate) fn has_unannounced_progress(&self) -> bool {
-        self.layout.is_first() && self.progress() != self.own.told
+        self.layout.is_first()
+            && self.progress() != self.own.told
+            && self.own.awaited.is_empty()
+            && !self.shared.shares.values().any(|share| share.awaits_time)
     }
 
     /// Announces this origin's progress to every node. After a start it is always announced, even

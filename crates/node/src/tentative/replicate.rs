@@ -193,7 +193,8 @@ impl Tentative {
                 self.streams.take(next, room, ctx.now.mono, holdings, prepare)
             {
                 let holdings = &self.shards[&group].holdings;
-                let covered = if origin == own.origin {
+                // Without the shard's state, the last held write need not be this origin's last.
+                let covered = if origin == own.origin && !self.own.awaited().contains(&group) {
                     own
                 } else {
                     reached(Mark::PassedOnForAnother);

@@ -37,7 +37,7 @@ pub(super) struct SharedOrigin {
     numbered: u64,
     released: u64,
     /// At other workers: the numbers of the last share sent.
-    told: (u64, u64, u64),
+    told: (u64, u64, u64, bool),
     /// At the first worker: the highest number broadcast.
     passed_on: u64,
     /// At the first worker: the last share of each sibling.
@@ -55,6 +55,8 @@ pub(crate) struct OriginShare {
     pub(super) resolved: u64,
     /// The resolved writes were resolved by this time.
     pub(super) at: Timestamp,
+    /// Whether that time may be too early, because a state is lost (`lost_state`).
+    pub(super) awaits_time: bool,
     /// The shards that have the other released ones, each with its newest number.
     pub(super) unresolved: Vec<(GroupId, u64)>,
 }
@@ -135,11 +137,19 @@ impl Tentative {
         let (synced, (durable, resolved)) = (self.shared.synced(), self.progress());
         let shared = &mut self.shared;
         if !self.layout.is_first() {
-            if std::mem::replace(&mut shared.told, (synced, durable, resolved)) != shared.told {
+            let awaits_time = !self.own.awaited().is_empty();
+            if std::mem::replace(&mut shared.told, (synced, durable, resolved, awaits_time)) != shared.told {
                 let (at, unresolved) = (self.own.latest(), self.own.unresolved());
                 outbox.post(
                     CoreId::FIRST,
-                    WorkerMessage::Share(OriginShare { synced, durable, resolved, at, unresolved }),
+                    WorkerMessage::Share(OriginShare {
+                        synced,
+                        durable,
+                        resolved,
+                        at,
+                        awaits_time,
+                        unresolved,
+                    }),
                 );
             }
             return;

@@ -110,12 +110,12 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("[PAUSE | RESUME]"),
     Row::new(
         "quartet|recover",
-        -4,
+        -3,
         &["admin", "loading", "stale"],
         Family::Server(ServerCommand::QuartetRecover),
     )
     .docs("quartet", "quartet", "Forces recovery after permanent quorum loss; can lose writes.")
-    .syntax("SHARD shard node | DIRECTORY node [node ...] | REMOVE node"),
+    .syntax("SHARD shard node | DIRECTORY [node ...] | REMOVE node"),
     Row::new(
         "quartet|relay",
         -5,

@@ -11,11 +11,12 @@
 use crate::disk::DataDirDisk;
 use crate::disk::lock::DataDirLock;
 use crate::error::ServerError;
+use metadata::MetadataState;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::Disk;
-use storage::identity;
+use storage::{identity, metadata_copy};
 
 /// The result of emptying a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +32,8 @@ pub struct Emptied {
 /// Empties the data directory of a stopped node.
 ///
 /// # Errors
-/// The directory is in use or has no identity file, or the disk failed.
+/// The directory is in use, has no identity file or has the only replica of a group, or the disk
+/// failed.
 pub fn empty(data: &Path) -> Result<Emptied, ServerError> {
     if !data.join(identity::IDENTITY_FILE).is_file() {
         return Err(ServerError::new(format!(
@@ -41,11 +43,34 @@ pub fn empty(data: &Path) -> Result<Emptied, ServerError> {
         )));
     }
     let _lock = DataDirLock::take(data)?;
+    check_replicated(data)?;
     mark(data)?;
     let done = finish(data)?;
     done.ok_or_else(|| {
         ServerError::new("the data directory changed during the rebuild; run the command again")
     })
+}
+
+/// Fails if the stored cluster metadata shows that the node has the only replica of a group.
+fn check_replicated(data: &Path) -> Result<(), ServerError> {
+    let mut disk = DataDirDisk::new(data);
+    let copy = metadata_copy::load(&mut disk).map_err(to_error)?;
+    let metadata = copy.and_then(|(_, bytes)| MetadataState::decode(&bytes).ok());
+    let (Some(metadata), Some(identity)) = (metadata, identity::load(&mut disk).map_err(to_error)?) else {
+        return Ok(());
+    };
+    if !metadata.membership.groups.values().any(|placement| placement.is_only_on(identity.node)) {
+        return Ok(());
+    }
+    let alternative = match metadata.members.len() {
+        1 => "",
+        _ => "; to continue without that data, leave the node stopped and run `quartet recover`",
+    };
+    Err(ServerError::new(format!(
+        "cannot rebuild {}: node {} has data that no other node replicates, so nothing was changed; run `quartet restore` with a backup and a new data directory{alternative}",
+        data.display(),
+        identity.node
+    )))
 }
 
 /// Marks the directory to be emptied. From then on no node starts on its current contents.

@@ -43,7 +43,8 @@ impl DiskThreads {
     pub(crate) fn start(conflicts: Arc<ConflictQueue>, waker: &Arc<Waker>) -> io::Result<DiskThreads> {
         let (dir, metrics) = (&conflicts.dir, &conflicts.metrics);
         let (finished, done) = channel();
-        let free_bytes = Arc::new(AtomicU64::new(UNKNOWN_BYTES));
+        // The core must know of a full disk before its first WAL batch.
+        let free_bytes = Arc::new(AtomicU64::new(free_bytes(dir).unwrap_or(UNKNOWN_BYTES)));
         let mut threads = Vec::new();
         let mut lane = |name: &str, writes, counted: bool| -> io::Result<Sender<DiskJob>> {
             let (jobs, waiting) = channel();

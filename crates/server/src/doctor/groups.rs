@@ -4,6 +4,7 @@
 use super::finding::{Finding, Kind, node_list};
 use super::status::{GroupId, Member};
 use super::survey::{Group, Survey};
+use super::voters::Voters;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
@@ -55,23 +56,28 @@ fn quorum(group: &Group) -> usize {
 fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
     let [mut shards_lost, mut metadata_lost, mut leaderless, mut at_risk]: [Affected; 4] = Default::default();
+    let mut is_rebuild_stuck = false;
     for group in groups {
-        let can_vote = |node: &u64| {
-            first.is_up(*node) && !survey.statuses.get(node).is_some_and(|status| status.rebuilds(group.id))
-        };
-        let (live, missing): (Vec<u64>, Vec<u64>) = group.voters.iter().copied().partition(can_vote);
+        let rebuilds = |node| survey.statuses.get(&node).is_some_and(|status| status.rebuilds(group.id));
+        let voters = Voters::of(group.voters.iter().copied(), |node| first.is_up(node), rebuilds);
+        let missing = voters.missing();
         let is_led = group.leader.is_some_and(|leader| first.is_up(leader));
-        if live.len() < quorum(group) {
+        if !voters.has_quorum() {
+            is_rebuild_stuck |= group.voters.len() - voters.rebuilding.len() < quorum(group);
             let lost = if group.id == GroupId::Metadata { &mut metadata_lost } else { &mut shards_lost };
             lost.add(group.id, missing);
         } else if !is_led {
             leaderless.add(group.id, []);
-        } else if live.len() == quorum(group) && !missing.is_empty() {
+        } else if voters.able.len() == quorum(group) && !missing.is_empty() {
             at_risk.add(group.id, missing);
         }
     }
     let node = first.node;
-    let restart = "start the nodes that are down or repair the network; if they are permanently lost, run `quartet recover`";
+    let restart = if is_rebuild_stuck {
+        "too few replicas are intact to rebuild the others: start any node that is down, then run `quartet recover`, which shows what survives"
+    } else {
+        "start the nodes that are down or repair the network; if they are permanently lost, run `quartet recover`"
+    };
     found.extend(shards_lost.finding(
         Kind::ShardQuorumLost,
         |groups, nodes| format!("node {node} sees no quorum for {groups}, because {nodes} cannot vote"),

@@ -26,6 +26,11 @@ const RAREST: &[(Family, &str, &str)] = &[
         "summaries-wanted",
         "a replica must move away while its origin has an unresolved renewal",
     ),
+    (
+        Family::Incidents,
+        "a node failed to start on a full disk",
+        "only the first start on a data directory needs space",
+    ),
     (Family::Messages, "summaries", "as summaries-wanted"),
     (Family::Messages, "region", "only `--aim regions` has regions"),
     (Family::Events, "node marked as slow or unmarked", "as slow-peers, for a majority at once"),
@@ -163,6 +168,7 @@ const RARE: &[(Family, &str, &str)] = &[
         "space ran out for background work",
         "a disk must fill up between the driver's report and a snapshot's next piece",
     ),
+    (Family::Events, "snapshot damaged", "flipped bits must hit a snapshot and spare the log"),
 ];
 
 /// Kinds that no run reaches at present.

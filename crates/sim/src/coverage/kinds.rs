@@ -136,6 +136,7 @@ kinds! {
         SpaceRanOut "space ran out for background work" = Observation::SpaceRanOut { .. },
         DiskStalled "disk stalled" = Observation::DiskStalled { stalled: true },
         DiskAnswers "disk responds again" = Observation::DiskStalled { stalled: false },
+        SnapshotDamaged "snapshot damaged" = Observation::SnapshotDamaged { .. },
         RebuildBegun "rebuild begun" = Observation::RebuildBegun { .. },
         RebuildWanted "rebuild wanted" = Observation::RebuildWanted { .. },
         ReplicaRebuilt "replica rebuilt" = Observation::ReplicaRebuilt { .. },

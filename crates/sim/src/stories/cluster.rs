@@ -461,6 +461,12 @@ impl Cluster {
             Observation::ReplicaRebuilt { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has rebuilt its replica{}", self.of_shard(*group))
             }
+            Observation::SnapshotDamaged { group: GroupId::METADATA, .. } => {
+                format!("{node} has a damaged replica of the metadata")
+            }
+            Observation::SnapshotDamaged { group, .. } => {
+                format!("{node} has a damaged replica{}", self.of_shard(*group))
+            }
             Observation::ReplicaWanted { group } if *group != GroupId::METADATA => {
                 format!("{node} is assigned a replica{}", self.of_shard(*group))
             }

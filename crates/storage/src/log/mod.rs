@@ -18,6 +18,7 @@
 //! * A running node never reads entries back. A follower that needs entries which are no longer in
 //!   memory gets a snapshot.
 
+mod continuation;
 mod deferred;
 mod frame;
 mod ledger;
@@ -155,7 +156,7 @@ pub struct BatchNumber(pub u64);
 /// An error that prevents a log from being opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogError {
-    /// The middle of the log is corrupt. The node must not vote based on the remainder.
+    /// The log is corrupt or incomplete. The node must not vote based on the remainder.
     Damage {
         /// The segment.
         file: String,
@@ -191,8 +192,7 @@ impl fmt::Display for LogError {
         match self {
             LogError::Damage { file, offset, why } => write!(
                 f,
-                "the log is damaged: {file} at byte {offset}: {why}. The node cannot start because it may have lost acknowledged writes; \
-                 check the disk, run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
+                "the log is damaged: {file} at byte {offset}: {why}. The node cannot start because it may have lost acknowledged writes"
             ),
             LogError::Foreign { file, why } => {
                 write!(f, "cannot use {file}: {why}; set --data to this node's data directory")

@@ -11,7 +11,9 @@
 //! The last frame is rewritten and fsynced, because after a failed fsync in an earlier run, the
 //! page cache may hold bytes that are not on disk.
 //!
-//! One segment is in memory at a time.
+//! A log that ends in a segment with a `continuation` record has lost its newest segment.
+//!
+//! One segment is in memory at a time. No file of a damaged log is changed or removed.
 //!
 //! Invariant: the result is a prefix of the sealed batches and includes every completed batch.
 
@@ -20,8 +22,11 @@ use super::frame::{self, BLOCK_BYTES, FrameHeader, FrameKind, SegmentHeader, Seg
 use super::ledger::{Ledger, SegmentState};
 use super::record::{self, Item};
 use super::replay::{Replay, Replayed};
-use super::{EntryBudget, LogError, LogOwner, Recovered, SegmentSizes, TruncatedTail, damage, segments};
-use crate::disk::Disk;
+use super::{
+    EntryBudget, LogError, LogOwner, Recovered, SegmentSizes, TruncatedTail, continuation, damage, segments,
+};
+use crate::data_dir::{self, Phase};
+use crate::disk::{self, Disk};
 use bytes::Bytes;
 
 /// The end of the log, where the next frame goes.
@@ -49,6 +54,8 @@ struct ScannedSegment {
     header: SegmentHeader,
     /// The offset of its newest frame.
     newest_offset: u64,
+    /// Whether it records that the next segment was begun.
+    is_continued: bool,
     tail: Tail,
 }
 
@@ -61,6 +68,7 @@ pub(super) fn open(
     let mut replay = Replay::new(budget);
     let mut scanned: Vec<ScannedSegment> = Vec::new();
     let mut last_bytes = None;
+    let mut never_begun = None;
     let numbers: Vec<u64> =
         disk.list()?.iter().filter_map(|name| segments::segment_number(owner.core, name)).collect();
     for (at, &number) in numbers.iter().enumerate() {
@@ -84,25 +92,56 @@ pub(super) fn open(
                     "the segment header is invalid, but a later segment exists".to_owned(),
                 ));
             }
-            None if scanned.is_empty() && number > 1 => {
+            None if scanned.is_empty() && (number > 1 || was_created(disk)) => {
                 return Err(damage(
                     &file,
                     0,
                     "the segment header is invalid, and no earlier segment exists".to_owned(),
                 ));
             }
-            None => disk.remove(&file)?,
+            None => never_begun = Some(file),
         }
     }
-    let spare_bytes = keep_spare(disk, owner)?;
-    let Some(newest) = scanned.last() else { return create(disk, owner, sizes, spare_bytes) };
+    let Some(newest) = scanned.last() else { return create(disk, owner, sizes) };
+    if newest.is_continued {
+        let defect = if never_begun.is_some() { "has no valid header" } else { "is missing" };
+        let why = format!("the segment {defect}, but {} records that it was begun", newest.batches.file);
+        return Err(damage(&segments::segment_name(owner.core, newest.tail.number + 1), 0, why));
+    }
+    let Replayed { ledger, groups, deferred } = replay.finish(owner.core)?;
     // If the last segment was never begun, the log ends in the one before it.
     let bytes = last_bytes.map_or_else(|| read_whole(disk, &newest.batches.file), Ok)?;
     let (truncated_tail, tail) = (repair_tail(disk, newest, &bytes)?, newest.tail);
-    let Replayed { ledger, groups, deferred } = replay.finish(owner.core)?;
+    never_begun.iter().try_for_each(|file| disk.remove(file))?;
+    let spare_bytes = keep_spare(disk, owner)?;
+    disk.sync_dir()?;
+    repair_continuations(disk, owner, &scanned)?;
     let deferred =
         DeferredEntries::new(scanned.into_iter().map(|segment| segment.batches).collect(), deferred);
     Ok(Opened { ledger, tail, spare_bytes, recovered: Recovered { groups, truncated_tail }, deferred })
+}
+
+/// Whether the data directory records that the first segment was once durable.
+fn was_created(disk: &mut dyn Disk) -> bool {
+    !data_dir::load(disk).is_ok_and(|state| state.is_none_or(|state| state.phase != Phase::Begun))
+}
+
+/// Writes the continuation records that a crash or an earlier release has left out. The last one is
+/// always rewritten, because its fsync may have failed. The newest segment must be durable.
+fn repair_continuations(
+    disk: &mut dyn Disk,
+    owner: &LogOwner,
+    scanned: &[ScannedSegment],
+) -> Result<(), LogError> {
+    for (age, segment) in scanned.iter().rev().enumerate().skip(1) {
+        if age == 1 || !segment.is_continued {
+            disk::run(
+                disk,
+                &continuation::write_ops(owner, segment.tail.number, segment.tail.next_sequence),
+            )?;
+        }
+    }
+    Ok(())
 }
 
 fn read_whole(disk: &mut dyn Disk, file: &str) -> Result<Bytes, LogError> {
@@ -111,12 +150,8 @@ fn read_whole(disk: &mut dyn Disk, file: &str) -> Result<Bytes, LogError> {
 }
 
 /// Creates the first segment of an empty log.
-fn create(
-    disk: &mut dyn Disk,
-    owner: &LogOwner,
-    sizes: &SegmentSizes,
-    spare_bytes: Option<u64>,
-) -> Result<Opened, LogError> {
+fn create(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) -> Result<Opened, LogError> {
+    let spare_bytes = keep_spare(disk, owner)?;
     let (number, mut ledger) = (1, Ledger::default());
     let (file, len_bytes) = (segments::segment_name(owner.core, number), sizes.of(number));
     let first = segments::preamble(owner, number, len_bytes, 1, 0, segments::checkpoint_frame(&ledger));
@@ -264,7 +299,9 @@ fn read_frames(
         tail.checksum = found.checksum;
     }
     let batches = Batches { file, salt, offsets: first_offset..tail.offset, previous: checkpoint.checksum };
-    Ok(ScannedSegment { batches, header: *header, newest_offset, tail })
+    // An earlier release that lost the next segment has appended here, which outdates the record.
+    let is_continued = continuation::read(bytes, salt).is_some_and(|next| next >= tail.next_sequence);
+    Ok(ScannedSegment { batches, header: *header, newest_offset, is_continued, tail })
 }
 
 /// Repairs the end of the log. Fails if a frame follows the end. Otherwise zeroes a torn frame,
@@ -297,7 +334,6 @@ fn repair_tail(
         disk.write(file, 0, &frame::encode_segment_header(&newest.header))?;
     }
     disk.sync(file)?;
-    disk.sync_dir()?;
     Ok(torn.map(|_| TruncatedTail { file: file.clone(), offset: cut }))
 }
 

@@ -6,16 +6,17 @@
 //! [`Log::completed`].
 //!
 //! A batch that does not fit starts the next segment. The operations are then: obtain a file (the
-//! spare or a new one), write the header and checkpoint, **fsync**, write the batch, and fsync
-//! again. A batch after a checkpoint therefore proves that the checkpoint was durable, which lets
-//! recovery distinguish a torn tail from damage.
+//! spare or a new one), write the header and checkpoint, **fsync**, write the previous segment's
+//! `continuation` record, **fsync**, write the batch, and fsync again. A batch after a checkpoint
+//! therefore proves that the checkpoint was durable, which lets recovery distinguish a torn tail
+//! from damage.
 
 use super::frame::{self, BLOCK_BYTES, FRAME_HEADER_BYTES, FrameKind};
 use super::ledger::{Effect, Ledger, SegmentState};
 use super::recover::{self, Tail};
 use super::{
     BatchNumber, DeferredEntries, EntryBudget, LogError, LogOwner, LogStatistics, Record, Recovered,
-    SegmentSizes, record, segments,
+    SegmentSizes, continuation, record, segments,
 };
 use crate::disk::{Disk, DiskOp};
 use bytes::Bytes;
@@ -290,6 +291,11 @@ impl Log {
         self.queue();
     }
 
+    /// Whether the queued records do not fit into the current segment.
+    pub fn needs_segment(&self) -> bool {
+        self.tail.offset + frame::padded(self.queued.len() as u64) > self.tail.len_bytes
+    }
+
     /// Whether a batch is sealed and not yet completed.
     pub fn in_flight(&self) -> bool {
         self.flight.is_some()
@@ -304,10 +310,10 @@ impl Log {
         let room = frame::padded(self.queued.len() as u64) as usize;
         // Large and small batches alternate, so the expected size falls slowly.
         self.expected_bytes = room.max(self.expected_bytes * 7 / 8).min(MAX_EXPECTED_BYTES);
+        let needs_segment = self.needs_segment();
         let mut batch = std::mem::take(&mut self.queued);
         let mut ops = Vec::new();
-        let begins = (self.tail.offset + room as u64 > self.tail.len_bytes)
-            .then(|| self.begin_segment(room as u64, &mut ops));
+        let begins = needs_segment.then(|| self.begin_segment(room as u64, &mut ops));
         let salt = frame::salt(&self.owner, self.tail.number);
         self.tail.checksum = frame::finish_frame(
             &mut batch,
@@ -369,8 +375,9 @@ impl Log {
         let preamble_bytes = preamble.bytes.len() as u64;
         ops.push(DiskOp::Write { file: file.clone(), offset: 0, data: Bytes::from(preamble.bytes) });
         ops.push(DiskOp::Sync { file });
+        ops.extend(continuation::write_ops(&self.owner, self.tail.number, self.tail.next_sequence));
         self.statistics.bytes += preamble_bytes;
-        self.statistics.syncs += 1;
+        self.statistics.syncs += 2;
         self.tail = Tail {
             number,
             len_bytes,

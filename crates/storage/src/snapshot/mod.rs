@@ -65,14 +65,12 @@ pub enum SnapshotError {
 impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SnapshotError::Missing { file } => write!(
-                f,
-                "the snapshot {file} is missing, but the log depends on it; run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
-            ),
-            SnapshotError::Damage { file, offset, why } => write!(
-                f,
-                "the snapshot is damaged: {file} at byte {offset}: {why}; check the disk, run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
-            ),
+            SnapshotError::Missing { file } => {
+                write!(f, "the snapshot {file} is missing, but the log depends on it")
+            }
+            SnapshotError::Damage { file, offset, why } => {
+                write!(f, "the snapshot is damaged: {file} at byte {offset}: {why}")
+            }
             SnapshotError::TooNew { file, version } => {
                 write!(
                     f,
@@ -102,14 +100,27 @@ fn temporary_name(group: GroupId, index: LogIndex) -> String {
     format!("snapshot-{group}-{index}.tmp")
 }
 
+/// The group of a finished snapshot's file. `None` for any other file.
+pub fn group_of(file: &str) -> Option<GroupId> {
+    let (group, _) = file.strip_prefix("snapshot-")?.strip_suffix(".qs")?.split_once('-')?;
+    group.parse().ok().map(GroupId)
+}
+
+/// The operation that gives a file of a damaged snapshot a name under which no node removes it.
+pub fn set_aside_op(file: String) -> DiskOp {
+    DiskOp::Rename { to: format!("damaged-{file}"), from: file }
+}
+
 /// Removes every snapshot file, finished or not, except those in `keep` and their bases, which it
-/// returns. The files of [`Partial`] stay. Blocking; the node calls it when it starts.
+/// returns. The files of [`Partial`] stay, and so do the finished files of the `damaged` groups.
+/// Blocking; the node calls it when it starts.
 ///
 /// # Errors
 /// [`SnapshotError`]. If a file in `keep` cannot be opened, nothing is removed.
 pub fn remove_stale(
     disk: &mut dyn Disk,
     keep: &BTreeMap<GroupId, LogIndex>,
+    damaged: &[GroupId],
 ) -> Result<BTreeMap<GroupId, LogIndex>, SnapshotError> {
     let mut bases = BTreeMap::new();
     for (group, index) in keep {
@@ -119,7 +130,7 @@ pub fn remove_stale(
         keep.iter().chain(&bases).map(|(group, index)| file_name(*group, *index)).collect();
     for file in disk.list()? {
         let ours = file.starts_with("snapshot-") && (file.ends_with(".qs") || file.ends_with(".tmp"));
-        if ours && !kept.contains(&file) {
+        if ours && !kept.contains(&file) && group_of(&file).is_none_or(|group| !damaged.contains(&group)) {
             disk.remove(&file)?;
         }
     }

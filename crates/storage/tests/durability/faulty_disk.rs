@@ -32,6 +32,8 @@ pub(crate) struct FaultyDisk {
     pending: Vec<(String, Option<usize>)>,
     /// Whether the next sync fails.
     pub(crate) fail_sync: bool,
+    /// How many more syncs succeed before the process dies in one, which then has no effect.
+    pub(crate) syncs_until_crash: Option<u32>,
     /// Whether creations fail because the disk is full.
     pub(crate) full: bool,
 }
@@ -172,6 +174,9 @@ impl Disk for FaultyDisk {
 
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
         let number = self.number(file).map_err(|error| DiskError { sync: true, ..error })?;
+        if let Some(left) = self.syncs_until_crash.take() {
+            self.syncs_until_crash = Some(left.checked_sub(1).ok_or_else(|| Self::error(file, "crashed"))?);
+        }
         let dirty = std::mem::take(&mut self.files[number].dirty);
         if std::mem::take(&mut self.fail_sync) {
             return Err(DiskError { sync: true, ..Self::error(file, "input/output error") });

@@ -87,6 +87,11 @@ const LOG_2: Fixtures<'_> = fixtures!(
     "log-2" / "log-0-00000000000000000002.seg",
     "log-2" / "log-0-spare.seg"
 );
+const LOG_2_CONTINUED: Fixtures<'_> = fixtures!(
+    "log-2-continued" / "log-0-00000000000000000001.seg",
+    "log-2" / "log-0-00000000000000000002.seg",
+    "log-2" / "log-0-spare.seg"
+);
 const SNAPSHOT_1: Fixtures<'_> =
     fixtures!("snapshot-1" / "incoming-5.part", "snapshot-1" / "snapshot-5-44.qs");
 const SNAPSHOT_2: Fixtures<'_> =
@@ -134,8 +139,12 @@ fn log_version_2_matches_its_fixture() {
     append(&mut disk, &mut log, &[mark, born(metadata, 3)]);
     append(&mut disk, &mut log, &[entries(1, 5, 1, 0, 3)]);
     assert_eq!(log.statistics().segments, 2, "a checkpoint is among the fixtures");
-    let mut disk = compared(&mut disk, LOG_2);
+    let mut disk = compared(&mut disk, LOG_2_CONTINUED);
     let (_, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
+    // A log without a continuation record has the same content, and gets the record.
+    let mut earlier = recorded(LOG_2);
+    assert_eq!(Log::open_sized(&mut earlier, &owner(2), SIZES).expect("opened").1, recovered);
+    compared(&mut earlier, LOG_2_CONTINUED);
     assert_eq!(recovered.groups[&GROUP], RecoveredGroup { replica: Some(replica(0)), ..content() });
     let (here, gone) = (Some(replica(3)), Some(replica(0)));
     let expected = RecoveredGroup { replica: here, gone, ..RecoveredGroup::default() };

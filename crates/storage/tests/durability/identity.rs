@@ -75,3 +75,34 @@ fn newer_version_and_other_cluster_are_rejected_with_advice() {
     let error = sample().check_cluster(ClusterId([8; 16])).expect_err("another cluster");
     assert!(error.to_string().contains("--data"), "{error}");
 }
+
+#[test]
+fn the_incarnation_advances_on_a_full_disk_despite_crashes_at_every_step() {
+    // The checksum is in the first sector, across its end, and in later ones.
+    for record_bytes in [6, 460, 461, 462, 463, 464, 974, 5_000] {
+        let rng = &mut Rng::new(record_bytes as u64);
+        let mut disk = FaultyDisk::default();
+        let mut stored = Identity { bootstrap_record: vec![5; record_bytes].into(), ..sample() };
+        store(&mut disk, &stored).expect("stored");
+        disk.full = true;
+        for _ in 0..100 {
+            let next = Identity { incarnation: Incarnation(stored.incarnation.0 + 1), ..stored.clone() };
+            disk.syncs_until_crash = Some(rng.below(4) as u32).filter(|syncs| *syncs < 3);
+            let crashes = disk.syncs_until_crash.is_some();
+            assert_eq!(store(&mut disk, &next).is_err(), crashes);
+            disk.cut_power(rng, PowerLoss::Torn);
+            let found = load(&mut disk).expect("it is intact").expect("it exists");
+            assert!(found == next || crashes && found == stored, "{record_bytes} bytes");
+            if !crashes {
+                let mut replaced = FaultyDisk::default();
+                store(&mut replaced, &next).expect("stored");
+                assert_eq!(disk.content(IDENTITY_FILE), replaced.content(IDENTITY_FILE));
+            }
+            stored = found;
+        }
+        let other = Identity { node: NodeId(4), ..stored };
+        assert!(matches!(store(&mut disk, &other), Err(IdentityError::Disk(error)) if error.full));
+        disk.flip(IDENTITY_FILE, 50, 0);
+        assert!(matches!(load(&mut disk), Err(IdentityError::Damaged { .. })));
+    }
+}

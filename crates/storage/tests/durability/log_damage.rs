@@ -6,6 +6,7 @@
 
 use crate::faulty_disk::FaultyDisk;
 use crate::log_crashes::{Model, SIZES, append, entries, owner, random_record};
+use crate::log_end::RECORD_OFFSET;
 use crate::rng::Rng;
 use std::collections::BTreeMap;
 use storage::disk::{Disk, DiskOp};
@@ -41,7 +42,10 @@ fn every_flipped_bit_before_the_last_batch_is_damage() {
                 })
                 .collect();
             for op in append(&mut disk, &mut log, &records) {
-                if let DiskOp::Write { file, offset, data } = op {
+                // A continuation record holds no data; `log_end` flips its bits.
+                if let DiskOp::Write { file, offset, data } = op
+                    && offset != RECORD_OFFSET
+                {
                     let writes = writes.entry(file).or_default();
                     if offset == 0 {
                         writes.clear();
@@ -93,7 +97,7 @@ fn a_missing_segment_is_damage() {
     let segments: Vec<String> =
         disk.list().expect("list").into_iter().filter(|file| !file.contains("spare")).collect();
     assert!(segments.len() > 3, "{segments:?}");
-    for missing in &segments[..segments.len() - 1] {
+    for missing in &segments {
         let mut disk = disk.clone();
         disk.remove(missing).expect("removed");
         let opened = Log::open_sized(&mut disk, &owner(2), SIZES);

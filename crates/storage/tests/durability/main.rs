@@ -10,6 +10,7 @@ mod identity;
 mod log_crashes;
 mod log_damage;
 mod log_deferred;
+mod log_end;
 mod log_reuse;
 mod rng;
 mod snapshot_deltas;

@@ -67,7 +67,7 @@ fn a_damaged_missing_or_different_base_is_rejected() {
     for name in [1, 2].map(|index| file_name(GROUP, LogIndex(index))) {
         for at in 0..disk.content(&name).len() as u64 {
             disk.flip(&name, at, 0);
-            let _ = remove_stale(&mut disk, &[(GROUP, LogIndex(2))].into());
+            let _ = remove_stale(&mut disk, &[(GROUP, LogIndex(2))].into(), &[]);
             let error = read(&mut disk, GROUP, LogIndex(2)).expect_err("damaged");
             assert!(matches!(&error, SnapshotError::Damage { file, .. } if *file == name), "{at}: {error}");
             disk.flip(&name, at, 0);
@@ -96,7 +96,7 @@ fn a_crash_at_any_step_of_a_delta_or_a_merge_leaves_the_recorded_snapshot() {
             disk.cut_power(&mut Rng::new(done as u64), PowerLoss::Torn);
             let (index, slots, files) =
                 if done > written { (3, &third, 3 - obsolete.len()) } else { (2, &second, 2) };
-            remove_stale(&mut disk, &[(GROUP, LogIndex(index))].into()).expect("removed");
+            remove_stale(&mut disk, &[(GROUP, LogIndex(index))].into(), &[]).expect("removed");
             assert_reads_as(&mut disk, index, slots);
             assert_eq!(disk.list().expect("list").len(), files);
         }

@@ -131,7 +131,7 @@ fn a_crash_leaves_a_whole_snapshot_or_none() {
             Err(error) => panic!("seed {seed}: {error}"),
         }
         assert_eq!(run == ops.len(), file_exists(&mut disk), "seed {seed}");
-        remove_stale(&mut disk, &BTreeMap::new()).expect("removed");
+        remove_stale(&mut disk, &BTreeMap::new(), &[]).expect("removed");
         assert!(disk.list().expect("list").is_empty());
     }
     assert!(whole > 5 && none > 100, "{whole} whole, {none} none");
@@ -149,7 +149,7 @@ fn only_stale_files_are_removed() {
         disk.create(file, 1).expect("create");
     }
     write_all(&mut disk, SnapshotWriter::new(GROUP, point(45), Vec::new(), Bytes::new()), 1);
-    remove_stale(&mut disk, &BTreeMap::from([(GROUP, LogIndex(45))])).expect("removed");
+    remove_stale(&mut disk, &BTreeMap::from([(GROUP, LogIndex(45))]), &[]).expect("removed");
     assert_eq!(disk.list().expect("list"), ["identity", "incoming-5.part", "snapshot-5-45.qs"]);
     let mut writer = SnapshotWriter::new(GROUP, point(50), slots(3, 10, 1), Bytes::new());
     disk::run(&mut disk, &writer.next(1).expect("a job")).expect("run");

@@ -39,14 +39,38 @@ fn run(program: &str, arguments: &[&std::ffi::OsStr]) -> bool {
 impl LoopDisk {
     /// Makes and mounts it.
     pub(crate) fn make(dir: &Path) -> LoopDisk {
+        LoopDisk::formatted(dir, "mkfs.ext4")
+    }
+
+    /// The same with the file system that this program makes.
+    pub(crate) fn formatted(dir: &Path, mkfs: &str) -> LoopDisk {
         let (image, mount) = (dir.join("disk.img"), dir.join("disk"));
         std::fs::create_dir(&mount).expect("a mount point");
         std::fs::File::create(&image).and_then(|file| file.set_len(2 << 30)).expect("a disk image");
         let line = LoopDisk { image, mount };
-        let formatted = run("mkfs.ext4", &["-q".as_ref(), "-F".as_ref(), line.image.as_os_str()]);
+        let formatted = run(mkfs, &["-q".as_ref(), line.image.as_os_str()]);
         let cuts = run("xfs_io", &["-V".as_ref()]);
-        assert!(formatted && cuts && line.on(), "this test needs root, loop devices, mkfs.ext4 and xfs_io");
+        assert!(formatted && cuts && line.on(), "this test needs root, loop devices, {mkfs} and xfs_io");
         line
+    }
+
+    /// Takes all free space, down to the last block, with files in the returned directory.
+    pub(crate) fn fill(&self) -> PathBuf {
+        let ballast = self.mount.join("ballast");
+        std::fs::create_dir_all(&ballast).expect("a directory");
+        let mut number = std::fs::read_dir(&ballast).expect("a directory").count();
+        for size in ["256m", "16m", "1m", "64k", "4k"] {
+            while run(
+                "fallocate",
+                &["-l".as_ref(), size.as_ref(), ballast.join(number.to_string()).as_os_str()],
+            ) {
+                number += 1;
+            }
+        }
+        while std::fs::write(ballast.join(format!("small-{number}")), [1; 4_096]).is_ok() {
+            number += 1;
+        }
+        ballast
     }
 
     /// Mounts it again. `false` if that fails.

@@ -20,6 +20,8 @@ pub(in crate::core) enum Purpose {
     OwnSnapshot,
     /// A piece of a received snapshot's file.
     ReceivedSnapshot(GroupId),
+    /// The renaming of a damaged snapshot's file.
+    SetAside,
     /// A job that nothing waits for.
     Housekeeping,
 }
@@ -69,6 +71,10 @@ impl Core {
             if error.full && !is_batch {
                 return self.space_ran_out(&purpose);
             }
+            // An operator may have moved the damaged file away already.
+            if matches!(purpose, Purpose::SetAside) && !error.sync {
+                return;
+            }
             // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
             // unknown, so the process must stop.
             self.fatal = true;
@@ -82,7 +88,7 @@ impl Core {
             }
             Purpose::OwnSnapshot => self.own_piece_written(),
             Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
-            Purpose::Housekeeping => {}
+            Purpose::SetAside | Purpose::Housekeeping => {}
         }
     }
 
@@ -96,7 +102,7 @@ impl Core {
             }
             Purpose::OwnSnapshot => self.snapshots.abandon(),
             Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
-            Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
+            Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
         };
         self.housekeeping(ops);
     }

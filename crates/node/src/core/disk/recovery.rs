@@ -2,9 +2,10 @@
 //! state.
 //!
 //! Recovery reads the disk synchronously and in order (`RecoveredCore`), assembles the core, and
-//! applies the older part of a long WAL (`replay`). The node serves nothing meanwhile. If anything
+//! applies the older part of a long WAL (`replay`). The node serves nothing meanwhile. If the WAL
 //! is corrupt, startup fails with the reason: a node that has lost acknowledged state must not
-//! vote. The replicas of an emptied data directory must be rebuilt first (`group::rebuild`).
+//! vote. A replica with a damaged snapshot (`damage`), and those of an emptied data directory, must
+//! be rebuilt first (`group::rebuild`).
 //!
 //! The node's own WAL determines which replicas it has. The bootstrap set is used only at the first
 //! start, and for data directories of earlier versions, whose WAL has no replica records.
@@ -17,6 +18,7 @@ use crate::consensus::{InitialState, Replica, bootstrap_point};
 use crate::coordinator::Coordinator;
 use crate::core::Core;
 use crate::core::disk::batching::Batching;
+use crate::core::disk::damage::{DamagedSnapshots, unreplicated_groups, with_remedy};
 use crate::core::disk::replay::PendingEntries;
 use crate::core::disk::sealing::Handovers;
 use crate::core::members::forced_recovery::{self, force_recover};
@@ -55,7 +57,7 @@ use crate::stable::{Cut, StableReads};
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
-use crate::tentative::{JOURNAL, Tentative};
+use crate::tentative::{JOURNAL, Tentative, skip_released_numbers};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
@@ -72,7 +74,7 @@ use storage::identity::Identity;
 use storage::log::{
     DeferredEntries, EntryBudget, Log, LogError, LogOwner, Record, Recovered, RecoveredGroup,
 };
-use storage::snapshot::{self, Partial};
+use storage::snapshot::{self, Partial, SnapshotError};
 use storage::state::{LazyFree, SlotState};
 
 pub use super::start_error::StartError;
@@ -100,8 +102,9 @@ struct RecoveredCore {
 struct Replicas {
     groups: GroupMap<Group>,
     rebuilding: RebuildingReplicas,
-    /// Events for the groups that were force-recovered.
-    force_recovered: Vec<Event>,
+    damaged: DamagedSnapshots,
+    /// Events for the groups that were force-recovered or are damaged.
+    events: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
     partials: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
 }
@@ -120,16 +123,17 @@ impl Core {
             core.events.extend(core.rebuilding.begun(&core.routing));
             core
         };
-        let (found, pending) = RecoveredCore::read(config, disk, now)?;
+        let (found, pending) =
+            RecoveredCore::read(config, disk, now).map_err(|error| with_remedy(error, config, disk))?;
         let mut cores: Vec<Core> = found.into_iter().map(begin).collect();
-        pending.replay(&mut cores, disk)?;
+        pending.replay(&mut cores, disk).map_err(|error| with_remedy(error.into(), config, disk))?;
         Ok(cores)
     }
 
     fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
         let RecoveredCore { data_dir, layout, log, metadata, marks, bases, replicas, tentative, cut, clock } =
             found;
-        let Replicas { mut groups, rebuilding, force_recovered, partials } = replicas;
+        let Replicas { mut groups, rebuilding, damaged, events, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
@@ -160,6 +164,8 @@ impl Core {
             groups,
             data_dir,
             rebuilding,
+            damaged,
+            rebuilding_peers: Default::default(),
             digests: Digests::default(),
             replica_changes: ReplicaChanges::default(),
             point_in_time_leases: BTreeMap::new(),
@@ -224,7 +230,7 @@ impl Core {
             leaderless_since: None,
             stopped: false,
             fatal: false,
-            events: force_recovered,
+            events,
             out: Vec::new(),
             config,
         };
@@ -261,18 +267,16 @@ impl RecoveredCore {
                     .is_some_and(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas).is_some())
         };
         load_deferred(pending.deferred.split_off(needs_whole_log), disk, &mut recovered)?;
-        let journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
+        let mut journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));
-        let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
-        let bases = snapshot::remove_stale(disk, &marks)?;
-        bases.values().for_each(|_| reached(Mark::DeltaReadAtStart));
+        let mut marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
         let layout =
             Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.bootstrap_set.shards };
         let mut cores: Vec<Replicas> = (0..config.cores).map(|_| Replicas::default()).collect();
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
         for id in all_groups(&genesis) {
-            let Replicas { groups, rebuilding, force_recovered, partials } =
+            let Replicas { groups, rebuilding, damaged, events, partials } =
                 &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let initial_members = initial_members(id, &genesis);
@@ -312,20 +316,25 @@ impl RecoveredCore {
                 }
                 log.push(Record::ReplicaCreated { group: id, replica });
             }
-            let point = newest_point(disk, id, initial_members, &mut machine, found.mark)?;
+            let point = match newest_point(disk, id, initial_members, &mut machine, found.mark) {
+                Err(StartError::Snapshot(
+                    error @ (SnapshotError::Damage { .. } | SnapshotError::Missing { .. }),
+                )) if !unreplicated_groups(config, disk)?.contains(&id) => {
+                    damaged.add(id, disk)?;
+                    marks.remove(&id);
+                    drop(pending.deferred.split_off(|group| group == id));
+                    rebuilding.restart((id, replica), machine, config, &data_dir);
+                    events.push(Event::SnapshotDamaged { group: id, why: error.to_string() });
+                    continue;
+                }
+                point => point?,
+            };
             if let (Some(_), Some((index, copy))) = (recovers, &copy) {
                 if config.planted.is(Planted::RecoveredWithoutLog) && id != GroupId::METADATA {
                     found.entries.clear();
                 }
                 let copy = (*index, copy);
-                force_recovered.push(force_recover(
-                    &mut log,
-                    (id, replica),
-                    &mut found,
-                    &point,
-                    data_dir,
-                    copy,
-                ));
+                events.push(force_recover(&mut log, (id, replica), &mut found, &point, data_dir, copy));
                 // One batch for each group: together their logs may be large.
                 sync_new_replicas(&mut log, disk)?;
             }
@@ -337,11 +346,17 @@ impl RecoveredCore {
             clock.merge_committed(group.machine.last());
             groups.insert(id, group);
         }
+        let damaged: Vec<GroupId> = cores.iter().flat_map(|core| core.damaged.groups()).collect();
+        let bases = snapshot::remove_stale(disk, &marks, &damaged)?;
+        bases.values().for_each(|_| reached(Mark::DeltaReadAtStart));
+        if damaged.iter().any(|id| id.shard().is_some()) {
+            skip_released_numbers(&mut log, &mut journal);
+        }
         sync_new_replicas(&mut log, disk)?;
         let (journals, per_core) = Journals::split(journal, layout);
         let mut tentatives = Vec::new();
         for (journal, core) in per_core.into_iter().zip(&cores) {
-            let (tentative, newest) = recover_tentative(me, data_dir, journal, &core.groups)?;
+            let (tentative, newest) = recover_tentative(me, data_dir, journal, core)?;
             if !config.planted.is(Planted::ClockBackOnRestart) {
                 clock.merge_operation(newest, now.wall_ms);
             }
@@ -349,7 +364,8 @@ impl RecoveredCore {
         }
         Tentative::join(&mut tentatives, layout);
         // A forced recovery can lose entries that the cut has passed.
-        let is_intact = cores.iter().all(|core| core.force_recovered.is_empty());
+        let is_forced = |event: &Event| matches!(event, Event::GroupForceRecovered { .. });
+        let is_intact = !cores.iter().any(|core| core.events.iter().any(is_forced));
         let cut = tentatives[0].recorded_cut().filter(|_| is_intact).cloned();
         let others = layout.siblings().map(|me| Layout { me, ..layout });
         let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::remote(&log, layout))).collect();
@@ -379,9 +395,12 @@ impl RecoveredCore {
 /// The data directory's number and phase, if a node may start on it.
 fn load_data_dir(disk: &mut dyn Disk) -> Result<DataDirState, StartError> {
     let data_dir = data_dir::load(disk)?.unwrap_or(DataDirState::FIRST);
+    // A snapshot proves that there was a log, even if the file with the phase is missing too.
+    let had_log =
+        data_dir.phase == Phase::Begun || disk.list()?.iter().any(|file| snapshot::group_of(file).is_some());
     match data_dir.phase {
         Phase::Clearing => Err(StartError::RebuildInterrupted),
-        Phase::Begun if !storage::log::exists(disk, 0)? => Err(StartError::LogMissing),
+        _ if had_log && !storage::log::exists(disk, 0)? => Err(StartError::LogMissing),
         Phase::Empty | Phase::Begun => Ok(data_dir),
     }
 }
@@ -429,7 +448,7 @@ fn stored_indexes(
 }
 
 /// The cluster metadata stored in the data directory, if any.
-fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
+pub(super) fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
     let copy = storage::metadata_copy::load(disk)?;
     Ok(copy.and_then(|(index, state)| Some((index, MetadataState::decode(&state).ok()?))))
 }
@@ -479,9 +498,10 @@ fn recover_tentative(
     me: NodeId,
     data_dir: DataDirState,
     journal: RecoveredGroup,
-    groups: &GroupMap<Group>,
+    Replicas { groups, damaged, .. }: &Replicas,
 ) -> Result<(Tentative, Timestamp), StartError> {
-    let shards: Vec<GroupId> = groups.keys().copied().filter(|id| *id != GroupId::METADATA).collect();
+    let intact = groups.keys().copied().filter(|id| *id != GroupId::METADATA);
+    let shards: Vec<GroupId> = intact.chain(damaged.shards()).collect();
     let committed = |id| {
         let machine = groups.get(&id).and_then(|group| group.machine.as_shard())?;
         Some((machine.arbitration.marks().clone(), machine.state.last()))

@@ -64,10 +64,16 @@ impl Core {
         self.log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
+    /// Whether the queued records wait until there is space for the next segment. Writing them now
+    /// would fail and stop the node, which can still serve reads.
+    pub(in crate::core) fn awaits_segment(&self) -> bool {
+        self.disk_health.is_out() && self.log.as_owned().is_some_and(Log::needs_segment)
+    }
+
     /// Seals all queued records as one batch, unless one is in flight or this one waits for more
     /// writes.
     pub(in crate::core) fn seal(&mut self) {
-        if !self.log.has_queued() {
+        if !self.log.has_queued() || self.awaits_segment() {
             return;
         }
         if !self.layout.is_first() {

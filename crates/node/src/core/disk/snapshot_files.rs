@@ -229,6 +229,7 @@ impl Core {
             return;
         }
         for group in self.transfers.begin_writing(self.snapshots.group_being_written()) {
+            self.set_aside_damaged(group);
             self.received_snapshot_piece(group);
         }
     }

@@ -1,6 +1,6 @@
 //! The errors of startup (`recovery`), and their messages.
 
-use std::fmt;
+use std::fmt::{self, Display};
 use storage::data_dir::DataDirError;
 use storage::disk::DiskError;
 use storage::log::LogError;
@@ -25,27 +25,57 @@ pub enum StartError {
     Inconsistent(String),
     /// The cluster uses a newer peer protocol than this build supports.
     Outdated(String),
+    /// This damage affects the only replica of a group, so no peer can repair it.
+    OnlyReplica(Box<StartError>),
 }
 
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl StartError {
+    /// Whether stored data is corrupt or missing. A file of a newer format is neither.
+    pub(super) fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            StartError::Log(LogError::Damage { .. })
+                | StartError::Snapshot(SnapshotError::Damage { .. } | SnapshotError::Missing { .. })
+                | StartError::LogMissing
+                | StartError::Inconsistent(_)
+        )
+    }
+
+    /// Writes the message without the remedy for damage.
+    fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StartError::Log(error) => error.fmt(f),
             StartError::Snapshot(error) => error.fmt(f),
             StartError::Disk(error) => write!(f, "cannot read the data directory: {error}"),
             StartError::DataDir(error) => error.fmt(f),
             StartError::LogMissing => f.write_str(
-                "the write-ahead log is missing from the data directory. The node cannot start without the votes and entries that it has acknowledged; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers",
+                "the write-ahead log is missing from the data directory. The node cannot start without the votes and entries that it has acknowledged",
             ),
             StartError::RebuildInterrupted => f.write_str(
                 "`quartet rebuild` did not finish on this data directory; run it again",
             ),
+            StartError::OnlyReplica(damage) => damage.describe(f),
             StartError::Outdated(why) => f.write_str(why),
             StartError::Inconsistent(why) => write!(
                 f,
-                "the data directory is inconsistent: {why}. Do not repair it by hand; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers"
+                "the data directory is inconsistent: {why}. Do not repair it by hand"
             ),
         }
+    }
+}
+
+impl Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.describe(f)?;
+        f.write_str(match self {
+            StartError::OnlyReplica(_) => {
+                "; this node has data that no other node replicates, so keep its data directory. Check the disk, and put back an intact copy of the affected files, or run `quartet restore` with a backup and a new data directory"
+            }
+            error if error.is_damage() => {
+                "; check the disk, run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
+            }
+            _ => "",
+        })
     }
 }
 

@@ -76,6 +76,7 @@ fn is_due(timers: &mut SmallMap<GroupId, ResendTimer>, id: GroupId, now: Mono, o
 impl Core {
     /// Advances the addition and removal of this worker's replicas.
     pub(in crate::core) fn reconcile_replicas(&mut self) {
+        self.cancel_rebuilds();
         self.begin_new_replicas();
         self.request_removals();
         self.change_members();
@@ -102,7 +103,8 @@ impl Core {
             return;
         }
         let since = *self.replica_changes.forced_recovery_since.get_or_insert(now);
-        let is_stored = !self.jobs.values().any(|purpose| matches!(purpose, Purpose::Housekeeping));
+        let is_stored =
+            !self.jobs.values().any(|purpose| matches!(purpose, Purpose::Housekeeping | Purpose::SetAside));
         if is_stored && now - since >= FORCED_RECOVERY_DELAY && !self.fatal {
             self.fatal = true;
             let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
@@ -140,18 +142,36 @@ impl Core {
         })
     }
 
-    /// Creates the replicas assigned to this node, and cancels those still being built that are no
-    /// longer assigned.
-    fn begin_new_replicas(&mut self) {
+    /// Cancels the rebuilds of replicas that are no longer assigned.
+    fn cancel_rebuilds(&mut self) {
         let placements = &self.metadata.membership.groups;
         let unwanted = self.rebuilding.awaiting_snapshot().filter(|(id, replica)| {
             placements.get(id).is_some_and(|placement| placement.on(self.me) != Some(*replica))
+                && !self.transfers.receives(*id)
         });
-        for (id, _) in unwanted.collect::<Vec<_>>() {
-            if !self.transfers.receives(id) {
+        for (id, replica) in unwanted.collect::<Vec<_>>() {
+            if self.log.replica(id) != Some(replica) {
                 self.rebuilding.remove(id);
+            } else if self.is_unassigned(id, replica) {
+                // A damaged or diverged replica cannot vote, so it needs no permission to leave.
+                self.rebuilding.remove(id);
+                self.set_aside_damaged(id);
+                self.record_removal(id, replica);
             }
         }
+    }
+
+    /// Whether the metadata shows that a replica was removed. Metadata that predates the replica's
+    /// number cannot.
+    fn is_unassigned(&self, id: GroupId, replica: ReplicaId) -> bool {
+        let membership = &self.metadata.membership;
+        replica.number() < membership.next_replica
+            && membership.groups.get(&id).is_some_and(|placement| !placement.has(replica))
+    }
+
+    /// Creates the replicas assigned to this node.
+    fn begin_new_replicas(&mut self) {
+        let placements = &self.metadata.membership.groups;
         let mut new = Vec::new();
         for (id, placement) in placements.iter().filter(|(id, _)| self.layout.has(**id)) {
             let Some(replica) = placement.on(self.me) else { continue };
@@ -169,17 +189,11 @@ impl Core {
 
     /// Requests permission to delete the local replicas that are no longer assigned.
     fn request_removals(&mut self) {
-        let membership = &self.metadata.membership;
-        let is_unwanted = |id: &GroupId, replica: ReplicaId| {
-            // Metadata that predates this replica number cannot show that the replica was removed.
-            replica.number() < membership.next_replica
-                && membership.groups.get(id).is_some_and(|placement| !placement.has(replica))
-        };
         let unwanted: Vec<(GroupId, ReplicaId)> = self
             .groups
             .iter()
             .map(|(id, group)| (*id, group.replica_ref().id()))
-            .filter(|(id, replica)| is_unwanted(id, *replica))
+            .filter(|(id, replica)| self.is_unassigned(*id, *replica))
             .collect();
         for (id, replica) in unwanted {
             if self.config.planted.is(Planted::DestroyedAtOnce) {
@@ -232,6 +246,11 @@ impl Core {
             self.remains.absorb(&mut shard.state.into_lazy_free());
         }
         self.forget_group(id);
+        self.record_removal(id, replica);
+    }
+
+    /// Releases the WAL records, snapshot and journal entries of a replica that has stopped.
+    fn record_removal(&mut self, id: GroupId, replica: ReplicaId) {
         self.log.push(Record::ReplicaRemoved { group: id, replica });
         self.snapshots.forget(id);
         self.with_tentative(|tentative, ctx| tentative.replica_gone(ctx, id));

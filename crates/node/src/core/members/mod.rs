@@ -4,6 +4,7 @@
 //! * `membership`: adding and removing replicas to match the shard map.
 //! * `protocol_version`: raising the cluster's peer protocol version.
 //! * `replicas`: rebuilding replicas that have lost or diverged state.
+//! * `rebuilding_voters`: the voters that run but cannot vote.
 //! * `forced_recovery`: restarting a group after permanent quorum loss.
 //! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
 //! * `catch_up`: readiness after a start.
@@ -16,6 +17,7 @@ pub(super) mod forced_recovery;
 pub(super) mod local_metadata;
 pub(super) mod membership;
 pub(super) mod protocol_version;
+pub(super) mod rebuilding_voters;
 mod replicas;
 pub(super) mod revocations;
 mod self_removal;

@@ -24,6 +24,7 @@ impl Core {
         rebuild: Rebuild,
         base: u64,
     ) {
+        self.note_rebuilding_peer(id, replica);
         match self.with_group(id, |group, ctx| group.admit(replica, rebuild, base, ctx)) {
             None | Some(Admission::No) => {}
             Some(Admission::Proposed) => self.dirty.insert(id),

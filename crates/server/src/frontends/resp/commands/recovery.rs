@@ -4,8 +4,10 @@
 //! has completed. The command line, which queries all nodes, chooses the most up-to-date replica.
 //!
 //! Invariant: no request gives up a node that is reachable from this node, or from a node that this
-//! one reaches. Reachability from the operator's machine does not matter.
+//! one reaches. Reachability from the operator's machine does not matter. A voter that waits to be
+//! rebuilt does not count toward a quorum, but its node stays a member.
 
+use crate::doctor::Voters;
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
@@ -16,7 +18,7 @@ use proto::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY node [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
+const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
 /// A node that has just started is not yet connected to all running members. They reconnect within
 /// a second.
 const STARTUP_GRACE: Duration = Duration::from_secs(3);
@@ -27,7 +29,9 @@ pub(crate) fn parse_and_check(argv: &[Bytes], context: &Context<'_>) -> Result<I
     let core = node.first();
     let is_starting = context.now.mono - context.shared.started < STARTUP_GRACE;
     let members = core.status(context.now).nodes;
-    check(argv, core.metadata(), &contacts(&members, is_starting))
+    check(argv, core.metadata(), &contacts(&members, is_starting), &|group| {
+        node.of(group).rebuilding_voters(group)
+    })
 }
 
 /// What is known about a member that does not count as lost.
@@ -60,6 +64,7 @@ fn check(
     argv: &[Bytes],
     metadata: &MetadataState,
     contacts: &BTreeMap<NodeId, Contact>,
+    rebuilding: &dyn Fn(GroupId) -> Vec<NodeId>,
 ) -> Result<Input, Reply> {
     let numbers: Option<Vec<u64>> =
         argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
@@ -75,13 +80,13 @@ fn check(
             else {
                 return Err(Reply::error(format!("ERR there is no shard {shard}")));
             };
-            check_quorum_is_lost(group, metadata, contacts)?;
+            check_quorum_is_lost(group, metadata, contacts, rebuilding)?;
             let from = metadata.membership.groups[&group].now.clone();
             checked(Change::Recover { group, from, node: NodeId(*node) })
         }
-        (b"directory", Some(lost @ [_, ..])) => {
+        (b"directory", Some(lost)) => {
             let lost: Vec<NodeId> = lost.iter().copied().map(NodeId).collect();
-            check_quorum_is_lost(GroupId::METADATA, metadata, contacts)?;
+            check_quorum_is_lost(GroupId::METADATA, metadata, contacts, rebuilding)?;
             lost.iter().try_for_each(|node| check_node_is_lost(*node, contacts))?;
             Ok(Input::RecoverMetadata { lost })
         }
@@ -90,7 +95,8 @@ fn check(
             check_node_is_lost(node, contacts)?;
             let mut groups = metadata.membership.groups.iter();
             let is_needed = groups.any(|(group, placement)| {
-                placement.now.on(node).is_some() && check_quorum_is_lost(*group, metadata, contacts).is_ok()
+                placement.now.on(node).is_some()
+                    && check_quorum_is_lost(*group, metadata, contacts, rebuilding).is_ok()
             });
             if !is_needed && metadata.members.contains_key(&node) {
                 return Err(Reply::error(format!(
@@ -123,11 +129,20 @@ fn check_quorum_is_lost(
     group: GroupId,
     metadata: &MetadataState,
     contacts: &BTreeMap<NodeId, Contact>,
+    rebuilding: &dyn Fn(GroupId) -> Vec<NodeId>,
 ) -> Result<(), Reply> {
     let voters = &metadata.membership.groups[&group].now.voters;
-    let known = || voters.iter().filter_map(|voter| contacts.get(&voter.node()));
-    let reached = known().filter(|contact| **contact == Contact::Reachable).count();
-    if 2 * reached > voters.len() {
+    let rebuilding = rebuilding(group);
+    let counting = |counted: &[Contact]| {
+        let is_reachable =
+            |node| contacts.get(&NodeId(node)).is_some_and(|contact| counted.contains(contact));
+        Voters::of(voters.iter().map(|voter| voter.node().0), is_reachable, |node| {
+            rebuilding.contains(&NodeId(node))
+        })
+    };
+    let certain = counting(&[Contact::Reachable]);
+    if certain.has_quorum() {
+        let reached = certain.able.len();
         let name =
             group.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let count = voters.len();
@@ -135,7 +150,11 @@ fn check_quorum_is_lost(
             "ERR {name} is not lost: {reached} of its {count} voters are reachable"
         )));
     }
-    if 2 * known().count() > voters.len() { Err(still_starting()) } else { Ok(()) }
+    if counting(&[Contact::Reachable, Contact::Unknown]).has_quorum() {
+        Err(still_starting())
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -188,7 +207,7 @@ mod tests {
         };
         let argv: Vec<Bytes> =
             format!("QUARTET RECOVER {arguments}").split(' ').map(|word| word.to_owned().into()).collect();
-        match check(&argv, &MetadataState::genesis(&set), &contacts(members, is_starting)) {
+        match check(&argv, &MetadataState::genesis(&set), &contacts(members, is_starting), &|_| Vec::new()) {
             Ok(_) => "OK".to_owned(),
             Err(Reply::Error(text)) => text,
             Err(other) => panic!("{other:?}"),
