@@ -1,16 +1,19 @@
-//! Opens data directories of earlier releases: those of three nodes that were killed under load.
+//! Opens data directories of earlier releases: those of clusters that were killed under load.
 //!
 //! They are archives in `tests/stored`, which never change. A later format gets its own archive.
 //! Each cluster was bootstrapped at loopback addresses that no other test uses.
 
 use crate::support::TIMEOUT;
-use crate::support::harness::QUARTET;
+use crate::support::harness::{QUARTET, expect_exit, run, stdout};
+use crate::transfer_formats::comparable;
+use metadata::bootstrap::StoredBootstrap;
 use node::state_machine::StateMachine;
 use proto::ids::{GroupId, NodeId, Slot};
 use proto::wire::Wire;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use server::DataDirDisk;
+use server::backup::Files;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -87,6 +90,22 @@ const AFTER_UNRESOLVED: &[(&str, &str)] = &[
     ("HMGET cart bread milk", "1 2"),
     ("MULTI\nEXPIRETIME offline\nEXPIRETIME cart\nEXPIRETIME before\nEXEC", "4102444800 4102444800 -1"),
     ("EXISTS deleted fleeting", "0"),
+];
+
+/// Release c26d711 (protocol 14), with five nodes and two shards. `tests/upgrade/record.py` wrote
+/// it and describes it. That release made `backup-c26d711` and `export-c26d711.jsonl` from it.
+const FIVE_NODES: Stored = Stored { archive: "cluster-c26d711.tar.gz", subnet: "127.77.5", resp_port: 22001 };
+
+/// Commands, and their replies at each of its nodes.
+const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
+    // The unresolved writes. Those to `{b}` are hints, whose `SET` loses to a deletion in its slot.
+    ("MGET {a}offline {b}offline {a}sales {b}sales", "kept Nil 6 6"),
+    ("MULTI\nHKEYS base:ordered\nHKEYS delta:ordered\nHKEYS log:ordered\nEXEC", "z a m z a m z a m"),
+    ("SELECT 5\nDBSIZE", "2"),
+    ("SELECT 6\nDBSIZE", "0"),
+    ("FCALL answer 0", "42"),
+    ("EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0", "7"),
+    ("AUTH shop swordfish\nGET log:string", "value+edited"),
 ];
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
@@ -169,6 +188,23 @@ impl Stored {
             Reply::Error(error) => Err(error),
             reply => Ok(text(&reply)),
         }
+    }
+
+    /// The output of a subcommand at the first node.
+    #[track_caller]
+    fn quartet(&self, arguments: &[&str]) -> String {
+        let at = format!("{}.1:{}", self.subnet, self.resp_port);
+        let output = run(Command::new(QUARTET).args(arguments).args(["--at", &at, "--deadline", "60s"]), b"");
+        expect_exit(&output, 0);
+        stdout(&output)
+    }
+
+    #[track_caller]
+    fn wait_until_resolved(&self, node: usize) {
+        self.wait_until_ready(node);
+        self.wait_for(node, "QUARTET STATUS", |status| {
+            serde_json::from_str::<serde_json::Value>(status).is_ok_and(|status| status["undecided"] == 0)
+        });
     }
 
     /// Returns the first reply that is not an error and is accepted. Nodes that have just started
@@ -322,11 +358,13 @@ fn replayed(data: &Path, last: [u64; 2]) -> [StateMachine; 2] {
     let mut disk = DataDirDisk::new(data);
     let identity = storage::identity::load(&mut disk).expect("it decodes").expect("it exists");
     let (cluster, node, incarnation) = (identity.cluster, identity.node, identity.incarnation);
+    let bootstrap = StoredBootstrap::decode(&identity.bootstrap_record).expect("it decodes");
+    let members: Vec<NodeId> = (1..).take(bootstrap.set.members.len()).map(NodeId).collect();
     let (_, recovered) =
         Log::open(&mut disk, &LogOwner { cluster, node, incarnation, core: 0 }).expect("the log opens");
     [(GroupId(1), Slot(0), last[0]), (GroupId(2), Slot(8192), last[1])].map(|(group, first, last)| {
         let log = &recovered.groups[&group];
-        let mut shard = StateMachine::shard(first, 8192).with_initial_members([1, 2, 3].map(NodeId).to_vec());
+        let mut shard = StateMachine::shard(first, 8192).with_initial_members(members.clone());
         let marked = log.mark.map(|(index, _)| index);
         if let Some(index) = marked {
             let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");
@@ -355,6 +393,36 @@ fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release(
 }
 
 #[test]
+fn deltas_and_entries_of_protocol_14_give_the_state_digests_of_their_release() {
+    let dir = FIVE_NODES.unpack();
+    let recorded = dir.path().to_owned().manifest().expect("a manifest").shards;
+    // This node has both shards.
+    let shards = replayed(&dir.path().join("node-3"), [recorded[0].index, recorded[1].index]);
+    for (shard, recorded) in shards.iter().zip(recorded) {
+        assert_eq!(format!("{:032x}", shard.freeze().digest()), recorded.digest);
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn five_data_dirs_of_protocol_14_open_whole() {
+    let dir = FIVE_NODES.unpack();
+    let _nodes = FIVE_NODES.start(dir.path(), [2, 1, 1, 2, 1]);
+    (1..=5).for_each(|node| FIVE_NODES.wait_until_resolved(node));
+    for node in 1..=5 {
+        for (lines, expected) in KEPT_BY_FIVE_NODES {
+            FIVE_NODES.wait_for_reply(node, lines, expected);
+        }
+    }
+    let recorded = include_str!("../stored/export-c26d711.jsonl");
+    assert_eq!(comparable(&FIVE_NODES.quartet(&["export"])), comparable(recorded));
+    let conflicts = std::fs::read_to_string(dir.path().join("conflicts.txt")).expect("a file");
+    let listed = FIVE_NODES.quartet(&["conflicts", "--all"]);
+    assert!(conflicts.contains("contested") && listed.starts_with(&conflicts), "{listed}");
+    FIVE_NODES.wait_for_reply(2, "WITH base:counted linearizable ID later:1 DO INCR base:counted", "2");
+}
+
+#[test]
 fn weak_writes_in_a_log_of_protocol_13_give_the_state_digests_of_their_release() {
     let dir = UNRESOLVED.unpack();
     for node in 1..=2 {
@@ -369,10 +437,7 @@ fn weak_writes_in_a_log_of_protocol_13_give_the_state_digests_of_their_release()
 fn unresolved_writes_of_protocol_13_are_resolved() {
     let dir = UNRESOLVED.unpack();
     let _nodes = UNRESOLVED.start(dir.path(), [1, 1, 2]);
-    UNRESOLVED.wait_until_ready(3);
-    UNRESOLVED.wait_for(3, "QUARTET STATUS", |status| {
-        serde_json::from_str::<serde_json::Value>(status).is_ok_and(|status| status["undecided"] == 0)
-    });
+    UNRESOLVED.wait_until_resolved(3);
     for (lines, expected) in AFTER_UNRESOLVED {
         assert_eq!(UNRESOLVED.wait_for(1, lines, |_| true), *expected, "{lines}");
     }

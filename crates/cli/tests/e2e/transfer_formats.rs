@@ -111,13 +111,13 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
     assert!(counters.concat().contains("\"last-generated-id\":\"3-1\""), "3-1 is pending: {counters:?}");
 
     ask(&client, "FLUSHALL");
-    let with_databases = stored("export-e636056.jsonl");
-    expect_exit(&cluster.quartet(&["import", &with_databases]), 0);
-    assert_eq!(
-        exported(&cluster, &[]),
-        comparable(&std::fs::read_to_string(&with_databases).expect("a file"))
-    );
-    ask(&client, "FLUSHALL");
+    // Both have databases, and the second has ranges.
+    for export in ["export-e636056.jsonl", "export-c26d711.jsonl"].map(stored) {
+        ask(&client, "FUNCTION FLUSH");
+        expect_exit(&cluster.quartet(&["import", &export]), 0);
+        assert_eq!(exported(&cluster, &[]), comparable(&std::fs::read_to_string(&export).expect("a file")));
+        ask(&client, "FLUSHALL");
+    }
 
     let line = |database| {
         format!("{{\"key\":\"k\",\"db\":{database},\"type\":\"string\",\"value\":\"{database}\"}}\n")
