@@ -2,7 +2,8 @@
 
 Transfers keep the sum of the accounts, LMOVE keeps the set of jobs, and RENAME keeps exactly one
 token. Each transfer also increments its client's counter, which shows lost and repeated commits.
-Weak writes with request IDs fill carts, and renew their expiry.
+Weak writes with request IDs fill carts, and renew their expiry. Each client also fills and flushes a
+database of its own, which shares its shards with the other data.
 """
 
 import random
@@ -26,7 +27,7 @@ TRANSFER = """
 redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) - ARGV[1])
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
 return redis.call('INCR', KEYS[3])"""
-OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak"]
+OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak", "flush"]
 
 Command = Sequence[object]
 
@@ -86,6 +87,12 @@ def check_jobs(wire: Wire) -> None:
     expect(jobs == JOBS, f"jobs were lost or duplicated: {queues}")
 
 
+def check_carts(wire: Wire, carts: list[str]) -> None:
+    for cart in carts:
+        found = transaction(wire, ["HMGET", cart, "bread", "milk"], ["EXPIRETIME", cart])
+        expect(found == [[b"1", b"1"], FAR_FUTURE_S], f"{cart} has the items and the expiry {found}")
+
+
 def find_token(wire: Wire) -> str:
     values: list[bytes | None] = transaction(wire, *(["GET", name] for name in TOKENS))
     expect(list(filter(None, values)) == [b"token"], f"there is not exactly one token: {values}")
@@ -101,6 +108,7 @@ class Client(threading.Thread):
     def __init__(self, number: int, node: Node) -> None:
         super().__init__(name=f"client-{number}", daemon=True)
         self.node, self.counter = node, f"{self.name}:transfers"
+        self.database = number + 1
         self.stopping = threading.Event()
         self.completed: Counter[str] = Counter()
         self.failures: list[str] = []
@@ -111,10 +119,14 @@ class Client(threading.Thread):
         self.written: dict[str, bytes] = {}
         # The carts of which every write was acknowledged.
         self.carts: list[str] = []
+        self.flushed: list[str] = []
 
     def run(self) -> None:
         while not self.stopping.is_set():
             process = self.node.process
+            if not self.node.takes_load:
+                self.stopping.wait(0.02)
+                continue
             try:
                 wire = Wire(self.node.address)
             except ConnectionError:
@@ -153,9 +165,10 @@ class Client(threading.Thread):
         for key, value in self.written.items():
             found = call(wire, ["GET", key])
             expect(found == value, f"{key} is {found!r} instead of {value!r}")
-        for cart in self.carts:
-            found = transaction(wire, ["HMGET", cart, "bread", "milk"], ["EXPIRETIME", cart])
-            expect(found == [[b"1", b"1"], FAR_FUTURE_S], f"{cart} has the items and the expiry {found}")
+        check_carts(wire, self.carts)
+        found = call(wire, ["SELECT", self.database], ["EXISTS", *self.flushed])
+        expect(found == 0, f"{found} flushed keys have returned")
+        call(wire, ["SELECT", 0])
 
     # Each operation returns whether it took effect.
 
@@ -225,6 +238,19 @@ class Client(threading.Thread):
                 reply = call(wire, ["WITH", cart, level, "ID", f"{self.name}-weak-{self.connections}:{at}", "DO", *write])
                 expect(reply == 1, f"{write} at {level} returned {reply}")
         self.carts.append(cart)
+        return True
+
+    def flush(self, wire: Wire) -> bool:
+        keys = [f"{self.connections}:{self.completed['flush']}:{number}" for number in range(4)]
+        levels = ["linearizable", "sequential", "causal", "causal"]
+        call(wire, ["SELECT", self.database])
+        for key, level in zip(keys, levels, strict=True):
+            call(wire, [f"SET@{level}", key, "flushed"])
+        call(wire, ["FLUSHDB", random.choice(["SYNC", "ASYNC"])])
+        found = call(wire, ["EXISTS@sequential", *keys])
+        expect(found == 0, f"FLUSHDB left {found} of {keys}")
+        self.flushed += keys
+        call(wire, ["SELECT", 0])
         return True
 
     def audit(self, wire: Wire) -> bool:

@@ -20,7 +20,7 @@ from generator import Generator
 from nodes import Node, build_release
 from proxy import Recorder
 from resp import Argv, Connection, words
-from run import PREVIOUS_RELEASE, STATE_DIFFERS, USERS_PROTOCOL, wait_until, wait_until_ready
+from run import PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, STATE_DIFFERS, wait_until, wait_until_ready
 from templates import FAMILIES
 
 COMMANDS_PER_SEED = 400
@@ -62,7 +62,7 @@ def main() -> int:
             stack.callback(nodes[-1].kill)
             recorder.forward(nodes[-1].proxy_address, nodes[-1].peer_address)
         wait_until_ready(nodes)
-        wait_until("the previous release's protocol", lambda: all(it.status()["protocol"] == USERS_PROTOCOL for it in nodes))
+        wait_until("the previous release's protocol", lambda: all(it.status()["protocol"] == PREVIOUS_PROTOCOL for it in nodes))
         for seed in range(options.seeds):
             connection = Connection(nodes[seed % 3].address)
             sent += len(connection.pipeline(commands_of(seed)))

@@ -38,16 +38,20 @@ class Node:
     Other nodes reach it at `proxy_address`, which the caller must forward to `peer_address`.
     """
 
-    def __init__(self, index: int, count: int, first_port: int, directory: Path, binary: Path):
+    def __init__(self, index: int, count: int, first_port: int, directory: Path, binary: Path, *options: str):
         port = first_port + 4 * index
         peers = ",".join(f"127.0.0.1:{first_port + 4 * other + 3}" for other in range(count))
         self.address, self.log = ("127.0.0.1", port), directory / f"{port}.log"
         self.peer_address, self.proxy_address = ("127.0.0.1", port + 2), ("127.0.0.1", port + 3)
-        self.arguments = ["start", "--data", str(directory / str(port))]
+        self.data = directory / str(port)
+        self.environment = {**os.environ, "QUARTET_CLUSTER_SECRET": CLUSTER_SECRET}
+        self.arguments = ["start", "--data", str(self.data), *options]
         self.arguments += f"--resp-port {port} --http-port {port + 1} --peer-port {port + 2}".split()
         self.arguments += ["--advertise-peer", f"127.0.0.1:{port + 3}"]
         self.arguments += ["--bootstrap-expect", str(count), "--join", peers]
-        # The processes that have received SIGTERM.
+        # Whether clients may connect. They may not while the whole cluster restarts.
+        self.takes_load = True
+        # The processes that have received SIGTERM or SIGKILL.
         self.stopped: list[subprocess.Popen[bytes]] = []
         self.process = self.spawn(binary)
 
@@ -55,15 +59,17 @@ class Node:
         return f"port {self.address[1]}"
 
     def spawn(self, binary: Path) -> subprocess.Popen[bytes]:
-        environment = {**os.environ, "QUARTET_CLUSTER_SECRET": CLUSTER_SECRET}
         with self.log.open("ab") as log:
-            return subprocess.Popen([binary, *self.arguments], stdout=log, stderr=log, env=environment)
+            return subprocess.Popen([binary, *self.arguments], stdout=log, stderr=log, env=self.environment)
 
-    def restart(self, binary: Path) -> None:
+    def stop(self) -> None:
         self.stopped.append(self.process)
         self.process.terminate()
         if code := self.process.wait(STOP_LIMIT_S):
             raise RuntimeError(f"the node at {self} exited with {code} after SIGTERM")
+
+    def restart(self, binary: Path) -> None:
+        self.stop()
         self.process = self.spawn(binary)
 
     def kill(self) -> None:

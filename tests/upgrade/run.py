@@ -27,15 +27,18 @@ from nodes import Node, build_release
 from proxy import Recorder
 from wire import Wire
 
-PREVIOUS_RELEASE = "e636056"
+PREVIOUS_RELEASE = "c26d711"
 # A new cluster can be ready before it has switched to this peer protocol.
-USERS_PROTOCOL = 13
+PREVIOUS_PROTOCOL = 14
 # How often the clients of each node must complete each operation in each phase.
 ROUNDS = 5
 # Only ends a hang.
 WAIT_LIMIT_S = 120
 # What a node logs when state digests differ.
 STATE_DIFFERS = "differs between this node and node"
+
+# Takes a new cluster of the previous release, that release's binary and the new one.
+Procedure = Callable[[list[Node], list[load.Client], Recorder, Path, Path], None]
 
 
 def wait_until(what: str, is_true: Callable[[], object]) -> None:
@@ -77,9 +80,9 @@ def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None
     print(f"{phase}: {sum(counts())} operations so far, {failures} failed", flush=True)
 
 
-def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, binary: Path) -> None:
+def start_load(nodes: list[Node], clients: list[load.Client], recorder: Recorder) -> None:
     wait_until_ready(nodes)
-    wait_until("the protocol with users", lambda: all(it.status()["protocol"] >= USERS_PROTOCOL for it in nodes))
+    wait_until("the previous protocol", lambda: all(it.status()["protocol"] == PREVIOUS_PROTOCOL for it in nodes))
     with Wire(nodes[0].address) as wire:
         load.populate(wire)
         security.create_user(wire)
@@ -88,17 +91,26 @@ def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, b
         client.start()
     run_phase("before the upgrade", nodes, clients)
 
-    old = nodes[0].status()["protocol"]
+
+def expect_previous_protocol(nodes: list[Node]) -> None:
+    protocols = [it.status()["protocol"] for it in nodes]
+    load.expect(set(protocols) == {PREVIOUS_PROTOCOL}, f"the protocol has changed too early: {protocols}")
+
+
+def restart_each(step: str, nodes: list[Node], clients: list[load.Client], binary: Path) -> None:
     for node in random.sample(nodes, len(nodes)):
-        protocols = [it.status()["protocol"] for it in nodes]
-        load.expect(set(protocols) == {old}, f"the protocol has changed too early: {protocols}")
+        expect_previous_protocol(nodes)
         node.restart(binary)
         wait_until_ready(nodes)
-        run_phase(f"after the restart of {node}", nodes, clients)
+        run_phase(f"after {step} of {node}", nodes, clients)
 
-    wait_until("the new protocol", lambda: all(it.status()["protocol"] > old for it in nodes))
+
+def run_with_new_protocol(nodes: list[Node], clients: list[load.Client]) -> None:
+    wait_until("the new protocol", lambda: all(it.status().get("protocol", 0) > PREVIOUS_PROTOCOL for it in nodes))
     run_phase(f"with protocol {nodes[0].status()['protocol']}", nodes, clients)
 
+
+def stop_load_and_check(nodes: list[Node], clients: list[load.Client], recorder: Recorder) -> None:
     for client in clients:
         client.stopping.set()
     wait_until("the last replies", lambda: not any(client.is_alive() for client in clients))
@@ -116,8 +128,15 @@ def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, b
                 client.check_acknowledged(wire)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, _old: Path, new: Path) -> None:
+    start_load(nodes, clients, recorder)
+    restart_each("the upgrade", nodes, clients, new)
+    run_with_new_protocol(nodes, clients)
+    stop_load_and_check(nodes, clients, recorder)
+
+
+def main(procedure: Procedure, description: str | None, *node_options: str) -> int:
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--clients", type=int, default=1, help="clients per node")
@@ -132,13 +151,13 @@ def main() -> int:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-upgrade-")))
         nodes, recorder = [], Recorder()
         for index in range(options.nodes):
-            nodes.append(Node(index, options.nodes, options.port, directory, old))
+            nodes.append(Node(index, options.nodes, options.port, directory, old, *node_options))
             stack.callback(nodes[-1].kill)
             recorder.forward(nodes[-1].proxy_address, nodes[-1].peer_address)
         clients = [load.Client(*pair) for pair in enumerate(nodes * options.clients)]
         failures = []
         try:
-            upgrade(nodes, clients, recorder, binary)
+            procedure(nodes, clients, recorder, old, binary)
         except Exception as error:  # noqa: BLE001 - it is reported with the clients' failures
             failures.append(repr(error))
         failures += [failure for client in clients for failure in client.failures]
@@ -151,4 +170,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(upgrade, __doc__))

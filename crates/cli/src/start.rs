@@ -121,5 +121,6 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.expects_causal = arguments.expect_causal;
     config.stop_delay = arguments.stop_delay;
     config.wait_if_left = arguments.wait_if_left;
+    config.holds_upgrade = arguments.hold_upgrade;
     Ok(config)
 }

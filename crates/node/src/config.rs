@@ -102,7 +102,10 @@ pub struct Config {
     pub record_applied: bool,
     /// The newest peer protocol version that this node supports.
     pub speaks: u8,
-    /// The same for other initial members, as far as this process has learned it during bootstrap.
+    /// Whether this node keeps the cluster from switching to a version that the previous release
+    /// does not support.
+    pub holds_upgrade: bool,
+    /// The versions that other initial members have offered to this process during bootstrap.
     pub initial_versions: BTreeMap<NodeId, u8>,
     /// The fast paths that this node may take. Only tests turn one off.
     pub fast_paths: FastPaths,
@@ -151,6 +154,7 @@ impl Config {
             watch_page_bytes: proto::limits::MAX_WATCH_PAGE_BYTES,
             record_applied: false,
             speaks: Versions::OURS.newest,
+            holds_upgrade: false,
             initial_versions: BTreeMap::new(),
             fast_paths: FastPaths::default(),
             planted: Planted::Nothing,

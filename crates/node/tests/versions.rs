@@ -48,6 +48,42 @@ fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades(
     assert_eq!(cluster.call(0, "GET k"), text("v"));
 }
 
+fn restart(cluster: &mut Cluster, at: usize, speaks: u8) {
+    cluster.kill(at);
+    cluster.speaks[at] = speaks;
+    cluster.start(at);
+    cluster.ready();
+    cluster.pass(2_000);
+}
+
+#[test]
+fn any_one_node_holds_an_upgrade_even_while_it_is_down() {
+    let Versions { oldest, newest } = Versions::OURS;
+    for holder in 0..3 {
+        let mut cluster = Cluster::new(3, 1).speaking(oldest).upgraded();
+        cluster.upgrade_holder = Some(holder);
+        (0..3).for_each(|at| restart(&mut cluster, at, newest));
+        assert_eq!(protocols(&cluster), [oldest; 3]);
+        cluster.kill(holder);
+        (0..3).filter(|at| *at != holder).for_each(|at| restart(&mut cluster, at, newest));
+        assert_eq!(protocols(&cluster), [oldest; 2]);
+        cluster.upgrade_holder = None;
+        cluster.start(holder);
+        cluster.until("the upgrade finishes", |cluster| protocols(cluster) == [newest; 3]);
+    }
+}
+
+#[test]
+fn the_last_offer_of_a_stopped_node_does_not_finish_an_upgrade() {
+    let Versions { oldest, newest } = Versions::OURS;
+    let mut cluster = Cluster::new(5, 1).speaking(oldest).upgraded();
+    (0..4).for_each(|at| restart(&mut cluster, at, newest));
+    cluster.kill(3);
+    cluster.pass(5_000);
+    restart(&mut cluster, 4, newest);
+    assert_eq!(protocols(&cluster), [oldest; 4]);
+}
+
 fn metadata(cluster: &Cluster) -> &MetadataState {
     cluster.cores[0].as_ref().expect("the node is running").metadata()
 }

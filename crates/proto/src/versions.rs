@@ -10,7 +10,7 @@ pub const OWN_CLIENT_NAME: &str = "quartet-client";
 pub const REDIS_VERSION: &str = "7.4.0";
 
 /// The error text for a request that needs a newer protocol version than the cluster uses.
-pub const UPGRADE_INCOMPLETE: &str = "this request is not supported until the upgrade is complete: a node runs an earlier version or has been unreachable since the upgrade; upgrade and start all nodes (`quartet doctor` shows their versions)";
+pub const UPGRADE_INCOMPLETE: &str = "this request is not supported until the upgrade is complete: a node runs an earlier version, has --hold-upgrade, or has been unreachable since the upgrade; run the new version on all nodes, without that option (`quartet doctor` names the nodes)";
 
 /// The range of versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

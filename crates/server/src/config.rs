@@ -99,6 +99,8 @@ pub struct Config {
     pub stop_delay: Duration,
     /// Whether a node that has left its cluster waits instead of exiting when it is started again.
     pub wait_if_left: bool,
+    /// Whether the node keeps the cluster at the previous release's peer protocol version.
+    pub holds_upgrade: bool,
 }
 
 /// The PEM files of a TLS server. The node reloads them when they change.
@@ -179,6 +181,7 @@ impl Config {
             expects_causal: false,
             stop_delay: Duration::ZERO,
             wait_if_left: false,
+            holds_upgrade: false,
         }
     }
 

@@ -32,7 +32,7 @@ fn lints() -> Vec<Step> {
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/applications/sessions.py tests/differential/partitioned.py tests/clients/run_go.py tests/packages",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/failover",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_13.py",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_14.py tests/upgrade/held.py tests/upgrade/record.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/instructions/scaling.py",
                 "env MYPYPATH=tests/upgrade:tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/mixed.py",
                 "python3 -m ruff check --no-cache clients/python examples",

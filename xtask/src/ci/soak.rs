@@ -80,7 +80,8 @@ fn release_binary() -> Vec<Step> {
             commands: &[
                 "python3 tests/upgrade/run.py",
                 "python3 tests/upgrade/run.py --nodes 5",
-                "python3 tests/upgrade/below_13.py",
+                "python3 tests/upgrade/held.py",
+                "python3 tests/upgrade/below_14.py",
                 "python3 tests/upgrade/mixed.py",
             ],
             ..RELEASE

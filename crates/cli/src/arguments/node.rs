@@ -185,6 +185,10 @@ pub(crate) struct Start {
     /// If this node has already left its cluster, wait without serving instead of exiting with 2
     #[arg(long)]
     pub(crate) wait_if_left: bool,
+    /// Keep the cluster's data and backups readable by the previous release, so that you can roll
+    /// back; the upgrade finishes once no node has this option
+    #[arg(long)]
+    pub(crate) hold_upgrade: bool,
     /// Allow any client to cut this node's links and pause it (`quartet fault`); for testing only
     #[arg(long)]
     pub(crate) allow_faults: bool,

@@ -103,7 +103,7 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     let backup = made(&run(&mut backup(&old, &old.data(9), &[]), b""));
     assert_private(&backup);
     let manifest = std::fs::read_to_string(backup.join("manifest.json")).expect("a manifest");
-    assert!(!manifest.contains("protocol"), "{manifest}");
+    assert!(manifest.contains("\"format\": 3") && manifest.contains("protocol"), "{manifest}");
 
     let new = ManualCluster::new();
     expect_exit(&restore(&backup, &new.data(0), &["--replicas", "8"]), 2);
@@ -123,18 +123,28 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     assert_eq!(serde_json::from_slice::<serde_json::Value>(&state).expect("JSON")["replicas"], 5);
 }
 
-/// Release e636056 wrote the backup and the export of one cluster, which has a user.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_backup_of_the_second_format_restores_with_its_users() {
-    let (backup, cluster) = (stored().with_file_name("backup-2"), ManualCluster::new());
+    assert_restores("backup-2", "export-e636056.jsonl");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_of_protocol_14_restores_every_kind_of_item() {
+    assert_restores("backup-c26d711", "export-c26d711.jsonl");
+}
+
+/// An earlier release wrote the backup and the export of one cluster, which has a user.
+fn assert_restores(backup: &str, export: &str) {
+    let (backup, cluster) = (stored().with_file_name(backup), ManualCluster::new());
     expect_exit(&verify(&backup), 0);
     expect_exit(&restore(&backup, &cluster.data(0), &[]), 0);
     let _node = ready(&cluster);
     assert_eq!(call(&cluster, "AUTH shop swordfish"), Reply::OK);
     let exported = cluster.quartet(0, &["export"]);
     expect_exit(&exported, 0);
-    let recorded = std::fs::read_to_string(backup.with_file_name("export-e636056.jsonl")).expect("a file");
+    let recorded = std::fs::read_to_string(backup.with_file_name(export)).expect("a file");
     assert_eq!(comparable(&stdout(&exported)), comparable(&recorded));
 }
 

@@ -36,6 +36,7 @@ mod full_disk;
 mod graceful;
 mod growth;
 mod healing_store;
+mod held_upgrade;
 mod hostile;
 mod http;
 mod levels;

@@ -84,7 +84,7 @@ impl Peers {
             .collect()
     }
 
-    /// The newest protocol version that a node supports. `None` until it has announced one.
+    /// The newest protocol version that a node offers. `None` until it has announced one.
     pub fn speaks(&self, node: NodeId) -> Option<u8> {
         self.peers
             .get(&node)

@@ -19,6 +19,10 @@ pub struct Status {
     pub version: &'static str,
     /// The peer protocol version that the cluster uses.
     pub protocol: u8,
+    /// The newest version that this node supports.
+    pub supported_protocol: u8,
+    /// Whether it was started with `--hold-upgrade`.
+    pub holds_upgrade: bool,
     /// How many workers it runs.
     pub cores: usize,
     /// Whether it is ready: it rebuilds no replica, takes none over, and has a leader for every
@@ -112,7 +116,8 @@ pub struct NodeStatus {
     pub peer: String,
     /// Its newest incarnation in the cluster metadata.
     pub incarnation: u64,
-    /// The newest protocol version that it supports, once it has announced one.
+    /// The newest protocol version that it offers, once it has announced one. While it holds an
+    /// upgrade, that is the cluster's version.
     pub newest_protocol: Option<u8>,
     /// `up`, `stopping`, `silent`, or `never heard`.
     pub state: &'static str,

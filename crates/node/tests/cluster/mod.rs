@@ -129,6 +129,8 @@ pub(crate) struct Cluster {
     pub(crate) largest_job_bytes: usize,
     /// The newest version of the protocol that each node speaks from its next start on.
     pub(crate) speaks: Vec<u8>,
+    /// The node that holds the upgrade from its next start on.
+    pub(crate) upgrade_holder: Option<usize>,
     /// The fast paths that each node may take from its next start on.
     pub(crate) fast_paths: FastPaths,
     /// The bug that is planted in every node.
@@ -224,6 +226,7 @@ impl Cluster {
             startup_entry_bytes: None,
             largest_job_bytes: 0,
             speaks: vec![Versions::OURS.newest; count],
+            upgrade_holder: None,
             fast_paths: FastPaths::default(),
             planted,
             tampers: None,
@@ -273,6 +276,7 @@ impl Cluster {
         config.fast_paths = self.fast_paths;
         config.planted = self.planted;
         config.speaks = self.speaks[at];
+        config.holds_upgrade = self.upgrade_holder == Some(at);
         config
     }
 

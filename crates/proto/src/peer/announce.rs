@@ -62,7 +62,7 @@ pub struct Announce {
     pub metadata: LogIndex,
     /// How far the sender's own tentative writes are resolved.
     pub watermark: Option<Watermark>,
-    /// The newest protocol version that the sender supports.
+    /// The newest protocol version to which the sender lets the cluster switch.
     pub newest_protocol: u8,
 }
 

@@ -6,11 +6,13 @@
 //!
 //! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
 //! `rdb_export` converts them to an RDB file, and `rdb_jobs` does that for `SYNC`.
+//! `versions` decides which releases can read a backup.
 
 pub mod member;
 pub mod rdb_export;
 pub(crate) mod rdb_jobs;
 pub mod source;
+pub(crate) mod versions;
 
 use crate::disk::DataDirDisk;
 use crate::disk::restore_target::Target;
@@ -40,10 +42,6 @@ use storage::snapshot::{self, SnapshotError};
 
 /// The name of the manifest file.
 pub const MANIFEST: &str = "manifest.json";
-/// The version of that file if the cluster stores no users.
-const FORMAT_WITHOUT_USERS: u32 = 1;
-/// Its version otherwise. Earlier releases reject it, so they cannot restore an open cluster.
-const FORMAT: u32 = 2;
 /// The field of that file with the checksum of all others. Earlier versions do not write it.
 const CHECKSUM_FIELD: &str = "checksum";
 /// The size of one read.
@@ -63,7 +61,7 @@ pub struct Manifest {
     /// The number of `causal` and `eventual` writes that were unresolved at that time, and so are
     /// not included.
     pub undecided: u64,
-    /// The cluster's settings, without the protocol version. Earlier versions do not write them.
+    /// The cluster's settings, with the protocol version from 15 on. Early releases write none.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
     /// The rules of each user that the cluster stores, with password hashes.
@@ -178,11 +176,6 @@ impl Files for PathBuf {
 }
 
 impl Manifest {
-    /// The version of a manifest with these users.
-    pub fn format_for(users: &BTreeMap<String, Rules>) -> u32 {
-        if users.is_empty() { FORMAT_WITHOUT_USERS } else { FORMAT }
-    }
-
     /// Reads the manifest of a backup. `place` is where it was found.
     ///
     /// # Errors
@@ -190,14 +183,9 @@ impl Manifest {
     pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, ServerError> {
         let rejected = |why: String| ServerError::new(format!("{place}: {why}"));
         let damaged = |error| rejected(format!("it is damaged: {error}"));
-        let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
-        if manifest.format > FORMAT {
-            return Err(rejected(format!(
-                "format {} is newer than this version supports; upgrade Quartet",
-                manifest.format
-            )));
-        }
         let mut fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(damaged)?;
+        versions::check_format(&fields).map_err(rejected)?;
+        let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if fields.remove(CHECKSUM_FIELD).is_some_and(|written| written != content_checksum(fields.into())) {
             return Err(rejected(
                 "it does not match its checksum, so it was edited or is damaged; use another backup"
@@ -308,7 +296,7 @@ pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
 /// # Errors
 /// A file is missing or damaged. The error names the first such file.
 pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, ServerError> {
-    let manifest = from.manifest()?;
+    let manifest = versions::supported_manifest(from)?;
     setting_changes(&manifest, &bootstrap_set(0, &manifest, Options::default()))?;
     for file in &manifest.shards {
         each(file);
@@ -349,7 +337,7 @@ pub fn restore(
     options: Options,
     mut each: impl FnMut(u32),
 ) -> Result<Manifest, ServerError> {
-    let mut manifest = from.manifest()?;
+    let mut manifest = versions::supported_manifest(from)?;
     let target = Target::begin(data)?;
     let mut disk = DataDirDisk::new(data);
     let set = bootstrap_set(bootstrap::data_dir_id(&mut disk)?, &manifest, options);
@@ -397,6 +385,7 @@ fn setting_changes(
         }
         changes.push(change);
     }
+    changes.extend(versions::protocol_change(manifest));
     Ok((changes, metadata))
 }
 

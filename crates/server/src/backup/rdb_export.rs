@@ -128,7 +128,7 @@ impl<W: Write> RdbExport<W> {
         from: &mut dyn Files,
         mut progress: impl FnMut(Exported),
     ) -> Result<Exported, ExportError> {
-        let manifest = from.manifest().map_err(failed)?;
+        let manifest = super::versions::supported_manifest(from).map_err(failed)?;
         (self.done.at, self.done.unresolved) = (Timestamp(manifest.at), manifest.undecided);
         for shard in &manifest.shards {
             if self.selection.needs_shard(shard.first_slot..=shard.last_slot) {

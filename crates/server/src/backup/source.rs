@@ -138,7 +138,7 @@ impl Source {
         let answered = self.states.iter().filter(|state| state.count > 0);
         let newest = answered.max_by_key(|state| state.metadata_index).expect("some node has shards");
         Manifest {
-            format: Manifest::format_for(&newest.users),
+            format: super::versions::format(&newest.settings, !newest.users.is_empty()),
             cluster: self.cluster.clone(),
             at: self.at.0,
             replicas: newest.replicas,

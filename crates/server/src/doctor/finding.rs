@@ -131,6 +131,8 @@ kinds! {
     AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
+    UpgradeHeld "upgrade_held" Info,
+    UpgradeNotHeld "upgrade_not_held" Info,
     CausalUnprotected "causal_unprotected" Info,
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,

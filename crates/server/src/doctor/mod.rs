@@ -5,8 +5,8 @@
 //! does not reach all others, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`: the
-//!   checks.
+//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`,
+//!   `versions`: the checks.
 //! * `finding`: their results. `voters`: which voters can vote.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -23,6 +23,7 @@ mod security;
 mod stable_reads;
 mod status;
 mod survey;
+mod versions;
 mod voters;
 mod weak_writes;
 
@@ -49,6 +50,7 @@ impl Survey {
             .into_iter()
             .chain(regions::spread_leaders(self))
             .chain(migration::check(self))
+            .chain(versions::hold(self))
             .collect();
         Report { node: self.first().node, findings, notes }
     }

@@ -1,10 +1,10 @@
 //! Checks of the members: whether they are up and were inspected, their links, speed, clocks
 //! and versions.
 
-use super::finding::{Finding, Kind, Severity, node_list};
+use super::finding::{Finding, Kind, Severity};
 use super::status::Member;
 use super::survey::Survey;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// `found` must have the findings about groups already.
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
@@ -13,7 +13,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     links(survey, found);
     slowness(survey, found);
     clocks(survey, found);
-    versions(survey, found);
+    super::versions::mixed(survey, found);
     if survey.first().moves_paused {
         let message = "moves are paused, so lost replicas are not replaced";
         found.push(Kind::MovesPaused.finding([], message, "run `quartet plan --resume`"));
@@ -122,31 +122,6 @@ fn clocks(survey: &Survey, found: &mut Vec<Finding>) {
             [],
             "the clocks of the nodes differ, and no majority agrees",
             action,
-        ));
-    }
-}
-
-/// Two builds may have the same version number, so the protocols that they support count too.
-fn versions(survey: &Survey, found: &mut Vec<Finding>) {
-    let mut builds: BTreeMap<(Option<&str>, Option<u8>), Vec<u64>> = BTreeMap::new();
-    for member in survey.first().nodes.iter().filter(|member| member.is_up()) {
-        let own = survey.statuses.get(&member.id);
-        let mut views = own.into_iter().chain(survey.statuses.values());
-        let protocol = views.find_map(|status| status.member(member.id)?.newest_protocol);
-        builds.entry((own.map(|status| status.version.as_str()), protocol)).or_default().push(member.id);
-    }
-    let numbers: BTreeSet<&str> = builds.keys().filter_map(|(version, _)| *version).collect();
-    let protocols: BTreeSet<u8> = builds.keys().filter_map(|(_, protocol)| *protocol).collect();
-    if numbers.len() > 1 || protocols.len() > 1 {
-        let describe = |((version, protocol), nodes): (&(Option<&str>, Option<u8>), &Vec<u64>)| {
-            let protocol = protocol.map_or_else(String::new, |protocol| format!(" (protocol {protocol})"));
-            format!("{}{protocol} on {}", version.unwrap_or("unknown version"), node_list(nodes))
-        };
-        let list = builds.iter().map(describe).collect::<Vec<_>>().join(" and ");
-        found.push(Kind::MixedVersions.finding(
-            [],
-            format!("versions are mixed: {list}"),
-            "upgrade the older nodes",
         ));
     }
 }

@@ -11,6 +11,11 @@ pub(super) struct Status {
     pub cluster: String,
     pub node: u64,
     pub version: String,
+    #[serde(default)]
+    pub protocol: u8,
+    pub supported_protocol: Option<u8>,
+    #[serde(default)]
+    pub holds_upgrade: bool,
     pub ready: bool,
     pub nodes: Vec<Member>,
     pub shards: Vec<Shard>,

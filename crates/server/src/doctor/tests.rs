@@ -380,6 +380,19 @@ fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
 }
 
 #[test]
+fn a_held_upgrade_has_mixed_versions_only_while_an_old_node_remains() {
+    let hold = |status: &mut Value| {
+        status["supported_protocol"] = json!(14);
+        status["holds_upgrade"] = json!(true);
+    };
+    assert_contains(&Cluster::of(3).at(2, hold).finds(&["mixed_versions"]), "(protocol 14) on node 2");
+    let held = Cluster::of(3).all(hold);
+    held.finds(&[]);
+    let for_metrics = Survey::new(held.0[0].to_string().as_bytes()).expect("a status").report();
+    assert!(for_metrics.has(Kind::UpgradeHeld) && !for_metrics.has(Kind::MixedVersions));
+}
+
+#[test]
 fn a_node_without_a_password_is_reported_if_other_machines_can_connect() {
     let cluster = Cluster::of(3).at(2, |status| status["exposed"] = json!(true));
     assert_contains(&cluster.finds(&["open_to_network"]), "connect to node 2 without a password");

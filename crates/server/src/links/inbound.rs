@@ -88,7 +88,7 @@ impl Links {
         let Some(mut link) = self.accepted[at].take() else { return };
         let mut joined = None;
         let mut from = link.peer.as_ref().map(|hello| hello.node);
-        let mut speaks = link.peer.as_ref().map(|hello| hello.speaks.newest);
+        let mut speaks = link.peer.as_ref().map(|hello| hello.initial_version());
         let linked = if link.peer.is_some() { Vec::new() } else { self.linked() };
         let me = self.me.node;
         let admission = Admission { me: &self.me, members: &self.members, linked };
@@ -108,7 +108,7 @@ impl Links {
                 |faults, incoming| match incoming {
                     Incoming::Authenticated(hello) => {
                         from = Some(hello.node);
-                        speaks = Some(hello.speaks.newest);
+                        speaks = Some(hello.initial_version());
                         joined = Some(hello);
                     }
                     Incoming::Frame(bytes) => {

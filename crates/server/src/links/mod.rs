@@ -107,7 +107,7 @@ pub(crate) enum LinkEvent {
     /// A bootstrap message, from any node that has the secret.
     Bootstrap {
         message: Box<BootstrapMessage>,
-        /// The newest peer protocol version of its sender.
+        /// The newest peer protocol version that its sender offers.
         speaks: u8,
     },
     /// A node replied to a fault request.
@@ -484,6 +484,7 @@ impl Links {
             has_secret: self.security.secret.is_some(),
             speaks: Versions::OURS,
             has_password: self.security.has_password,
+            holds_upgrade: self.security.holds_upgrade,
             ports: self.security.ports.clone(),
         }
     }

@@ -23,6 +23,7 @@ pub(crate) struct LinkSecurity {
     /// Whether the node was started with a client password.
     pub(super) has_password: bool,
     pub(super) ports: super::ClientPorts,
+    pub(super) holds_upgrade: bool,
 }
 
 impl LinkSecurity {
@@ -33,6 +34,7 @@ impl LinkSecurity {
             certificates,
             has_password: config.password.is_some(),
             ports: config.client_ports(),
+            holds_upgrade: config.holds_upgrade,
         }
     }
 

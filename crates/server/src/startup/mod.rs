@@ -228,6 +228,7 @@ fn start_cores(
         .zip(&settings.bootstrap_set.members)
         .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
         .collect();
+    settings.holds_upgrade = config.holds_upgrade;
     settings.memory_limit_bytes = config.memory_limit_bytes;
     settings.region.clone_from(&config.region);
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);

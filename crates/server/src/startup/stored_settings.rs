@@ -8,6 +8,7 @@ use crate::disk::DataDirDisk;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::{Address, MetadataState};
 use proto::ids::ClusterId;
+use proto::versions::Versions;
 use std::path::Path;
 use storage::{identity, metadata_copy};
 
@@ -48,6 +49,12 @@ pub(crate) fn stored_metadata(disk: &mut DataDirDisk, set: &BootstrapSet) -> Met
 pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState, has_served: bool) {
     if let Some(message) = ignored(config, metadata, has_served) {
         tracing::warn!("{message}");
+    }
+    if config.holds_upgrade && metadata.protocol() > Versions::OURS.oldest {
+        tracing::warn!(
+            "--hold-upgrade has no effect: the cluster already uses peer protocol {}, so the previous release cannot open its data",
+            metadata.protocol()
+        );
     }
 }
 

@@ -4,7 +4,7 @@
 //! A new or restored cluster, and the data of an earlier release, start below the oldest version
 //! that this build supports. Every peer that passes the handshake supports that version, so a
 //! quorum is enough to enable it. The coordinator holds its clients' requests until then. A newer
-//! version needs every member.
+//! version needs an offer from every member, so one member can hold an upgrade by making none.
 //!
 //! The metadata group's leader proposes the version. A leader of the previous release waits for
 //! every member in any case, so another node proposes the oldest version in its place. Until a
@@ -57,7 +57,16 @@ impl Core {
         self.routing.awaits_protocol()
     }
 
-    /// Whether every member supports the next protocol version or its version is unknown.
+    /// The newest version to which this node lets the cluster switch.
+    pub(in crate::core) fn offered_version(&self) -> u8 {
+        if self.config.holds_upgrade {
+            self.metadata.protocol().max(Versions::OURS.oldest)
+        } else {
+            self.config.speaks
+        }
+    }
+
+    /// Whether every member offers the next protocol version or its version is unknown.
     pub fn may_raise_version(&self) -> bool {
         let next = self.metadata.protocol() + 1;
         self.member_versions().all(|newest| newest.is_none_or(|newest| newest >= next))
@@ -84,7 +93,7 @@ impl Core {
         self.propose_to_metadata(&Change::Setting { name, value });
     }
 
-    /// The newest version that each member supports, if this node knows it. A silent member does
+    /// The newest version that each member offers, if this node knows it. A silent member does
     /// not count if it was replaced, or was removed and has no replicas: it will not return.
     fn member_versions(&self) -> impl Iterator<Item = Option<u8>> {
         let membership = &self.metadata.membership;
@@ -95,9 +104,12 @@ impl Core {
         let members = self.metadata.members.keys().copied();
         members.filter(move |node| self.answers(*node) || !is_gone(*node)).map(|node| {
             if node == self.me {
-                return Some(self.config.speaks);
+                return Some(self.offered_version());
             }
-            self.peers.speaks(node).or_else(|| self.config.initial_versions.get(&node).copied())
+            // A silent member may return with the previous release, or hold the upgrade. Only a
+            // cluster that does not serve yet relies on its last offer.
+            let offer = self.peers.speaks(node).or_else(|| self.config.initial_versions.get(&node).copied());
+            offer.filter(|_| self.answers(node) || self.awaits_protocol())
         })
     }
 }

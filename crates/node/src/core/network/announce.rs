@@ -142,7 +142,7 @@ impl Core {
             unfit: !self.may_lead(),
             metadata: self.metadata_index,
             watermark: self.tentative.own_watermark(),
-            newest_protocol: self.config.speaks,
+            newest_protocol: self.offered_version(),
         };
         let peers: Vec<NodeId> = self.outbox.reachable().collect();
         let watermarks = self.closed_everywhere();

@@ -77,13 +77,17 @@ pub(crate) struct Hello {
     pub has_secret: bool,
     /// The protocol versions that it supports.
     pub speaks: Versions,
-    /// Whether it was started with a client password. This field and the next are behind the
-    /// others, and earlier releases neither send nor read them.
+    /// Whether it was started with a client password. The fields from here on are behind the
+    /// others, where releases that do not know them ignore them.
     #[serde(skip)]
     pub has_password: bool,
     /// Where clients reach its optional ports.
     #[serde(skip)]
     pub ports: ClientPorts,
+    /// Whether it was started with `--hold-upgrade`. That does not narrow `speaks`, because its
+    /// cluster may have switched already.
+    #[serde(skip)]
+    pub holds_upgrade: bool,
 }
 
 /// The advertised addresses of a node's optional ports.
@@ -94,8 +98,14 @@ pub(crate) struct ClientPorts {
 }
 
 impl Hello {
+    /// The newest protocol version at which the node lets a new cluster start.
+    pub(crate) fn initial_version(&self) -> u8 {
+        if self.holds_upgrade { self.speaks.oldest } else { self.speaks.newest }
+    }
+
     fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(&(self, self.has_password, &self.ports.standalone, &self.ports.sentinel))
+        let ClientPorts { standalone, sentinel } = &self.ports;
+        postcard::to_stdvec(&(self, self.has_password, standalone, sentinel, self.holds_upgrade))
             .expect("writing to memory cannot fail")
     }
 }
@@ -308,8 +318,10 @@ impl Handshake {
     ) -> Result<(), HandshakeError> {
         let (theirs, rest): (Hello, _) = decode(&payload)?;
         let ((has_password, standalone), rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-        let ports = ClientPorts { standalone, sentinel: postcard::from_bytes(rest).unwrap_or_default() };
-        let theirs = Hello { has_password, ports, ..theirs };
+        let (sentinel, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let holds_upgrade = postcard::from_bytes(rest).unwrap_or_default();
+        let ports = ClientPorts { standalone, sentinel };
+        let theirs = Hello { has_password, ports, holds_upgrade, ..theirs };
         let is_supported = Versions::OURS.overlaps(theirs.speaks);
         let is_too_old = theirs.speaks.newest < Versions::OURS.oldest;
         if !(is_supported || is_too_old && self.role == Role::Accepter) {
@@ -479,6 +491,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 has_secret: secret.is_some(),
                 speaks: Versions::OURS,
                 has_password: false,
+                holds_upgrade: false,
                 ports: ClientPorts::default(),
             };
             let has_secret = secret.is_some();

@@ -15,6 +15,7 @@ fn hello(node: u64, secret: bool) -> Hello {
         has_secret: secret,
         speaks: Versions::OURS,
         has_password: node == 1,
+        holds_upgrade: false,
         ports: Default::default(),
     }
 }
@@ -218,4 +219,15 @@ fn malformed_input_is_rejected_before_anything_is_stored() {
         assert!(end.is_err(), "{bytes:?} gave {end:?}");
     }
     assert!(out.is_empty());
+}
+
+#[test]
+fn a_node_that_holds_an_upgrade_offers_a_new_cluster_its_oldest_version() {
+    for (holds_upgrade, version) in [(true, Versions::OURS.oldest), (false, Versions::OURS.newest)] {
+        let mut out = BytesMut::new();
+        let mut accepter = side(Role::Accepter, None, Versions::OURS, true, &mut out);
+        let sent = Hello { holds_upgrade, ..hello(1, false) };
+        assert!(accepter.hello(sent.encode(), &|_: &Hello| None, &mut out).is_ok());
+        assert_eq!(accepter.theirs.map(|(hello, _)| hello.initial_version()), Some(version));
+    }
 }

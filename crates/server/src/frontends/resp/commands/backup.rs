@@ -13,7 +13,6 @@
 use crate::frontends::resp::state::context::Context;
 use crate::workers::backup_files::next_bytes;
 use bytes::Bytes;
-use metadata::state::PROTOCOL_SETTING;
 use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use node::io::Input;
 use proto::hlc::Timestamp;
@@ -164,8 +163,6 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         }
         Some(shown)
     });
-    let mut settings = metadata.settings.clone();
-    settings.remove(PROTOCOL_SETTING);
     let all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
@@ -173,7 +170,7 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         "hints_left_out": node.cores().map(|core| core.hints_missing_at(at)).sum::<u64>(),
         "replicas": metadata.map.replication_factor,
         "count": metadata.map.shards.len(),
-        "settings": settings,
+        "settings": crate::backup::versions::settings(metadata),
         "users": metadata.users.rules(),
         "directory_index": metadata_index.0,
     });

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Clusters that have nodes of the previous release and of QUARTET_BIN before they reach protocol 13.
+"""Clusters that have nodes of the previous release and of QUARTET_BIN before they reach protocol 14.
 
 * The previous release opens two of the three data directories of release da7898c, so it stays at
-  protocol 12. Upgrading either node must be enough to enable 13.
-* A new cluster whose initial members run both releases must start at 13, and stay there.
+  protocol 13. Upgrading either node must be enough to enable 14.
+* A new cluster whose initial members run both releases must start at 14, and stay there.
 """
 
 import argparse
@@ -31,18 +31,19 @@ PREPARED = {"committed-log-part:41": b"old+new", "aborted-log-part:23": b"old"}
 
 
 class Cluster(ExitStack):
-    """Nodes 1 to 3, with their data in a temporary directory."""
+    """Nodes that are numbered from 1, with their data in a temporary directory."""
 
-    def __init__(self, *options: str) -> None:
+    def __init__(self, *options: str, subnet: str = SUBNET) -> None:
         super().__init__()
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quartet-mixed-")))
         self.options = options
+        self.subnet = subnet
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
     def start(self, node: int, binary: Path) -> None:
         self.kill(node)
         command = [str(binary), "start", "--data", str(self.directory / f"node-{node}"), *self.options]
-        command += f"--listen {SUBNET}.{node} --resp-port {PORT}".split()
+        command += f"--listen {self.subnet}.{node} --resp-port {PORT}".split()
         command += f"--http-port {PORT + 100} --peer-port {PORT + 200}".split()
         with (self.directory / f"{node}.log").open("ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
@@ -56,7 +57,7 @@ class Cluster(ExitStack):
     def has_protocol(self, version: int) -> bool:
         """Whether all running nodes are ready and use this version."""
         with suppress(ConnectionError, EOFError):
-            replies = [call(node, "QUARTET STATUS") for node in self.processes]
+            replies = [self.call(node, "QUARTET STATUS") for node in self.processes]
             statuses = [json.loads(reply) for reply in replies if isinstance(reply, bytes)]
             return [(it["ready"], it["protocol"]) for it in statuses] == [(True, version)] * len(replies)
         return False
@@ -67,41 +68,40 @@ class Cluster(ExitStack):
     def check_commands(self) -> None:
         for node in self.processes:
             for line in ["HSETEX h FIELDS 1 f v", "MSETEX 2 a 1 b 1", "EVAL return(1) 2 a b", "XADD s * f v"]:
-                reply = call(node, line)
+                reply = self.call(node, line)
                 expect(not isinstance(reply, Error), f"node {node}, {line}: {reply}")
 
+    def call(self, node: int, line: str) -> object:
+        with Wire((f"{self.subnet}.{node}", PORT)) as wire:
+            wire.send("CONSISTENCY", "linearizable", "DEADLINE", "20000")
+            reply = wire.reply()
+            return reply if isinstance(reply, Error) else wire.do(*line.split())
 
-def call(node: int, line: str) -> object:
-    with Wire((f"{SUBNET}.{node}", PORT)) as wire:
-        wire.send("CONSISTENCY", "linearizable", "DEADLINE", "20000")
-        reply = wire.reply()
-        return reply if isinstance(reply, Error) else wire.do(*line.split())
 
-
-def upgrade_below_13(old: Path, new: Path, upgraded: int) -> None:
+def upgrade_below_14(old: Path, new: Path, upgraded: int) -> None:
     with Cluster() as cluster:
         subprocess.run(["tar", "-xzf", ARCHIVE, "-C", cluster.directory], check=True)
         cluster.start(1, old)
         cluster.start(2, old)
-        cluster.wait_for_protocol(12)
-        cluster.start(upgraded, new)
         cluster.wait_for_protocol(13)
+        cluster.start(upgraded, new)
+        cluster.wait_for_protocol(14)
         cluster.check_commands()
         cluster.start(3, old)
-        cluster.wait_for_protocol(13)
+        cluster.wait_for_protocol(14)
         for key, value in PREPARED.items():
-            expect(call(3, f"GET {key}") == value, f"{key} has another value")
+            expect(cluster.call(3, f"GET {key}") == value, f"{key} has another value")
 
 
 def bootstrap_mixed(old: Path, new: Path) -> None:
     with Cluster("--bootstrap-expect", "3", "--shards", "4", "--join", f"{SUBNET}.1:{PORT + 200}") as cluster:
         for node, binary in enumerate([new, new, old], start=1):
             cluster.start(node, binary)
-        cluster.wait_for_protocol(13)
-        cluster.check_commands()
-        expect(cluster.has_protocol(13), "the protocol has changed before the last node's upgrade")
-        cluster.start(3, new)
         cluster.wait_for_protocol(14)
+        cluster.check_commands()
+        expect(cluster.has_protocol(14), "the protocol has changed before the last node's upgrade")
+        cluster.start(3, new)
+        cluster.wait_for_protocol(15)
 
 
 def main() -> None:
@@ -112,8 +112,8 @@ def main() -> None:
     if not new.is_file():
         parser.error("QUARTET_BIN must name the quartet binary")
     old = (options.old or build_release(PREVIOUS_RELEASE)).resolve()
-    upgrade_below_13(old, new, upgraded=1)
-    upgrade_below_13(old, new, upgraded=2)
+    upgrade_below_14(old, new, upgraded=1)
+    upgrade_below_14(old, new, upgraded=2)
     bootstrap_mixed(old, new)
     print("3 passed, 0 failed, 0 skipped")
 

@@ -1,0 +1,100 @@
+//! `--hold-upgrade` on new, joining and restored nodes, and the versions of their backups.
+//! `tests/upgrade/held.py` rolls such a cluster back to the previous release's binary.
+
+use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::manual::ManualCluster;
+use crate::support::single::Node;
+use proto::versions::Versions;
+use serde_json::{Value, json};
+use server::backup::{Files, MANIFEST};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+const HOLD: &str = "--hold-upgrade";
+const OLDEST: u8 = Versions::OURS.oldest;
+const NEWEST: u8 = Versions::OURS.newest;
+
+fn wait_for_protocol(cluster: &ManualCluster, node: u16, version: u8) {
+    cluster.until(node, &format!("protocol {version}"), |status| {
+        let is_up = |node: &Value| node["state"] == "up" && node["newest_protocol"].is_number();
+        let are_up = status["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(is_up));
+        are_up && status["ready"] == true && status["protocol"] == version
+    });
+}
+
+/// The kind and the nodes of each note of `doctor`.
+fn notes(cluster: &ManualCluster) -> Value {
+    let report = stdout(&cluster.quartet(0, &["doctor", "--json", "--deadline", "60s"]));
+    assert!(!report.contains("mixed_versions"), "{report}");
+    let report: Value = serde_json::from_str(&report).expect("JSON");
+    report["notes"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|note| json!([note["kind"], note["nodes"]]))
+        .collect()
+}
+
+fn back_up(cluster: &ManualCluster) -> PathBuf {
+    let output = cluster.quartet(0, &["backup", &cluster.data(9).to_string_lossy(), "--deadline", "60s"]);
+    expect_exit(&output, 0);
+    PathBuf::from(stdout(&output).trim_end())
+}
+
+fn restore(from: &Path, data: &Path) -> Output {
+    run(Command::new(QUARTET).arg("restore").arg(from).arg("--data").arg(data), b"")
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
+    let cluster = ManualCluster::new();
+    let first = cluster.address(0, 200);
+    let options = ["--bootstrap-expect", "3", "--shards", "2", "--join", &first];
+    let _others = [0, 1].map(|node| cluster.spawn(node, &options));
+    let holder = cluster.command(2, &options).env("QUARTET_HOLD_UPGRADE", "true").spawn();
+    let holder = Node(holder.expect("it starts"));
+    (0..3).for_each(|node| wait_for_protocol(&cluster, node, OLDEST));
+    let status: Value =
+        serde_json::from_slice(&cluster.quartet(2, &["status", "--json"]).stdout).expect("JSON");
+    assert_eq!(notes(&cluster), json!([["upgrade_held", [status["node"]]]]));
+    let held = back_up(&cluster);
+
+    drop(holder);
+    let _restarted = cluster.spawn(2, &options);
+    (0..3).for_each(|node| wait_for_protocol(&cluster, node, NEWEST));
+    assert_eq!(notes(&cluster), json!([]));
+    let finished = back_up(&cluster);
+
+    let _too_late = cluster.spawn(3, &["--join", &first, HOLD]);
+    wait_for_protocol(&cluster, 3, NEWEST);
+
+    for (mut backup, format, version, note) in
+        [(held, 1, OLDEST, "upgrade_held"), (finished, 3, NEWEST, "upgrade_not_held")]
+    {
+        assert_eq!(backup.manifest().expect("a manifest").format, format);
+        let restored = ManualCluster::new();
+        expect_exit(&restore(&backup, &restored.data(0)), 0);
+        let file = restored.dir.path().join("quartet.conf");
+        std::fs::write(&file, "hold-upgrade = true\n").expect("written");
+        let _node = restored.spawn(0, &["--config", &file.to_string_lossy()]);
+        wait_for_protocol(&restored, 0, version);
+        assert_eq!(notes(&restored), json!([[note, [1]]]));
+    }
+}
+
+#[test]
+fn a_backup_of_a_later_release_is_reported_as_newer() {
+    let mut stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/backup-1");
+    let mut later_protocol = stored.manifest().expect("a manifest");
+    later_protocol.settings.insert("protocol".to_owned(), (NEWEST + 1).to_string());
+    for manifest in [later_protocol.text(), json!({ "format": 4, "shards": "changed" }).to_string()] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        std::fs::write(dir.path().join(MANIFEST), manifest).expect("written");
+        for line in ["restore . --data data", "backup . --verify", "export --from . --rdb dump.rdb"] {
+            let output = run(Command::new(QUARTET).args(line.split(' ')).current_dir(&dir), b"");
+            let error = stderr(&output);
+            assert!(!output.status.success() && error.contains("newer than this version"), "{line}: {error}");
+        }
+    }
+}
