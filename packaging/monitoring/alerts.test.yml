@@ -444,5 +444,7 @@ tests:
       - {series: 'quartet_finding{job="quartet", kind="causal_unprotected"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="migrating"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="leaders_spread"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="upgrade_held"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="upgrade_not_held"}', values: 1x30}
     alert_rule_test:
       - {eval_time: 20m, alertname: QuartetHealthCheckFailing, exp_alerts: []}

@@ -223,7 +223,7 @@ def test_upgrades_keep_the_secrets(plane: ControlPlane, _: Path) -> None:
 
     first = secrets_after("install", "shop", CHART)
     expect(len(set(first["auth"].values())) == 4, "the generated secrets are not distinct")
-    expect(first == secrets_after("upgrade", "shop", CHART, "--set=image.tag=next"), "an upgrade changed a secret")
+    expect(first == secrets_after("upgrade", "shop", CHART, "--set=holdUpgrade=true"), "an upgrade changed a secret")
     namespace.helm("uninstall", "shop")
     expect(first == secrets_after("install", "shop", CHART), "a reinstallation changed a secret")
 

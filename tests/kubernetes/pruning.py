@@ -4,7 +4,7 @@ from pathlib import Path
 
 from chart import S3
 from control_plane import ControlPlane, Namespace
-from released import extract_released_chart
+from released import FIRST_CHART, extract_released_chart
 from support import CHART, Result, expect, expect_rejection, output
 from templating import OWN_SECRETS
 
@@ -81,7 +81,7 @@ def test_kubectl_cannot_prune_the_backups(plane: ControlPlane, _: Path) -> None:
 
 
 def test_the_backups_of_a_released_manifest_are_not_pruned(plane: ControlPlane, directory: Path) -> None:
-    released = extract_released_chart(directory)
+    released = extract_released_chart(directory, FIRST_CHART)
     for mode, options in PRUNE_MODES.items():
         pipeline = Pipeline(plane, mode, options)
         pipeline.apply(ENABLED, chart=released)
@@ -102,7 +102,7 @@ def test_the_backups_of_a_released_manifest_are_not_pruned(plane: ControlPlane, 
 
 
 def test_a_template_that_reads_the_cluster_keeps_the_backups(plane: ControlPlane, directory: Path) -> None:
-    released, connected = extract_released_chart(directory), ["--dry-run=server", "--take-ownership"]
+    released, connected = extract_released_chart(directory, FIRST_CHART), ["--dry-run=server", "--take-ownership"]
     for mode, options in PRUNE_MODES.items():
         pipeline = Pipeline(plane, mode, options)
         pipeline.apply(DISABLED, chart=released)

@@ -1,5 +1,6 @@
-"""Upgrades of installations that the previous release's chart and binary have made."""
+"""Upgrades of installations that released charts and the previous release's binary have made."""
 
+import json
 import os
 import secrets
 import shlex
@@ -13,10 +14,12 @@ from control_plane import ControlPlane
 from lifecycle import VALUES, Release, new_release
 from load import Load, check_keys
 from safeguards import generated_secrets, rotate_and_roll_back
-from support import CHART, ROOT, TOOLS, attempt, expect, expect_rejection, output
+from support import CHART, ROOT, TOOLS, attempt, expect, expect_rejection, output, wait_until
 from templating import Templated
 
-PREVIOUS_RELEASE = "e636056"
+PREVIOUS_RELEASE = "c26d711"
+# The release of chart 0.1.0, whose installations must still upgrade.
+FIRST_CHART = "e636056"
 
 
 def released_binary() -> Path:
@@ -27,21 +30,21 @@ def released_binary() -> Path:
     return Path(subprocess.check_output([sys.executable, "-c", build], env=environment, text=True).strip())
 
 
-def extract_released_chart(directory: Path) -> Path:
-    archive = subprocess.check_output(["git", "archive", PREVIOUS_RELEASE, "packaging/helm"], cwd=ROOT)
+def extract_released_chart(directory: Path, commit: str) -> Path:
+    archive = subprocess.check_output(["git", "archive", commit, "packaging/helm"], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=directory, check=True)
     return directory / "packaging/helm/quartet"
 
 
 def released_values(values: str) -> str:
-    """Leaves out the value that the released chart does not have."""
+    """Leaves out the value that the first chart does not have."""
     return ",".join(value for value in values.split(",") if not value.startswith("ports.sentinel="))
 
 
-def released_chart(release: Release) -> Path:
+def released_chart(release: Release, commit: str) -> Path:
     """Also makes the image tag `released` available."""
     release.kubelet.images["released"] = released_binary()
-    return extract_released_chart(release.kubelet.directory)
+    return extract_released_chart(release.kubelet.directory, commit)
 
 
 def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) -> None:
@@ -49,7 +52,7 @@ def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) 
         define_resources(release.namespace)
         helm = release.namespace.helm
         values = f"{VALUES},image.tag=released,backup.enabled=true,serviceMonitor.enabled=true"
-        helm("install", "quartet", released_chart(release), "--set", released_values(values))
+        helm("install", "quartet", released_chart(release, FIRST_CHART), "--set", released_values(values))
         release.wait_for_rollout()
         first = generated_secrets(release)
         with Load(release.target()) as load:
@@ -83,10 +86,41 @@ def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) 
         rotate_and_roll_back(release, 6)
 
 
+def test_a_held_upgrade_rolls_back_and_a_finished_one_does_not(plane: ControlPlane, directory: Path) -> None:
+    with new_release(plane, directory, "held") as release:
+        helm = release.namespace.helm
+
+        def protocol() -> int:
+            return int(json.loads(release.quartet("status", "--json"))["protocol"])
+
+        values = f"{VALUES},image.tag=released"
+        helm("install", "quartet", released_chart(release, PREVIOUS_RELEASE), "--set", values)
+        release.wait_for_rollout()
+        with Load(release.target()) as load:
+            release.upgrade("image.tag=next,holdUpgrade=true")
+            release.wait_until_healthy(3)
+            expect("upgrade_held" in release.try_quartet("doctor", "--json").stdout, "doctor does not note the hold")
+            load.check("the held upgrade")
+            helm("rollback", "quartet", "1")
+            release.wait_for_rollout()
+            load.check("the rollback")
+
+            # Revision 4 has the new chart's check, and the released image.
+            release.upgrade("holdUpgrade=true")
+            previous = protocol()
+            release.upgrade("image.tag=next,holdUpgrade=false")
+            wait_until("the new protocol", lambda: protocol() > previous)
+            before = release.node_uids()
+            for result in (release.try_upgrade("image.tag=released"), release.namespace.try_helm("rollback", "quartet", "4")):
+                expect_rejection(result, "this image cannot open the cluster's data")
+            expect(release.node_uids() == before, "a pod was stopped")
+            load.check("the finished upgrade")
+
+
 def test_a_released_manifest_upgrades(plane: ControlPlane, directory: Path) -> None:
     with new_release(plane, directory, "manifest") as release:
         templated = Templated(release, "backup.enabled=true,image.tag=released")
-        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release), "--set", released_values(templated.values)))
+        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release, FIRST_CHART), "--set", released_values(templated.values)))
         release.kubectl("apply", "--filename=-", stdin=text)
         release.wait_for_rollout()
         keys = release.write_keys()

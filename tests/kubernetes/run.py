@@ -65,6 +65,7 @@ TESTS: list[tuple[str, Test]] = [
     with_control_plane(access.test_scrapes_do_not_depend_on_the_users),
     with_control_plane(access.test_backups_work_with_a_public_certificate),
     with_control_plane(released.test_a_released_installation_upgrades),
+    with_control_plane(released.test_a_held_upgrade_rolls_back_and_a_finished_one_does_not),
     with_control_plane(released.test_a_released_manifest_upgrades),
     with_control_plane(lifecycle.test_a_running_cluster_adopts_a_region),
     with_control_plane(lifecycle.test_volumes_can_be_enlarged),

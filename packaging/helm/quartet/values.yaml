@@ -13,6 +13,9 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
+# Set this together with a new image to keep a rollback possible (--hold-upgrade). Setting it back to
+# false finishes the upgrade, which cannot be undone.
+holdUpgrade: false
 
 # Replaces the names of all objects, which are otherwise derived from the release's name.
 fullnameOverride: ""

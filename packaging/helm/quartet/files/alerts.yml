@@ -206,7 +206,7 @@ groups:
             quartet_finding{
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
-              kind!~"causal_unprotected|migrating|leaders_spread",
+              kind!~"causal_unprotected|migrating|leaders_spread|upgrade_(not_)?held",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Fails if a member runs in the pod $NAME-$COUNT or a later one, and prints what to do. It changes
-# nothing. The arguments are the login. Any image that the chart supports must be able to run it.
+# Fails if a member runs in the pod $NAME-$COUNT or a later one, or if this image is too old for the
+# cluster's data, and prints what to do. It changes nothing. The arguments are the login. Any image
+# that the chart supports must be able to run it.
 set -eu
 : "${NAME:?}" "${DOMAIN:?}" "${COUNT:?}" "${POD_NAMESPACE:?}"
 
@@ -22,6 +23,13 @@ if ! status=$(quartet status --json --deadline=10s "$@"); then
   getent hosts "$NAME-$COUNT.$DOMAIN" >/dev/null || exit 0
   reject "rejected: cannot check whether $NAME-$COUNT has left, because no node replies." \
     "Repair the cluster first, and keep its replicaCount while you do."
+fi
+
+# Images without --hold-upgrade support at most peer protocol 14.
+protocol=$(printf '%s' "$status" | grep -oE '"protocol":[0-9]+' | cut -d: -f2)
+if [ "${protocol:-0}" -gt 14 ] && ! quartet start --help | grep -q -e --hold-upgrade; then
+  reject "rejected: the upgrade to peer protocol $protocol is finished, so this image cannot open the cluster's data." \
+    "Keep the newer image, or restore an earlier backup into a new release."
 fi
 
 numbers=$(printf '%s' "$status" | grep -oE "\"(resp|http|peer)\":\"$NAME-[0-9]+\.$NAME-nodes\." |

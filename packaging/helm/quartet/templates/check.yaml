@@ -1,7 +1,8 @@
 {{- /*
-A hook that rejects a change if it would stop a member: a lower replicaCount without `leave`, or a
-return to restore.enabled. It asks the cluster, because a rollback renders no template, and Argo CD
-renders without `lookup`. An upgrade that is known to remove no pod runs no job.
+A hook that rejects a change if it would stop a member: a lower replicaCount without `leave`, a
+return to restore.enabled, or an image from before a finished upgrade. It asks the cluster, because
+a rollback renders no template, and Argo CD renders without `lookup`. An upgrade that is known to
+keep the image and all pods runs no job.
 */}}
 {{- define "quartet.check" -}}
 {{- $name := include "quartet.name" . -}}
@@ -49,6 +50,8 @@ template:
       {{- include "quartet.adminVolumes" . | nindent 6 }}
 {{- end }}
 {{- $current := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quartet.name" .) }}
-{{- $keepsPods := and $current (le (int $current.spec.replicas) (int .Values.replicaCount)) }}
+{{- $image := (include "quartet.container" . | fromYaml).image }}
+{{- $keepsImage := and $current (eq (first $current.spec.template.spec.containers).image $image) }}
+{{- $keepsPods := and $keepsImage (le (int $current.spec.replicas) (int .Values.replicaCount)) }}
 {{- $events := $keepsPods | empty | ternary "pre-upgrade,pre-rollback" "pre-rollback" }}
 {{ include "quartet.hook" (dict "root" $ "name" "check" "events" $events "spec" (include "quartet.check" .)) }}

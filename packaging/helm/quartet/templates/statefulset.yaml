@@ -149,6 +149,11 @@ spec:
             - name: QUARTET_REGION
               value: {{ quote . }}
             {{- end }}
+            {{- if .Values.holdUpgrade }}
+            # An earlier image ignores this variable, but would reject the flag.
+            - name: QUARTET_HOLD_UPGRADE
+              value: "true"
+            {{- end }}
             # This key exists only while the cluster secret is being rotated.
             - name: QUARTET_OLD_CLUSTER_SECRET
               valueFrom:
