@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     if arguments.rdb {
         return crate::backup::rdb_export::run(arguments, progress);
     }
-    let client = connect::client(&arguments.access)?.without_touch();
+    let client = connect::client_for_large_values(&arguments.access)?.without_touch();
     let databases: Vec<u8> = match arguments.db {
         Some(database) => vec![database],
         None => (0..).map_while(Database::selected).map(Database::number).collect(),

@@ -137,6 +137,7 @@ pub struct BatchCommit {
     /// The shards that have logged a part.
     pub participants: Vec<GroupId>,
     /// The outcome of each request, for the dedup table, in the order of the write channels.
+    #[serde(with = "crate::logged_replies")]
     pub outcomes: Vec<(ChannelPosition, Outcome)>,
     /// The Pub/Sub messages of the requests.
     pub messages: Vec<Publication>,

@@ -28,6 +28,7 @@ pub mod level;
 pub mod lifetime;
 pub mod limits;
 pub mod log_entry;
+mod logged_replies;
 pub mod migration;
 pub mod ops;
 pub mod outcome;

@@ -27,6 +27,7 @@ pub struct Details {
     pub later_writes: Vec<Write>,
     /// The reply for a retry, if the logged writes do not produce the reply of the client's
     /// command.
+    #[serde(with = "crate::logged_replies")]
     pub reply: Option<Reply>,
     /// In a log entry, the value from which the write starts if its key is absent. Elsewhere, the
     /// origin's spare copy, which the leader uses if that node falls silent.

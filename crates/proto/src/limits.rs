@@ -604,7 +604,9 @@ pub const MAX_DEBUG_SLEEP_MS: u64 = 10_000;
 /// One line of a file that `quartet import` reads. The longest that `quartet export` writes fits: a
 /// field and a value of control characters, each of which is six bytes of JSON. A file in UTF-16 is
 /// read at once, and this is its limit too.
-pub const MAX_IMPORT_LINE_BYTES: usize = 128 * 1024 * 1024;
+pub const MAX_IMPORT_LINE_BYTES: usize = 512 * 1024 * 1024;
+// `export` writes one reply as one line, and JSON needs six bytes for a control character.
+const _: () = assert!(6 * (MAX_COLLECTION_REPLY_BYTES + MAX_KEY_BYTES) < MAX_IMPORT_LINE_BYTES);
 /// One piece of a collection that Redis wrote as a single string (listpack, ziplist, intset), when
 /// it is unpacked. Redis with its default settings writes 64 KiB at most.
 pub const MAX_IMPORT_PACKED_BYTES: usize = 64 * 1024 * 1024;

@@ -38,6 +38,11 @@ impl Default for Rng {
 }
 
 impl Rng {
+    /// A generator with another sequence for each seed.
+    pub fn seeded(seed: u64) -> Rng {
+        Rng(seed)
+    }
+
     /// Returns a number below `end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -76,6 +76,12 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         manifest.shards.push(file);
     }
     drop(source);
+    manifest.check().map_err(|why| {
+        Failure::new(
+            Exit::Rejected,
+            format!("the backup could not be restored, so it was not completed: {why}"),
+        )
+    })?;
     let made = repository.complete(&manifest)?;
     report_done(access, at);
     let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));

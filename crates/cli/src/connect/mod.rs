@@ -67,6 +67,17 @@ pub(crate) fn options(access: &Access) -> Options {
 /// address and other nodes forward its requests. Otherwise each request could time out, or reach
 /// another cluster.
 pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
+    client_with(access, options(access))
+}
+
+/// The same for commands that copy values. A large one may never fit in an attempt of the usual
+/// length, so a longer deadline also makes the attempts longer.
+pub(crate) fn client_for_large_values(access: &Access) -> Result<Client, Failure> {
+    let usual = options(access);
+    client_with(access, Options { attempt: usual.attempt.max(access.deadline / 5), ..usual })
+}
+
+fn client_with(access: &Access, options: Options) -> Result<Client, Failure> {
     let (mut addresses, connector) = (addresses(access)?, connector(access)?);
     let mut direct = Vec::new();
     if let Ok(view) = View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
@@ -75,10 +86,10 @@ pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
         direct = in_parallel(&mut up, |member| member.direct_address());
     }
     if !direct.contains(&None) {
-        return Ok(Client::new_with(&addresses, connector, options(access))?);
+        return Ok(Client::new_with(&addresses, connector, options)?);
     }
     addresses.extend(direct.into_iter().flatten());
-    let client = Client::new_with(&addresses, connector, options(access))?;
+    let client = Client::new_with(&addresses, connector, options)?;
     client.restrict_to_known_addresses();
     Ok(client)
 }

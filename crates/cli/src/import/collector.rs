@@ -138,7 +138,7 @@ impl Elements for Collector<'_, '_> {
         if self.owner.is_none() {
             return Ok(());
         }
-        if pieces.iter().map(|piece| piece.len() + 4).sum::<usize>() > MAX_VALUE_BYTES {
+        if !super::commands::entry_fits(&pieces) {
             self.too_long += 1;
             return Ok(());
         }

@@ -6,7 +6,7 @@
 //! is one atomic step, so no reader sees a placeholder.
 
 use crate::transfer::{Content, groups};
-use proto::limits::MAX_VALUE_BYTES;
+use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quartet_client::Bytes;
 use rdb::{Counters, Pending};
 
@@ -36,10 +36,12 @@ pub(crate) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u
             let step = |(offset, bytes)| vec![command("SETRANGE", key, [text(offset), bytes])];
             ranges.into_iter().map(step).collect()
         }
-        Content::Stream(entries) => entries
-            .into_iter()
-            .map(|(id, pieces)| vec![command("XADD", key, [id].into_iter().chain(pieces))])
-            .collect(),
+        Content::Stream(entries) => {
+            let (fitting, too_long): (Vec<_>, Vec<_>) =
+                entries.into_iter().partition(|(_, pieces)| entry_fits(pieces));
+            let step = |(id, pieces)| vec![command("XADD", key, [id].into_iter().chain(pieces))];
+            return (fitting.into_iter().map(step).collect(), too_long.len() as u64);
+        }
         Content::Groups(all) => all
             .iter()
             .flat_map(|group| make_group(key, groups::parse(group).expect("the source validated the group")))
@@ -48,6 +50,17 @@ pub(crate) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u
         Content::Expiries(fields) => expire_fields(key, fields),
     };
     (steps, 0)
+}
+
+/// Whether a stream can have an entry with these names and values.
+pub(super) fn entry_fits(pieces: &[Bytes]) -> bool {
+    pieces.iter().map(|piece| piece.len() + 4).sum::<usize>() <= MAX_VALUE_BYTES
+}
+
+/// Whether the content has a consumer or a group whose name is too long.
+pub(super) fn has_long_name(content: &Content) -> bool {
+    let Content::Groups(all) = content else { return false };
+    all.iter().flat_map(|(name, flat)| flat.iter().chain([name])).any(|name| name.len() > MAX_KEY_BYTES)
 }
 
 fn word(text: &'static str) -> Bytes {

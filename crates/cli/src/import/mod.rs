@@ -55,7 +55,7 @@ enum Source {
 
 pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let mut progress = Progress::new(false);
-    let client = connect::client(&arguments.access)?;
+    let client = connect::client_for_large_values(&arguments.access)?;
     // Reports an unreachable cluster before a large file is read.
     client.execute(&["PING"])?;
     let mut report = Report::default();

@@ -193,6 +193,11 @@ impl Lane {
             let why = format!("the key has {} bytes (the limit is {MAX_KEY_BYTES})", key.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
+        // Groups are the first part of a stream, so an existing key is still intact.
+        if commands::has_long_name(&content) {
+            let why = format!("the name of a group or consumer is longer than {MAX_KEY_BYTES} bytes");
+            return Err(Error::new(ErrorKind::Refused, why));
+        }
         let database = u8::try_from(database).expect("`Databases` has chosen the target");
         let expiry = expires_at_ms.map(|at| Bytes::from(at.to_string()));
         let target = Target { client: self.shared.client.in_database(database), key, expiry };

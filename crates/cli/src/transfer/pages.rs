@@ -183,11 +183,17 @@ impl Pages {
     }
 }
 
-/// The request that [`expiries`] sends for a part; `None` unless it is a part of a hash.
+/// The fields that a command can name. `import` skips the others.
+fn short_fields(pairs: &[(Bytes, Bytes)]) -> impl Iterator<Item = Bytes> {
+    pairs.iter().map(|(field, _)| field.clone()).filter(|field| field.len() <= MAX_VALUE_BYTES)
+}
+
+/// The request that [`expiries`] sends for a part; `None` unless it has such fields.
 pub(crate) fn expiries_request(key: &Bytes, part: &Content) -> Option<Vec<Bytes>> {
     let Content::Hash(pairs) = part else { return None };
-    let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
-    Some(head.into_iter().chain(pairs.iter().map(|(field, _)| field.clone())).collect())
+    let count @ 1.. = short_fields(pairs).count() else { return None };
+    let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), count.to_string().into()];
+    Some(head.into_iter().chain(short_fields(pairs)).collect())
 }
 
 /// Reads the field expiries of a part of a hash. Returns `None` if no field expires, or if the
@@ -198,7 +204,7 @@ pub(crate) fn expiries(
     send: impl FnOnce(Vec<Bytes>) -> Result<Reply, Failure>,
 ) -> Result<Option<Content>, ReadError> {
     let (Content::Hash(pairs), Some(request)) = (part, expiries_request(key, part)) else { return Ok(None) };
-    let fields = pairs.iter().map(|(field, _)| field.clone());
+    let fields = short_fields(pairs);
     let times = match send(request)? {
         Reply::Array(times) => times,
         Reply::Error(text) if !is_unknown_command(&text) => return Err(ReadError::Rejected(text)),

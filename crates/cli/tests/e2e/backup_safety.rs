@@ -7,14 +7,17 @@ use crate::support::manual::ManualCluster;
 use crate::support::single::Node;
 use crate::support::socket::until;
 use crate::transfer_formats::comparable;
+use proto::ids::{LogIndex, ShardId};
 use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
+use server::backup::{Files, MANIFEST, checksum};
 use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use storage::snapshot::{self, SnapshotWriter};
 
 /// A backup of format 1 without settings, as the first releases write it. It never changes.
 fn stored() -> PathBuf {
@@ -340,5 +343,44 @@ fn a_restore_fills_a_mount_point_and_the_directory_of_a_service_user() {
     for path in [entries(&by_root), entries(&by_user), vec![by_root, by_user]].concat() {
         let found = path.metadata().expect("it exists");
         assert_eq!((found.uid(), found.gid()), (USER, USER), "{path:?}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_file_with_valid_checksums_that_cannot_be_restored_never_becomes_part_of_a_backup() {
+    let (cluster, _node) = restored();
+    let make = || run(&mut backup(&cluster, &cluster.data(9), &["--keep", "1"]), b"");
+    for has_invalid_tables in [false, true] {
+        // A file is a candidate for reuse only while the tables of its shard do not change.
+        until("a backup rejects the file", || {
+            let mut earlier = made(&make());
+            let (mut manifest, mut disk) = (earlier.manifest().unwrap(), server::DataDirDisk::new(&earlier));
+            let file = manifest.shards.iter_mut().find(|file| file.keys > 0).expect("a shard with keys");
+            let group = ShardId(file.shard).group();
+            let mut content = snapshot::read(&mut disk, group, LogIndex(file.index)).unwrap();
+            if has_invalid_tables {
+                content.tables.truncate(3);
+            } else {
+                let item = storage::state::Item::string(b"", Default::default());
+                content.slots[0].1.put(b"a key of another slot", item);
+            }
+            let slots = content.slots.into_iter().map(|(slot, state)| (slot, state.into())).collect();
+            let mut writer = SnapshotWriter::new(group, content.point, slots, content.tables);
+            while let Some(ops) = writer.next(1 << 20) {
+                storage::disk::run(&mut disk, &ops).unwrap();
+            }
+            (file.checksum, file.bytes) = checksum(&earlier.join(file.name())).unwrap();
+            std::fs::write(earlier.join(MANIFEST), manifest.text()).unwrap();
+            expect_exit(&verify(&earlier), 3);
+
+            let output = make();
+            expect_exit(&verify(&made(&output)), 0);
+            stderr(&output).contains(if has_invalid_tables {
+                "tables are invalid"
+            } else {
+                "checksums are valid"
+            })
+        });
     }
 }

@@ -19,7 +19,7 @@ use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
 use proto::watch::ItemSummary;
 use storage::state::{
-    Collection, Item, ItemRef, List, ListEnd, Piece, Set, ShardState, Value, decode_item, encode_item,
+    Collection, Item, ItemRef, List, ListEnd, Piece, Set, ShardState, Value, decode_logged_item, encode_item,
 };
 
 // Redis deletes the destination of these commands, and then creates it.
@@ -73,7 +73,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             state.put_again(to, item, &MOVE);
             Reply::Int(1)
         }
-        KeyWrite::Restore { key, item } => match decode_item(item) {
+        KeyWrite::Restore { key, item } => match decode_logged_item(item) {
             Ok(item) => {
                 state.put_again(key, item, &Transfer::of_result(Event::RESTORE));
                 Reply::OK

@@ -8,9 +8,9 @@ mod stream;
 use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::number::{parse_i64, parse_u64};
-use proto::commands::{check_key, parse_in};
+use proto::commands::{SizeLimit, check_key, parse_in};
 use proto::database::Database;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_FRAME_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{KeyWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -20,6 +20,13 @@ use stream::RestoredStream;
 
 /// The maximum number of arguments in one of the commands that build a value.
 const MAX_ARGUMENTS: usize = 8_192;
+
+/// The commands of a value are one log entry, which must fit in a peer frame.
+pub const MAX_REPLICATED_BYTES: usize = MAX_FRAME_BYTES - 1024 * 1024;
+/// In a cluster of one node, that entry only has to fit in a WAL batch.
+pub const MAX_UNREPLICATED_BYTES: usize = 768 * 1024 * 1024;
+/// An upper bound for the encoding of a command, without its key and elements.
+const COMMAND_BYTES: usize = 24;
 
 /// The error for an existing key. It takes precedence over an invalid payload.
 pub const BUSY: &str = "BUSYKEY Target key name already exists.";
@@ -33,6 +40,25 @@ pub struct Restore {
     pub commands: Result<Vec<Command>, Reply>,
 }
 
+/// The error for a payload that is damaged or exceeds a limit.
+#[derive(Debug)]
+pub(crate) struct Rejected(Reply);
+
+impl From<Damaged> for Rejected {
+    fn from(Damaged(why): Damaged) -> Rejected {
+        Rejected(Reply::error(format!("ERR Bad data format: {why}")))
+    }
+}
+
+fn within(holds: bool, limit: SizeLimit) -> Result<(), Rejected> {
+    if holds { Ok(()) } else { Err(Rejected(limit.error())) }
+}
+
+/// An upper bound for the encoding of an element in a log entry.
+fn logged_bytes(element: &Bytes) -> usize {
+    element.len() + if element.len() < 128 { 1 } else { 4 }
+}
+
 /// Collects the commands that build a value while its payload is decoded.
 struct ValueBuilder<'a> {
     kind: Kind,
@@ -41,6 +67,9 @@ struct ValueBuilder<'a> {
     /// The fields that expire, with their times.
     expiries: Vec<(Bytes, u64)>,
     stream: RestoredStream,
+    /// The size of the commands in the log. A compressed payload says little about it.
+    bytes: usize,
+    max_bytes: usize,
 }
 
 fn word(text: &'static str) -> Bytes {
@@ -49,6 +78,7 @@ fn word(text: &'static str) -> Bytes {
 
 impl ValueBuilder<'_> {
     fn command(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
+        self.bytes += COMMAND_BYTES + self.key.len();
         self.commands.push([word(name), self.key.clone()].into_iter().chain(words).collect());
     }
 
@@ -61,28 +91,34 @@ impl ValueBuilder<'_> {
 }
 
 impl Elements for ValueBuilder<'_> {
-    type Error = Damaged;
+    type Error = Rejected;
 
     fn has_pairs(&self) -> bool {
         matches!(self.kind, Kind::Hash | Kind::SortedSet)
     }
 
-    fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Damaged> {
+    fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Rejected> {
         let whole = |text| match text {
             Text::Whole(text) => Ok(text),
-            Text::TooLong(_) => Err(Damaged(format!("an element has more than {MAX_VALUE_BYTES} bytes"))),
+            Text::TooLong(_) => Err(Rejected(SizeLimit::Element.error())),
         };
         let (first, second) = (whole(first)?, second.map(whole).transpose()?);
+        self.bytes += logged_bytes(&first);
+        self.bytes += if self.kind == Kind::SortedSet {
+            size_of::<f64>()
+        } else {
+            second.as_ref().map_or(0, logged_bytes)
+        };
         match self.kind {
             Kind::List => self.more("RPUSH", [first]),
             Kind::Set => self.more("SADD", [first]),
             Kind::Hash => self.more("HSET", [first, second.unwrap_or_default()]),
             _ => self.more("ZADD", [second.unwrap_or_default(), first]),
         }
-        Ok(())
+        within(self.bytes <= self.max_bytes, SizeLimit::RestoredValue)
     }
 
-    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Damaged> {
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Rejected> {
         self.stream.add_entry(id, &pieces)
     }
 
@@ -90,19 +126,19 @@ impl Elements for ValueBuilder<'_> {
         self.stream.counters = Some(counters);
     }
 
-    fn add_group(&mut self, group: rdb::Group) -> Result<(), Damaged> {
+    fn add_group(&mut self, group: rdb::Group) -> Result<(), Rejected> {
         self.stream.add_group(group)
     }
 
-    fn skip_producers(&mut self) -> Result<(), Damaged> {
+    fn skip_producers(&mut self) -> Result<(), Rejected> {
         Err(Damaged(
             "the stream has records of XADD IDMP, which Quartet does not support; `quartet import` copies it without them"
                 .to_owned(),
-        ))
+        ).into())
     }
 
-    fn skip_packed(&mut self, _: u64) -> Result<(), Damaged> {
-        Err(Damaged("a packed collection exceeds the size limit".to_owned()))
+    fn skip_packed(&mut self, _: u64) -> Result<(), Rejected> {
+        Err(Rejected(SizeLimit::RestoredValue.error()))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {
@@ -111,10 +147,15 @@ impl Elements for ValueBuilder<'_> {
 }
 
 /// The commands that build the value of a payload.
-fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Command>, Reply> {
+fn commands(
+    database: Database,
+    key: &Bytes,
+    payload: &[u8],
+    max_bytes: usize,
+) -> Result<Vec<Command>, Reply> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
-    let bad = |Damaged(why)| Reply::error(format!("ERR Bad data format: {why}"));
+    let bad = |damaged: Damaged| Rejected::from(damaged).0;
     let none = || Reply::error("ERR Bad data format");
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
@@ -125,6 +166,8 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
         commands: Vec::new(),
         expiries: Vec::new(),
         stream: RestoredStream::default(),
+        bytes: 0,
+        max_bytes,
     };
     match kind {
         Kind::Module | Kind::Array => {
@@ -132,32 +175,33 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
         }
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),
-            Text::TooLong(_) => {
-                return Err(Reply::error(format!(
-                    "ERR the string is longer than {MAX_VALUE_BYTES} bytes, the limit of RESTORE; copy it with `quartet import`"
-                )));
-            }
+            Text::TooLong(_) => return Err(SizeLimit::RestoredString.error()),
         },
-        _ => rdb::read(&mut input, byte, &mut builder).map_err(bad)?,
+        _ => rdb::read(&mut input, byte, &mut builder).map_err(|Rejected(error)| error)?,
     }
     if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
         return Err(none());
     }
     if kind == Kind::Stream {
         let key = database.stored(key);
-        let item = builder.stream.encode(&key).map_err(bad)?;
+        let item = builder.stream.encode().map_err(bad)?;
         let slot = slot_of(&key);
         return Ok(vec![Command::Write { slot, write: Write::Key(KeyWrite::Restore { key, item }) }]);
     }
     for (field, at_ms) in std::mem::take(&mut builder.expiries) {
         let at_ms = Bytes::from(at_ms.min(MAX_FIELD_EXPIRY_MS).to_string());
+        builder.bytes += logged_bytes(&field);
         builder.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
+    }
+    if builder.bytes > max_bytes {
+        return Err(SizeLimit::RestoredValue.error());
     }
     builder.commands.iter().map(|argv| parse_in(database, argv)).collect()
 }
 
 /// Parses `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
-pub fn parse(database: Database, argv: &[Bytes]) -> Result<Restore, Reply> {
+/// `max_bytes` limits the size of the commands in the log.
+pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Restore, Reply> {
     check_key(&argv[1], database)?;
     let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
     let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
@@ -175,7 +219,7 @@ pub fn parse(database: Database, argv: &[Bytes]) -> Result<Restore, Reply> {
         return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
     }
     let absent = (!replaces).then(|| database.stored(key));
-    let mut commands = match commands(database, key, payload) {
+    let mut commands = match commands(database, key, payload, max_bytes) {
         Ok(commands) => commands,
         invalid => return Ok(Restore { absent, commands: invalid }),
     };
@@ -195,8 +239,14 @@ mod tests {
 
     #[test]
     fn a_string_beyond_the_limit_is_rejected_with_that_limit() {
-        let restore =
-            |len| commands(Database::MAIN, &"k".into(), &rdb::output::Payload::string(&vec![7; len]).end());
+        let restore = |len| {
+            commands(
+                Database::MAIN,
+                &"k".into(),
+                &rdb::output::Payload::string(&vec![7; len]).end(),
+                MAX_REPLICATED_BYTES,
+            )
+        };
         assert!(restore(MAX_VALUE_BYTES).is_ok());
         let Err(Reply::Error(error)) = restore(MAX_VALUE_BYTES + 1) else { panic!("it is accepted") };
         assert!(error.contains("longer than 8388608 bytes, the limit of RESTORE"), "{error}");

@@ -3,7 +3,9 @@
 //! Ordinary commands cannot set the times of consumers, or make a deleted entry pending. So the
 //! stream is built here, with the checks that those commands would make.
 
+use super::{Rejected, within};
 use bytes::Bytes;
+use proto::commands::SizeLimit;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_RESTORED_STREAM_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
@@ -29,27 +31,22 @@ fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
 }
 
 impl RestoredStream {
-    fn count(&mut self, bytes: usize) -> Result<(), Damaged> {
+    fn count(&mut self, bytes: usize) -> Result<(), Rejected> {
         self.bytes += PART_BYTES + bytes;
-        if self.bytes <= MAX_RESTORED_STREAM_BYTES {
-            return Ok(());
-        }
-        Err(Damaged(format!(
-            "the stream has more than {MAX_RESTORED_STREAM_BYTES} bytes; copy it with `quartet import`"
-        )))
+        within(self.bytes <= MAX_RESTORED_STREAM_BYTES, SizeLimit::RestoredValue)
     }
 
-    pub(crate) fn add_entry(&mut self, id: StreamId, pieces: &[Bytes]) -> Result<(), Damaged> {
+    pub(crate) fn add_entry(&mut self, id: StreamId, pieces: &[Bytes]) -> Result<(), Rejected> {
         let bytes = pieces.iter().map(|piece| piece.len() + 4).sum();
-        require(bytes <= MAX_VALUE_BYTES, "an entry of the stream is too large")?;
+        within(bytes <= MAX_VALUE_BYTES, SizeLimit::StreamEntry)?;
         require(id > self.stream.counters().last, "the entries of the stream are out of order")?;
         self.count(bytes)?;
         self.stream.add(Entry::new(id, pieces.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]))));
         Ok(())
     }
 
-    pub(crate) fn add_group(&mut self, read: rdb::Group) -> Result<(), Damaged> {
-        require(read.name.len() <= MAX_KEY_BYTES, "the name of a consumer group is too long")?;
+    pub(crate) fn add_group(&mut self, read: rdb::Group) -> Result<(), Rejected> {
+        within(read.name.len() <= MAX_KEY_BYTES, SizeLimit::ConsumerName)?;
         require(self.stream.group(&read.name).is_none(), "two consumer groups have the same name")?;
         self.count(read.name.len())?;
         // The format of Redis 6 has no counters, so they are derived from the remaining entries.
@@ -58,7 +55,7 @@ impl RestoredStream {
         let entries_read = read.read.or_else(|| has_no_counters.then(delivered));
         let mut group = Group::new(Blob::from(&read.name[..]), read.last, entries_read);
         for rdb::Consumer { name, seen_ms, active_ms, pending } in read.consumers {
-            require(name.len() <= MAX_KEY_BYTES, "the name of a consumer is too long")?;
+            within(name.len() <= MAX_KEY_BYTES, SizeLimit::ConsumerName)?;
             require(group.consumer(&name).is_none(), "two consumers have the same name")?;
             self.count(read.name.len() + name.len())?;
             if let Some(active_ms) = active_ms {
@@ -74,8 +71,8 @@ impl RestoredStream {
         Ok(())
     }
 
-    /// The item for `KeyWrite::Restore`.
-    pub(crate) fn encode(mut self, key: &[u8]) -> Result<Bytes, Damaged> {
+    /// The item for `KeyWrite::Restore`. It has no key, which every record would repeat.
+    pub(crate) fn encode(mut self) -> Result<Bytes, Damaged> {
         let mut counters = self.stream.counters();
         if let Some(rdb::Counters { last, more }) = self.counters {
             require(last >= counters.last, "the last ID of the stream is below its last entry")?;
@@ -87,7 +84,7 @@ impl RestoredStream {
             }
         }
         self.stream.set_counters(counters);
-        Ok(encode_item(key, &Item::new(self.stream.into_value(), Timestamp::ZERO, None)))
+        Ok(encode_item(&[], &Item::new(self.stream.into_value(), Timestamp::ZERO, None)))
     }
 }
 
@@ -112,7 +109,7 @@ mod tests {
 
         for (last, added, is_valid) in [(5, 1, true), (4, 1, false), (5, 0, false), (5, u64::MAX, false)] {
             let counters = Some(rdb::Counters { last: id(last), more: Some((added, StreamId::ZERO)) });
-            let encoded = RestoredStream { counters, ..with_entry() }.encode(b"k");
+            let encoded = RestoredStream { counters, ..with_entry() }.encode();
             assert_eq!(encoded.is_ok(), is_valid, "{last} {added}");
         }
 

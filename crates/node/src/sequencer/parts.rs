@@ -21,9 +21,12 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::ops::{KeyWrite, Step, Write};
+use proto::reply::Reply;
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
+use proto::versions::UPGRADE_INCOMPLETE;
 use std::time::Duration;
+use storage::state::Item;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
@@ -175,7 +178,8 @@ impl Batch {
     }
 
     /// Sends the next chunk to each shard that needs one. Returns `false` if no client waits for
-    /// the values any more, or a shard has had all its chunks and so could not decode one.
+    /// the values any more, a chunk cannot be logged, or a shard has had all its chunks and so
+    /// could not decode one.
     pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         if self.run.results.keys().all(|index| ctx.now.mono >= self.requests[*index].deadline) {
             return false;
@@ -184,13 +188,27 @@ impl Batch {
             if known.upload.is_finished() {
                 return false;
             }
-            self.transferred_bytes += known.upload.advance(ctx.chunk_bytes);
+            let Some(bytes) = known.upload.advance(ctx.chunk_bytes, ctx.routing.protocol()) else {
+                self.reject_oversized_elements();
+                return false;
+            };
+            self.transferred_bytes += bytes;
             known.part.attempt += 1;
             (known.reply, known.sent_to) = (None, None);
             known.send(group, ctx);
         }
         self.checks = 0;
         true
+    }
+
+    /// Rejects the requests that move a value which the previous release cannot decode.
+    fn reject_oversized_elements(&mut self) {
+        for (&index, ran) in &self.run.results {
+            let mut moved = ran.effects().filter_map(|(_, cause)| cause?.large_item.as_ref());
+            if moved.any(Item::has_oversized_element) {
+                self.requests[index].reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
+            }
+        }
     }
 
     /// The time that is allowed for the transfer of the parts that have no vote yet.

@@ -5,7 +5,7 @@
 
 use bytes::BytesMut;
 use proto::batch::{StagedChunk, StagedValue};
-use storage::state::{Item, encode_chunk};
+use storage::state::{Item, encode_chunk, for_log};
 
 /// The large values of one part, and how much of them was sent.
 #[derive(Debug, Default)]
@@ -33,8 +33,8 @@ impl Upload {
         self.index == self.items.len()
     }
 
-    /// Encodes the next chunk, and returns its size.
-    pub(super) fn advance(&mut self, chunk_bytes: usize) -> usize {
+    /// Encodes the next chunk, and returns its size. `None` if this protocol version cannot log it.
+    pub(super) fn advance(&mut self, chunk_bytes: usize, protocol: u8) -> Option<usize> {
         let mut records = BytesMut::new();
         while !self.is_finished() && records.len() < chunk_bytes.max(1) {
             (self.index, self.offset) =
@@ -43,9 +43,7 @@ impl Upload {
                     None => (self.index + 1, 0),
                 };
         }
-        self.chunk
-            .insert(StagedChunk { records: records.freeze(), is_last: self.is_finished() })
-            .records
-            .len()
+        let records = for_log(records.freeze(), protocol)?;
+        Some(self.chunk.insert(StagedChunk { records, is_last: self.is_finished() }).records.len())
     }
 }

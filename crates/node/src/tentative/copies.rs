@@ -32,7 +32,7 @@ use proto::time::Mono;
 use proto::wire::SharedOperation;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::state::{Item, encode_item};
+use storage::state::{Item, encode_item, for_log};
 
 /// How many later writes are checked when a request is sent.
 const LOOK_AHEAD: usize = 8 * MAX_COPIES_WANTED;
@@ -138,18 +138,18 @@ impl Shard {
         };
         let machine = ctx.groups.shard(id).filter(needs_copy);
         let copy = machine.and_then(|machine| self.kept.copy_for(Some(machine), &self.holdings, &operation));
-        match encoded(&operation, copy, MAX_SPARE_COPY_BYTES) {
+        match encoded(&operation, copy, MAX_SPARE_COPY_BYTES, ctx.outbox.version()) {
             Supplied::Nothing => operation,
             copy => with_copy(operation, copy),
         }
     }
 }
 
-fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usize) -> Supplied {
+fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usize, protocol: u8) -> Supplied {
     let (Some(key), Some(copy)) = (single_key(&operation.write), copy) else { return Supplied::Nothing };
     // An item in memory is rarely more than four times as large as its encoding.
     let item = (copy.item.heap_bytes() <= 4 * max_bytes).then(|| encode_item(key, &copy.item));
-    match item.filter(|item| item.len() <= max_bytes) {
+    match item.filter(|item| item.len() <= max_bytes).and_then(|item| for_log(item, protocol)) {
         Some(item) => Supplied::Value(Box::new(copy.with_item(item))),
         None => Supplied::Nothing,
     }
@@ -192,7 +192,7 @@ impl Copies {
             if origin == proposer.own
                 || copy.as_ref().is_some_and(|it| is_found(it) && KeptValues::is_complete(it, &operation))
             {
-                let copy = encoded(&operation, copy, MAX_COPY_BYTES);
+                let copy = encoded(&operation, copy, MAX_COPY_BYTES, proposer.outbox.version());
                 return Some(with_copy(operation, copy));
             }
             let is_wanted =
@@ -303,7 +303,7 @@ impl Tentative {
                 let operation = &shard.holdings.get(dot)?.operation;
                 let copy = shard.kept.copy_for(ctx.groups.shard(id), &shard.holdings, operation)?;
                 (dot.origin == self.origin || KeptValues::is_complete(&copy, operation))
-                    .then(|| encoded(operation, Some(copy), MAX_COPY_BYTES))
+                    .then(|| encoded(operation, Some(copy), MAX_COPY_BYTES, ctx.outbox.version()))
             });
             // Only the origin's node can say that there is no copy.
             let Some(copy) = found.or((dot.origin.node == ctx.outbox.me()).then_some(Supplied::Nothing))

@@ -30,9 +30,10 @@ use crate::stable::Cut;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
+use proto::lifetime::Details;
 use proto::limits::MAX_SHARDS;
 use proto::peer::{ConsensusEntry, EntryKind};
-use proto::tentative::{Dot, Operation};
+use proto::tentative::{Dot, Dots, Operation};
 use proto::wire::SharedOperation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,6 +87,30 @@ impl JournalEntry {
             | JournalEntry::Handed(id, _) => Some(*id),
             JournalEntry::Numbers { .. } | JournalEntry::Cut(_) => None,
         }
+    }
+
+    /// Decodes a write whose reply is too long for a log entry, as releases up to peer protocol 14
+    /// could store it. Encoding its details again shortens the reply.
+    fn with_shortened_reply(data: &[u8]) -> Option<JournalEntry> {
+        // The variant, the shard, and the fields of the operation before its details.
+        type Head = (
+            u8,
+            GroupId,
+            Dot,
+            u64,
+            [Timestamp; 2],
+            Dots,
+            Timestamp,
+            Dots,
+            u8,
+            Option<proto::log_entry::ClientRequestId>,
+        );
+        let (_, rest) = postcard::take_from_bytes::<Head>(data).ok()?;
+        let ((lifetime, found, removes, is_repeat, later_writes, reply, copy), write) =
+            postcard::take_from_bytes(rest).ok()?;
+        let details = Details { lifetime, found, removes, is_repeat, later_writes, reply, copy };
+        let details = postcard::to_stdvec(&details).ok()?;
+        postcard::from_bytes(&[&data[..data.len() - rest.len()], &details[..], write].concat()).ok()
     }
 
     /// Whether some cluster could have its shard and its number.
@@ -149,7 +174,9 @@ impl Journal {
         let mut journal = Journal { newest: mark, durable: mark, mark, ..Journal::default() };
         let mut all = Vec::with_capacity(found.entries.len());
         for entry in found.entries {
-            let kept: JournalEntry = postcard::from_bytes(&entry.data).map_err(|error| {
+            let decoded = postcard::from_bytes(&entry.data)
+                .or_else(|error| JournalEntry::with_shortened_reply(&entry.data).ok_or(error));
+            let kept: JournalEntry = decoded.map_err(|error| {
                 format!("cannot decode entry {} of the tentative journal: {error}", entry.index)
             })?;
             if !kept.is_in_range() {

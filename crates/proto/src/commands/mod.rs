@@ -10,6 +10,7 @@
 //! * `consistency`, `with`: the level and other options of a connection or a request.
 //! * `connection`, `transactions`, `server`, `cluster`, `acl`: commands that the frontend executes.
 //! * `family`: the enums on which the frontend dispatches.
+//! * `size_limits`: what a command may store, whatever its source.
 //! * `unsupported`: Redis commands that Quartet lacks.
 //! * `levels`, `categories`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
 //! * `describe`, `help`: the replies to `COMMAND` and `HELP`.
@@ -43,6 +44,7 @@ mod scripts;
 mod sentinel;
 mod server;
 mod sets;
+mod size_limits;
 mod sort;
 mod sorted_set_ranges;
 mod sorted_sets;
@@ -67,6 +69,7 @@ pub use family::{
 pub use help::help;
 pub use levels::Levels;
 pub use scripts::StoredCall;
+pub use size_limits::SizeLimit;
 pub use unsupported::{UNSUPPORTED, UNSUPPORTED_MODULES, alternative_to};
 pub use with::{inner_command, parse_request_id};
 
@@ -263,12 +266,17 @@ pub fn parse(argv: &[Bytes]) -> Result<Command, Reply> {
     parse_row(resolve(argv)?, argv, Database::MAIN)
 }
 
+/// Like [`parse`], but accepts elements of any size. It is for data that no node will store.
+pub fn parse_with_any_elements(argv: &[Bytes]) -> Result<Command, Reply> {
+    parse_arguments(resolve(argv)?, argv, Database::MAIN)
+}
+
 /// Checks that a database can have a key of this name.
 #[inline]
 pub fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
     let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
     if key.len() > longest {
-        return Err(Reply::error(format!("ERR key is longer than {longest} bytes")));
+        return Err(if database == Database::MAIN { SizeLimit::Key } else { SizeLimit::TaggedKey }.error());
     }
     if Database::of(key) != Database::MAIN {
         return Err(Reply::error(
@@ -278,7 +286,19 @@ pub fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
     Ok(())
 }
 
+/// The commands of clients, scripts and RESTORE all pass through here.
+#[inline]
 fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, Reply> {
+    let parsed = parse_arguments(row, argv, database);
+    match &parsed {
+        Ok(Command::Write { write, .. }) if size_limits::adds_oversized_element(write) => {
+            Err(SizeLimit::Element.error())
+        }
+        _ => parsed,
+    }
+}
+
+fn parse_arguments(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, Reply> {
     let Family::Data(parser) = row.family else {
         return Err(Reply::error(format!("ERR '{}' is not a data command", row.name)));
     };
@@ -287,7 +307,7 @@ fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, R
         check_key(&argv[at], database)?;
     }
     if positions.len() > MAX_KEYS_PER_COMMAND {
-        return Err(Reply::error(format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command")));
+        return Err(SizeLimit::Keys.error());
     }
     // A shard channel is listed as a key for cluster clients, but belongs to no database.
     if database == Database::MAIN || row.name == "spublish" {

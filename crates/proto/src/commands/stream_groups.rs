@@ -2,7 +2,7 @@
 
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{ReadOptions, count, first, id, last, place};
-use super::{Family, Levels, Row, ServerCommand, number};
+use super::{Family, Levels, Row, ServerCommand, SizeLimit, number};
 use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
 use crate::ops::{ClaimOptions, Delivered, Read, Step, StreamRead, StreamWrite, Write};
@@ -103,7 +103,7 @@ fn name(argument: &Bytes) -> Result<Bytes, Reply> {
     if argument.len() <= MAX_KEY_BYTES {
         return Ok(argument.clone());
     }
-    Err(Reply::error(format!("ERR group or consumer name is longer than {MAX_KEY_BYTES} bytes")))
+    Err(SizeLimit::ConsumerName.error())
 }
 
 fn entries_read(argument: &[u8]) -> Result<Option<u64>, Reply> {

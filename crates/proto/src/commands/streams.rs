@@ -2,7 +2,7 @@
 
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
 use super::unsupported::not_supported;
-use super::{Family, Levels, Row};
+use super::{Family, Levels, Row, SizeLimit};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
@@ -230,9 +230,7 @@ fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
         return Err(Reply::error("ERR The ID specified in XADD must be greater than 0-0"));
     }
     if pairs.iter().map(|piece| piece.len() + 4).sum::<usize>() > MAX_VALUE_BYTES {
-        return Err(Reply::error(format!(
-            "ERR Elements are too large to be stored: an entry has at most {MAX_VALUE_BYTES} bytes"
-        )));
+        return Err(SizeLimit::StreamEntry.error());
     }
     let fields = pairs.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
     let (key, only_if_present) = (argv[1].clone(), options.only_if_present);

@@ -37,6 +37,7 @@ pub enum Step {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScriptResult {
     /// Its reply.
+    #[serde(with = "crate::logged_replies")]
     pub reply: Reply,
     /// The keys that it read. Its writes can depend on any of them.
     pub looked_at: Vec<Bytes>,

@@ -39,12 +39,13 @@ impl fmt::Display for DecodeError {
 impl std::error::Error for DecodeError {}
 
 /// Decodes bytes that are one whole reply and nothing else. It copies the content, so the reply
-/// does not keep `bytes` in memory.
+/// does not keep `bytes` in memory. Snapshots contain replies, so only the input limits their size.
 pub fn decode_reply_exact(bytes: &[u8]) -> Result<Reply, DecodeError> {
-    // A script's reply with its report (`script_calls`). The limits apply to each of the two.
+    // A script's reply with its report (`script_calls`). Each of the two may have the full depth.
     let pair = bytes.strip_prefix(b">2\r\n");
     let mut rest = pair.unwrap_or(bytes);
-    let mut next = || ReplyDecoder::default().take(&mut rest)?.ok_or(DecodeError::Length);
+    let mut decoder = ReplyDecoder { has_whole_input: true, ..ReplyDecoder::default() };
+    let mut next = || decoder.take(&mut rest)?.ok_or(DecodeError::Length);
     let reply = if pair.is_some() { Reply::Push(vec![next()?, next()?]) } else { next()? };
     if rest.is_empty() { Ok(reply) } else { Err(DecodeError::Length) }
 }
@@ -67,6 +68,8 @@ pub fn decode_reply(buffer: &mut BytesMut) -> Result<Option<Reply>, DecodeError>
 pub struct ReplyDecoder {
     open: Vec<Open>,
     elements: usize,
+    /// No more bytes will arrive, so no limit needs to protect a buffer.
+    has_whole_input: bool,
 }
 
 /// An array, set or map that still lacks elements.
@@ -86,6 +89,10 @@ impl ReplyDecoder {
         let used = buffer.len() - rest.len();
         buffer.advance(used);
         result
+    }
+
+    fn limit(&self, usual: usize) -> usize {
+        if self.has_whole_input { u32::MAX as usize } else { usual }
     }
 
     fn take(&mut self, input: &mut &[u8]) -> Result<Option<Reply>, DecodeError> {
@@ -119,11 +126,11 @@ impl ReplyDecoder {
 
     fn element(&mut self, input: &mut &[u8]) -> Result<Option<Element>, DecodeError> {
         let Some(&kind) = input.first() else { return Ok(None) };
-        let Some(end) = line_end(input)? else { return Ok(None) };
+        let Some(end) = line_end(input, self.limit(MAX_INLINE_BYTES))? else { return Ok(None) };
         let line = &input[1..end];
         let after = end + 2;
         self.elements += 1;
-        if self.elements > MAX_REPLY_ELEMENTS {
+        if self.elements > self.limit(MAX_REPLY_ELEMENTS) {
             return Err(DecodeError::Size);
         }
         let mut used = after;
@@ -137,7 +144,7 @@ impl ReplyDecoder {
             b',' => Element::Whole(Reply::Double(double(line)?)),
             b'$' | b'=' if line == b"-1" => Element::Whole(Reply::Nil),
             b'$' | b'=' => {
-                let length = size(line, MAX_COMMAND_BYTES)?;
+                let length = size(line, self.limit(MAX_COMMAND_BYTES))?;
                 let Some(payload) = input.get(after..after + length + 2) else {
                     self.elements -= 1; // it is counted again when more has arrived
                     return Ok(None);
@@ -155,7 +162,7 @@ impl ReplyDecoder {
             }
             b'*' if line == b"-1" => Element::Whole(Reply::NilArray),
             b'*' | b'~' | b'%' | PEER_PAIRS | PEER_BY_KEY => {
-                let announced = size(line, MAX_REPLY_ELEMENTS)?;
+                let announced = size(line, self.limit(MAX_REPLY_ELEMENTS))?;
                 let has_pairs = matches!(kind, b'%' | PEER_PAIRS | PEER_BY_KEY);
                 let missing = if has_pairs { announced * 2 } else { announced };
                 Element::Opens(Open { kind, missing, items: Vec::with_capacity(missing.min(64)) })
@@ -195,12 +202,12 @@ impl Open {
 
 /// The position of the first line's `\r`, once the line is complete. Lines are bounded, so
 /// rescanning is cheap.
-fn line_end(input: &[u8]) -> Result<Option<usize>, DecodeError> {
-    let window = &input[..input.len().min(MAX_INLINE_BYTES)];
+fn line_end(input: &[u8], max_bytes: usize) -> Result<Option<usize>, DecodeError> {
+    let window = &input[..input.len().min(max_bytes)];
     match window.iter().position(|&byte| byte == b'\n') {
         Some(at) if at >= 2 && window[at - 1] == b'\r' => Ok(Some(at - 1)),
         Some(_) => Err(DecodeError::Syntax),
-        None if window.len() < MAX_INLINE_BYTES => Ok(None),
+        None if window.len() < max_bytes => Ok(None),
         None => Err(DecodeError::Size),
     }
 }

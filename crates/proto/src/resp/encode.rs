@@ -8,6 +8,7 @@
 //! is nested deeper than `MAX_NESTING`.
 
 use super::Version;
+use crate::limits::MAX_INLINE_BYTES;
 use crate::reply::Reply;
 use crate::score::{double_to_text, shortest_text};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -26,6 +27,14 @@ enum Dialect {
 pub(super) const PEER_PAIRS: u8 = b'&';
 /// The type byte of `Reply::ByKey` between nodes.
 pub(super) const PEER_BY_KEY: u8 = b'^';
+
+/// The longest status or error that a client's decoder accepts, without its type and line end.
+pub(crate) const MAX_LINE_BYTES: usize = MAX_INLINE_BYTES - 3;
+
+/// As much of a text as fits in a line. An error can be longer, because it may quote arguments.
+pub(crate) fn shortened_line(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_LINE_BYTES)]
+}
 
 /// Appends the reply's bytes.
 pub fn encode(reply: &Reply, version: Version, out: &mut BytesMut) {
@@ -47,7 +56,9 @@ fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
         Reply::NilArray if dialect == Dialect::Resp3 => out.put_slice(b"_\r\n"),
         Reply::NilArray => out.put_slice(b"*-1\r\n"),
         Reply::Status(text) => line(b'+', text, out),
-        Reply::Error(text) => line(b'-', text, out),
+        // State digests cover this form.
+        Reply::Error(text) if dialect == Dialect::Peer => line(b'-', text, out),
+        Reply::Error(text) => line(b'-', shortened_line(text), out),
         Reply::Array(items) => sequence(b'*', items, dialect, out),
         Reply::Push(items) => sequence(if resp2 { b'*' } else { b'>' }, items, dialect, out),
         Reply::Set(items) => sequence(if resp2 { b'*' } else { b'~' }, items, dialect, out),

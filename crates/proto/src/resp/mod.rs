@@ -18,6 +18,7 @@ mod request;
 
 pub use decode::{DecodeError, ReplyDecoder, decode_reply, decode_reply_exact};
 pub(crate) use encode::header_line;
+pub(crate) use encode::{MAX_LINE_BYTES, shortened_line};
 pub use encode::{encode, encode_for_peer, encode_to_bytes};
 pub use request::{ProtocolError, RequestDecoder};
 

@@ -102,18 +102,36 @@ impl ShardFile {
         snapshot::file_name(self.group(), LogIndex(self.index))
     }
 
-    /// Checks the file in this directory against its checksum, and that it is a complete snapshot
-    /// of this shard. It does not load the data into memory.
+    /// Checks the file in this directory against its checksum, and that a restore can decode
+    /// it. Only one slot is in memory at a time.
     ///
     /// # Errors
     /// The file is missing or damaged.
     pub fn check(&self, dir: &Path) -> Result<(), String> {
         self.compare_checksum(dir)?;
-        self.check_blocks(&self.open(dir)?)
+        self.check_content(&self.open(dir)?)
     }
 
-    fn check_blocks(&self, file: &File) -> Result<(), String> {
-        snapshot::check_blocks(&mut ReadOnly(file), self.group(), LogIndex(self.index)).map_err(described)
+    fn check_content(&self, file: &File) -> Result<(), String> {
+        let emptied =
+            snapshot::visit_slots(&mut ReadOnly(file), self.group(), LogIndex(self.index), &mut |_| ());
+        self.machine(emptied.map_err(described)?).map(drop)
+    }
+
+    /// The state machine with this content.
+    fn machine(&self, content: snapshot::Snapshot) -> Result<StateMachine, String> {
+        let mut machine = restore::empty_shard(&ShardPlacement {
+            shard: ShardId(self.shard),
+            first_slot: Slot(self.first_slot),
+            last_slot: Slot(self.last_slot),
+            replicas: vec![restore::NODE],
+        });
+        let slots = content.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
+        if machine.restore(slots, &content.tables) {
+            Ok(machine)
+        } else {
+            Err("its tables are invalid".to_owned())
+        }
     }
 
     fn open(&self, dir: &Path) -> Result<File, String> {
@@ -131,6 +149,9 @@ fn described(error: SnapshotError) -> String {
     match error {
         SnapshotError::Missing { .. } => "it is missing".to_owned(),
         SnapshotError::Damage { offset, why, .. } => format!("it is damaged at byte {offset}: {why}"),
+        SnapshotError::Invalid { offset, why, .. } => {
+            format!("its checksums are valid, but it cannot be decoded at byte {offset}: {why}")
+        }
         other => other.to_string(),
     }
 }
@@ -210,6 +231,15 @@ impl Manifest {
         } else {
             Err(rejected("it does not list all shards of a cluster".to_owned()))
         }
+    }
+
+    /// Checks that a restore would accept this manifest.
+    ///
+    /// # Errors
+    /// The error that the restore would return.
+    pub fn check(&self) -> Result<(), ServerError> {
+        let read = Manifest::parse(self.text().as_bytes(), MANIFEST)?;
+        setting_changes(&read, &bootstrap_set(0, &read, Options::default())).map(drop)
     }
 
     /// The text of the file, with its checksum.
@@ -297,23 +327,25 @@ pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
 /// A file is missing or damaged. The error names the first such file.
 pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, ServerError> {
     let manifest = versions::supported_manifest(from)?;
-    setting_changes(&manifest, &bootstrap_set(0, &manifest, Options::default()))?;
+    manifest.check()?;
     for file in &manifest.shards {
         each(file);
-        machine(from, file)?;
+        read(from, file)?;
     }
     Ok(manifest)
 }
 
 /// Reads and checks one file.
-fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, ServerError> {
+fn read(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, ServerError> {
     let dir = from.dir_with(file)?;
     let place = from.place(file);
     let rejected =
         |why: String| ServerError::new(format!("{place}: {why}; nothing was restored, use another backup"));
     file.compare_checksum(&dir).map_err(rejected)?;
     snapshot::read(&mut ReadOnly(&file.open(&dir).map_err(rejected)?), file.group(), LogIndex(file.index))
-        .map_err(|error| rejected(described(error)))
+        .map_err(described)
+        .and_then(|content| file.machine(content))
+        .map_err(rejected)
 }
 
 /// How a restored cluster differs from the one in the backup.
@@ -406,30 +438,11 @@ impl OldShards<'_> {
         for (at, file) in self.files.iter().enumerate().filter(|(_, file)| overlap(file)) {
             if self.read.as_ref().is_none_or(|(last, _)| *last != at) {
                 self.read = None; // only one is in memory at a time
-                self.read = Some((at, machine(self.from, file)?));
+                self.read = Some((at, read(self.from, file)?));
             }
             new.take_over(&self.read.as_ref().expect("just read").1);
         }
         Ok(new)
-    }
-}
-
-/// The state machine of a shard in a backup.
-fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, ServerError> {
-    let found = read(from, file)?;
-    let place = ShardPlacement {
-        shard: ShardId(file.shard),
-        first_slot: Slot(file.first_slot),
-        last_slot: Slot(file.last_slot),
-        replicas: vec![restore::NODE],
-    };
-    let mut machine = restore::empty_shard(&place);
-    let slots = found.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
-    match machine.restore(slots, &found.tables) {
-        true => Ok(machine),
-        false => {
-            Err(ServerError::new(format!("{}: its tables are invalid; use another backup", from.place(file))))
-        }
     }
 }
 

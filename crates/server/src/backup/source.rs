@@ -238,7 +238,7 @@ fn read(
     if matches!(place, Place::Named(_)) {
         (file.checksum, _) = out.sync_all().and_then(|()| checksum(&path)).map_err(here)?;
     }
-    file.check_blocks(&out)
+    file.check_content(&out)
         .map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))?;
     Ok(out)
 }

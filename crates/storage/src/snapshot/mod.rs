@@ -7,8 +7,7 @@
 //!
 //! * [`SnapshotWriter`] returns the work as jobs, and the caller sets the pace.
 //! * [`Base`] lets it leave out the slots that have not changed since the last full snapshot.
-//! * [`read`] verifies every byte. [`check_blocks`] verifies the checksums without loading the
-//!   data.
+//! * [`read`] verifies every byte. [`visit_slots`] does so with one slot in memory at a time.
 //! * [`SlotPieces`] and [`SlotAssembler`] split and reassemble single slots.
 //! * [`Partial`] persists the slots received so far, so that a restarted receiver requests only the
 //!   rest.
@@ -26,7 +25,7 @@ mod writer;
 pub use base::Base;
 pub use partial::Partial;
 pub use pieces::{AssembleError, SlotAssembler, SlotPiece, SlotPieces};
-pub use reader::{Snapshot, check_blocks, read, visit_slots};
+pub use reader::{Snapshot, read, visit_slots};
 pub use writer::SnapshotWriter;
 
 use crate::disk::{Disk, DiskError, DiskOp};
@@ -44,6 +43,15 @@ pub enum SnapshotError {
     },
     /// The file is corrupt.
     Damage {
+        /// The file.
+        file: String,
+        /// The offset in the file, in bytes.
+        offset: u64,
+        /// The check that failed.
+        why: String,
+    },
+    /// The file is as it was written, but its content is invalid.
+    Invalid {
         /// The file.
         file: String,
         /// The offset in the file, in bytes.
@@ -71,6 +79,10 @@ impl fmt::Display for SnapshotError {
             SnapshotError::Damage { file, offset, why } => {
                 write!(f, "the snapshot is damaged: {file} at byte {offset}: {why}")
             }
+            SnapshotError::Invalid { file, offset, why } => write!(
+                f,
+                "cannot decode the snapshot {file} at byte {offset}: {why}. Its checksums are valid, so the disk is not the cause; keep a copy of the data directory, use the newest Quartet version, and report this if it persists"
+            ),
             SnapshotError::TooNew { file, version } => {
                 write!(
                     f,

@@ -7,16 +7,14 @@
 //! Invariant: the same content is always split in the same way, so its pieces are identical on
 //! every node.
 
-use crate::state::{Record, SlotState, decode_record, encode_record};
+use crate::state::{ItemError, Record, SlotState, decode_record, encode_record};
 use bytes::{Bytes, BytesMut};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES, SNAPSHOT_CHUNK_BYTES};
+use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::slots::slot_of;
+use std::fmt;
 use std::sync::Arc;
-
-/// The size limit of a piece: enough for the largest record, including its framing.
-const MAX_PIECE_BYTES: usize = SNAPSHOT_CHUNK_BYTES + MAX_KEY_BYTES + 2 * MAX_VALUE_BYTES + 256;
 
 /// Splits a slot into encoded pieces of at most `SNAPSHOT_CHUNK_BYTES`. A larger record has a piece
 /// of its own. An empty slot is one piece without items.
@@ -116,12 +114,26 @@ impl Iterator for SlotPieces {
 pub enum AssembleError {
     /// This is not the next piece.
     OutOfOrder,
-    /// The piece does not contain valid items of this slot.
+    /// The piece is truncated, or has a record that does not belong there.
     Malformed,
-    /// The piece or the slot exceeds its size limit.
+    /// One of its records cannot be decoded.
+    Item(ItemError),
+    /// The slot exceeds its size limit.
     TooLarge,
     /// The slot does not match its expected digest.
     OtherDigest,
+}
+
+impl fmt::Display for AssembleError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AssembleError::OutOfOrder => f.write_str("a missing or repeated piece"),
+            AssembleError::Malformed => f.write_str("a malformed piece"),
+            AssembleError::Item(error) => error.fmt(f),
+            AssembleError::TooLarge => f.write_str("too much data"),
+            AssembleError::OtherDigest => f.write_str("content that does not match its digest"),
+        }
+    }
 }
 
 /// Reassembles a slot from its pieces, without checking its digest.
@@ -148,9 +160,6 @@ impl SlotBuilder {
         if number != self.next_number || self.ended {
             return Err(AssembleError::OutOfOrder);
         }
-        if data.len() > MAX_PIECE_BYTES {
-            return Err(AssembleError::TooLarge);
-        }
         let mut rest = data;
         if number == 0 {
             let (deletion, items) = data.split_first_chunk::<8>().ok_or(AssembleError::Malformed)?;
@@ -158,8 +167,7 @@ impl SlotBuilder {
             rest = items;
         }
         while !rest.is_empty() {
-            let Record { key, item, continues } =
-                decode_record(&mut rest).map_err(|_| AssembleError::Malformed)?;
+            let Record { key, item, continues } = decode_record(&mut rest).map_err(AssembleError::Item)?;
             // A continuation record must directly follow the previous record of its collection.
             let taken = if continues {
                 self.last_key == Some(key.clone())
@@ -214,6 +222,7 @@ impl SlotAssembler {
 mod tests {
     use super::*;
     use crate::state::{Blob, Collection, Hash, Item, List, ListEnd, Set, SortedSet};
+    use proto::limits::MAX_VALUE_BYTES;
     use proto::score::Score;
 
     fn slot_with(values: &[usize]) -> (Slot, Arc<SlotState>) {
@@ -245,7 +254,7 @@ mod tests {
             &[10, chunk * 2, 10, chunk, 10],
             &[chunk / 2; 9],
             &[100; 5000],
-            &[chunk - 200, 5, MAX_VALUE_BYTES],
+            &[chunk - 200, 5, 3 * MAX_VALUE_BYTES],
         ];
         for shape in shapes {
             let (slot, state) = slot_with(shape);
@@ -355,7 +364,7 @@ mod tests {
         let twice = [pieces[0].clone(), SlotPiece { number: 1, last: true, data: pieces[0].data.slice(8..) }];
         assert_eq!(error(assemble(slot, digest, &twice)), AssembleError::Malformed);
         let cut = [SlotPiece { number: 0, last: true, data: pieces[0].data.slice(..100) }];
-        assert_eq!(error(assemble(slot, digest, &cut)), AssembleError::Malformed);
+        assert_eq!(error(assemble(slot, digest, &cut)), AssembleError::Item(ItemError::Length));
         let mut bounded = SlotAssembler::new(slot, digest, 1000);
         assert_eq!(bounded.push(0, false, &pieces[0].data).err(), Some(AssembleError::TooLarge));
         let mut ended = SlotAssembler::new(slot, 0, 1000);

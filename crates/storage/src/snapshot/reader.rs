@@ -1,7 +1,7 @@
 //! Reads a snapshot file and checks every byte of it.
 
 use super::block::{self, BLOCK_HEADER_BYTES, BlockHeader, BlockKind, FILE_HEADER_BYTES, FileKind, FileSalt};
-use super::pieces::SlotBuilder;
+use super::pieces::{AssembleError, SlotBuilder};
 use super::writer::Footer;
 use super::{SnapshotError, file_name};
 use crate::disk::{Disk, DiskError};
@@ -22,8 +22,8 @@ pub struct Snapshot {
     pub tables: Bytes,
 }
 
-/// Decoded slots, each with the offset of its first block.
-type Slots = BTreeMap<Slot, (u64, SlotState)>;
+/// Decoded slots, each with the offset of its first block and its digest.
+type Slots = BTreeMap<Slot, (u64, u128, SlotState)>;
 
 /// Reads and checks a whole snapshot, with its base if it is a delta. Blocking.
 ///
@@ -37,19 +37,28 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
         let mut blocks = open_full(disk, group, base)?;
         let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots, &mut |state| state)?;
         slots.extend(
-            unchanged.into_iter().map(|(slot, (_, state))| (slot, (FILE_HEADER_BYTES as u64, state))),
+            unchanged
+                .into_iter()
+                .map(|(slot, (_, digest, state))| (slot, (FILE_HEADER_BYTES as u64, digest, state))),
         );
     }
+    // A delta also differs from its footer if its base was replaced by another file.
+    let error = if base.is_some() { Blocks::damage } else { Blocks::invalid };
+    match_footer(slots, tables, footer).map_err(|(offset, why)| error(&blocks, offset, &why))
+}
+
+/// Checks the slots against the footer. An error has the offset and the reason.
+fn match_footer(mut slots: Slots, tables: Bytes, footer: Footer) -> Result<Snapshot, (u64, String)> {
     let mut found = Vec::with_capacity(footer.slots.len());
     for (slot, digest) in footer.slots {
-        let (offset, state) = slots.remove(&slot).unwrap_or_default();
-        if state.digest() != digest {
-            return Err(blocks.damage(offset, &format!("slot {slot} does not match its digest")));
+        let (offset, decoded_digest, state) = slots.remove(&slot).unwrap_or_default();
+        if decoded_digest != digest {
+            return Err((offset, format!("slot {slot} does not match its digest")));
         }
         found.push((slot, state));
     }
-    if let Some((slot, (offset, _))) = slots.pop_first() {
-        return Err(blocks.damage(offset, &format!("slot {slot} is not in the footer")));
+    if let Some((slot, (offset, ..))) = slots.pop_first() {
+        return Err((offset, format!("slot {slot} is not in the footer")));
     }
     Ok(Snapshot { point: footer.point, slots: found, tables })
 }
@@ -71,23 +80,23 @@ fn read_content(
         let Some((header, payload)) = blocks.next(disk)? else {
             return Err(blocks.damage(offset, "a block is truncated or has an invalid checksum"));
         };
-        let damage = |why: &str| blocks.damage(offset, why);
+        let invalid = |why: &str| blocks.invalid(offset, why);
         match header.kind {
             BlockKind::Slot if replaced.contains_key(&header.slot) => {}
             BlockKind::Slot => {
                 let (slot, begun, mut current) =
                     builder.take().unwrap_or_else(|| (header.slot, offset, SlotBuilder::new(header.slot)));
                 let taken = if slot == header.slot {
-                    current.push(header.number, header.last, &payload).ok()
+                    current.push(header.number, header.last, &payload)
                 } else {
-                    None
+                    Err(AssembleError::OutOfOrder)
                 };
                 match taken {
-                    None => return Err(damage("the pieces of a slot are malformed")),
-                    Some(None) => builder = Some((slot, begun, current)),
-                    Some(Some(state)) => {
-                        if slots.insert(slot, (begun, keep(state))).is_some() {
-                            return Err(damage("it contains a slot twice"));
+                    Err(error) => return Err(invalid(&format!("slot {slot} has {error}"))),
+                    Ok(None) => builder = Some((slot, begun, current)),
+                    Ok(Some(state)) => {
+                        if slots.insert(slot, (begun, state.digest(), keep(state))).is_some() {
+                            return Err(invalid("it contains a slot twice"));
                         }
                     }
                 }
@@ -96,10 +105,10 @@ fn read_content(
                 tables_number += 1;
                 tables.extend_from_slice(&payload);
             }
-            BlockKind::Tables => return Err(damage("its tables are not in order")),
-            BlockKind::Base => return Err(damage("it names a base in the wrong place")),
+            BlockKind::Tables => return Err(invalid("its tables are not in order")),
+            BlockKind::Base => return Err(invalid("it names a base in the wrong place")),
             BlockKind::Footer => {
-                break postcard::from_bytes(&payload).map_err(|_| damage("its footer is malformed"))?;
+                break postcard::from_bytes(&payload).map_err(|_| invalid("its footer is malformed"))?;
             }
         }
     };
@@ -107,12 +116,13 @@ fn read_content(
         return Err(blocks.damage(blocks.offset, "unexpected data follows its footer"));
     }
     if builder.is_some() || footer.point.index != index || footer.tables_bytes != tables.len() as u64 {
-        return Err(blocks.damage(blocks.offset, "its footer does not match its content"));
+        return Err(blocks.invalid(blocks.offset, "its footer does not match its content"));
     }
     Ok((slots, tables.freeze(), footer))
 }
 
-/// Passes each slot of a full snapshot to `visit`, and keeps only that one in memory.
+/// Passes each slot of a full snapshot to `visit`, and keeps only that one in memory. It makes all
+/// checks of [`read`], and returns the snapshot with its slots emptied.
 ///
 /// # Errors
 /// The file is missing or damaged. Some slots may have been visited.
@@ -121,31 +131,14 @@ pub fn visit_slots(
     group: GroupId,
     index: LogIndex,
     visit: &mut dyn FnMut(&SlotState),
-) -> Result<(), SnapshotError> {
+) -> Result<Snapshot, SnapshotError> {
     let mut blocks = open_full(disk, group, index)?;
     let keep = &mut |state| {
         visit(&state);
         SlotState::default()
     };
-    read_content(disk, &mut blocks, index, &Slots::new(), keep).map(drop)
-}
-
-/// Checks that a file is the full snapshot of this group and index, and that every block has
-/// a valid checksum. Holds one block in memory at a time. Blocking.
-///
-/// # Errors
-/// [`SnapshotError`].
-pub fn check_blocks(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<(), SnapshotError> {
-    let mut blocks = open_full(disk, group, index)?;
-    let why = loop {
-        match blocks.next(disk)? {
-            None => break "a block is truncated or has an invalid checksum",
-            Some((header, _)) if header.kind != BlockKind::Footer => {}
-            Some(_) if blocks.offset == blocks.len_bytes => return Ok(()),
-            Some(_) => break "unexpected data follows its footer",
-        }
-    };
-    Err(blocks.damage(blocks.offset, why))
+    let (slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new(), keep)?;
+    match_footer(slots, tables, footer).map_err(|(offset, why)| blocks.invalid(offset, &why))
 }
 
 /// Checks the file's header. Returns the blocks of its content, and its base if it is a delta.
@@ -193,6 +186,10 @@ pub(super) struct Blocks {
 impl Blocks {
     fn damage(&self, offset: u64, why: &str) -> SnapshotError {
         SnapshotError::Damage { file: self.file.clone(), offset, why: why.to_owned() }
+    }
+
+    fn invalid(&self, offset: u64, why: &str) -> SnapshotError {
+        SnapshotError::Invalid { file: self.file.clone(), offset, why: why.to_owned() }
     }
 
     /// The next block; `None` if there is no valid one.

@@ -3,7 +3,7 @@
 //! A chunk is a sequence of records without keys (`item_encoding`). It may hold several items.
 
 use super::item::Item;
-use super::item_decoding::{ItemError, decode_record};
+use super::item_decoding::{ItemError, Record, decode_record};
 use super::item_encoding::encode_record;
 use bytes::BytesMut;
 
@@ -24,12 +24,16 @@ pub fn encode_chunk(out: &mut BytesMut, item: &Item, mut offset: usize, chunk_by
 /// [`ItemError`] if a record is invalid, or does not continue the last item.
 pub fn decode_chunk(items: &mut Vec<Item>, mut chunk: &[u8]) -> Result<(), ItemError> {
     while !chunk.is_empty() {
-        let record = decode_record(&mut chunk)?;
-        if !record.continues {
-            items.push(record.item);
-        } else if !items.last_mut().is_some_and(|last| last.extend(record.item)) {
-            return Err(ItemError::Order);
-        }
+        add_record(items, decode_record(&mut chunk)?)?;
+    }
+    Ok(())
+}
+
+pub(super) fn add_record(items: &mut Vec<Item>, record: Record) -> Result<(), ItemError> {
+    if !record.continues {
+        items.push(record.item);
+    } else if !items.last_mut().is_some_and(|last| last.extend(record.item)) {
+        return Err(ItemError::Order);
     }
     Ok(())
 }

@@ -1,4 +1,7 @@
 //! Decodes items, and checks that they have their one encoding (`item_encoding`).
+//!
+//! Invariant: every item that can be encoded can be decoded. So only the input bounds the length of
+//! a key or an element; the limits are checked when a command is parsed.
 
 use super::chunks::{CHUNK_BYTES, Chunks};
 use super::elements::Pair;
@@ -16,7 +19,7 @@ use super::text::Text;
 use super::value::{Collection, Value};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_STRING_BYTES};
 use proto::score::Score;
 use std::fmt;
 use std::sync::Arc;
@@ -47,7 +50,7 @@ pub enum ItemError {
     Kind(u8),
     /// Undefined flags, an expiry of 0, or an invalid score.
     Flags,
-    /// A key or value beyond the limits.
+    /// A length that its form of string, or its log entry, does not allow.
     Size,
     /// The elements are not in the order of their collection, or there are none.
     Order,
@@ -116,7 +119,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         .with_open(flags & FLAG_OPEN != 0)
         .with_compacted(flags & FLAG_COMPACTED != 0)
         .with_quiet(flags & FLAG_QUIET != 0);
-    let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
+    let key = Bytes::copy_from_slice(piece(&mut rest)?);
     let value = match kind {
         KIND_SET => decode_run(&mut rest, Set::default(), decode_member, |set, member| set.0.push(member))?,
         KIND_HASH => decode_run(&mut rest, Hash::default(), decode_lasting, Hash::push)?,
@@ -128,8 +131,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         KIND_FLAT_STRING => decode_flat(&mut rest)?,
         KIND_CHUNKED_STRING => decode_chunked(&mut rest, flags)?,
-        // In a plain string, the last field of a BITFIELD may end beyond the limit.
-        _ => Value::string(piece(&mut rest, MAX_VALUE_BYTES + size_of::<u64>())?),
+        _ => Value::string(piece(&mut rest)?),
     };
     let mut item = Item::new(value, version, expires_at_ms);
     item.past = past;
@@ -143,7 +145,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
 }
 
 fn decode_flat(input: &mut &[u8]) -> Result<Value, ItemError> {
-    let content = Some(piece(input, MAX_VALUE_BYTES)?).filter(|content| content.len() > CHUNK_BYTES);
+    let content = Some(piece(input)?).filter(|content| content.len() > CHUNK_BYTES);
     content.map(Text::long).filter(|text| text.chunks().is_none()).map(Value::String).ok_or(ItemError::Size)
 }
 
@@ -152,7 +154,10 @@ fn decode_chunked(input: &mut &[u8], flags: u8) -> Result<Value, ItemError> {
         Some(number::<4>(input)? as usize).filter(|len| (CHUNK_BYTES + 1..=MAX_STRING_BYTES).contains(len));
     let (mut chunks, count) = (Chunks::zeros(len.ok_or(ItemError::Size)?), number::<4>(input)?);
     for _ in 0..count {
-        let (index, bytes) = (number::<4>(input)? as usize, piece(input, CHUNK_BYTES)?);
+        let (index, bytes) = (number::<4>(input)? as usize, piece(input)?);
+        if bytes.len() > CHUNK_BYTES {
+            return Err(ItemError::Size);
+        }
         if bytes.last() == Some(&0) || !chunks.push(index, bytes) {
             return Err(ItemError::Order);
         }
@@ -164,17 +169,17 @@ fn decode_chunked(input: &mut &[u8], flags: u8) -> Result<Value, ItemError> {
 }
 
 fn decode_member<'a>(input: &mut &'a [u8]) -> Result<Pair<'a>, ItemError> {
-    Ok(Pair { name: piece(input, MAX_VALUE_BYTES)?.into(), value: Piece::EMPTY })
+    Ok(Pair { name: piece(input)?.into(), value: Piece::EMPTY })
 }
 
 fn decode_field<'a>(input: &mut &'a [u8]) -> Result<Pair<'a>, ItemError> {
-    Ok(Pair { name: piece(input, MAX_VALUE_BYTES)?.into(), value: piece(input, MAX_VALUE_BYTES)?.into() })
+    Ok(Pair { name: piece(input)?.into(), value: piece(input)?.into() })
 }
 
 fn decode_scored<'a>(input: &mut &'a [u8]) -> Result<Ranked<'a>, ItemError> {
     let bits = number::<8>(input)?;
     let score = Score::new(f64::from_bits(bits)).filter(|score| score.get().to_bits() == bits);
-    Ok(Ranked { name: piece(input, MAX_VALUE_BYTES)?.into(), score: score.ok_or(ItemError::Flags)? })
+    Ok(Ranked { name: piece(input)?.into(), score: score.ok_or(ItemError::Flags)? })
 }
 
 fn decode_lasting<'a>(input: &mut &'a [u8]) -> Result<(Pair<'a>, Option<u64>), ItemError> {
@@ -191,7 +196,7 @@ fn decode_expiring<'a>(input: &mut &'a [u8]) -> Result<(Pair<'a>, Option<u64>), 
 
 fn decode_list(input: &mut &[u8]) -> Result<Value, ItemError> {
     let count = number::<4>(input)?;
-    let elements = (0..count).map(|_| piece(input, MAX_VALUE_BYTES)).collect::<Result<Vec<_>, _>>()?;
+    let elements = (0..count).map(|_| piece(input)).collect::<Result<Vec<_>, _>>()?;
     let mut list = List::default();
     list.push_all(ListEnd::Back, elements.into_iter().map(Into::into));
     if count == 0 { Err(ItemError::Order) } else { Ok(list.into_value()) }
@@ -272,7 +277,7 @@ pub(super) fn number<const BYTES: usize>(input: &mut &[u8]) -> Result<u64, ItemE
     Ok(u64::from_le_bytes(number))
 }
 
-pub(super) fn piece<'a>(input: &mut &'a [u8], limit: usize) -> Result<&'a [u8], ItemError> {
+pub(super) fn piece<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ItemError> {
     let length = number::<4>(input)? as usize;
-    if length > limit { Err(ItemError::Size) } else { take(input, length) }
+    take(input, length)
 }

@@ -26,7 +26,7 @@
 //!
 //! A string in one piece is one record. Another value takes as many as it needs: a record ends with
 //! the element or chunk that brings its size to `RECORD_BYTES`. An item therefore has exactly one
-//! encoding, and no record is larger than two command arguments.
+//! encoding, and a record exceeds that size by at most its key and one element.
 //!
 //! The digest of a plain string is the hash of its encoding. That of another value is the hash of
 //! its header, its length or element count, and the sum of hashes that the value maintains.

@@ -2,7 +2,7 @@
 
 use super::*;
 use bytes::BytesMut;
-use proto::limits::MAX_KEY_BYTES;
+use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -125,5 +125,34 @@ fn truncated_records_and_invalid_headers_are_rejected() {
     assert_eq!(with(2, 4), Err(ItemError::Flags));
     assert_eq!(with(2, 1 | 16), Err(ItemError::Flags));
     assert_eq!(with(2, 128), Err(ItemError::Flags));
-    assert_eq!(with(22, 1), Err(ItemError::Size));
+    assert_eq!(with(22, 1), Err(ItemError::Length));
+}
+
+#[test]
+fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_from_protocol_15_on() {
+    for len in [MAX_VALUE_BYTES, MAX_VALUE_BYTES + 1] {
+        let long = vec![b'x'; len];
+        let (mut set, mut list, mut sorted) = (Set::default(), List::default(), SortedSet::default());
+        let (mut by_field, mut by_value) = (Hash::default(), Hash::default());
+        set.insert(&long[..]);
+        list.push(ListEnd::Back, Blob::from(&long[..]));
+        sorted.insert(&long, proto::score::Score::new(1.0).expect("a number"));
+        by_field.insert(&long, b"v");
+        by_value.insert(b"f", &long);
+        let string = Value::string(&vec![b'x'; len + size_of::<u64>()]);
+        let hashes = [by_field, by_value].map(Collection::into_value);
+        for value in
+            [set.into_value(), list.into_value(), sorted.into_value(), string].into_iter().chain(hashes)
+        {
+            let (item, fits) = (Item::new(value, Timestamp(1), None), len == MAX_VALUE_BYTES);
+            let records = encode_item(b"", &item);
+            assert!(decode_item(&records).as_ref() == Ok(&item));
+            assert_eq!(decode_logged_item(&records).is_ok(), fits);
+            assert_eq!(decode_logged_chunk(&mut Vec::new(), &records).is_ok(), fits);
+            assert!(for_log(records.clone(), 14) == fits.then(|| records.clone()));
+            let logged = for_log(records, 15).expect("any item can be logged");
+            assert_eq!(decode_logged_chunk(&mut Vec::new(), &logged), Ok(()));
+            assert!(decode_logged_item(&logged) == Ok(item));
+        }
+    }
 }

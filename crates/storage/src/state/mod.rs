@@ -51,6 +51,7 @@ mod lazy_free;
 mod list;
 mod list_leaf;
 mod listing;
+mod logged_items;
 #[cfg(test)]
 mod models;
 mod overdue;
@@ -101,6 +102,7 @@ pub use item_decoding::{ItemError, Record, decode_item, decode_record};
 pub use item_encoding::{encode_item, encode_record};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd};
+pub use logged_items::{decode_logged_chunk, decode_logged_item, for_log};
 pub use past::Past;
 pub use piece::Piece;
 pub use prefetch::prefetch;

@@ -21,7 +21,6 @@ use super::stream_entry::{ENTRY_TAG, Entry};
 use super::stream_group::PendingEntry;
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -87,17 +86,16 @@ impl Part {
     }
 
     pub(super) fn decode(input: &mut &[u8]) -> Result<Part, ItemError> {
-        let name = |input: &mut &[u8]| piece(input, MAX_KEY_BYTES).map(Blob::from);
+        let name = |input: &mut &[u8]| piece(input).map(Blob::from);
         Ok(match number::<1>(input)? {
             1 => Part::Counters(take_counters(input)?, Timestamp::ZERO),
             6 => match (take_counters(input)?, number::<8>(input)?) {
                 (_, 0) => return Err(ItemError::Flags),
                 (counters, modified_at) => Part::Counters(counters, Timestamp(modified_at)),
             },
-            tag if tag == u64::from(ENTRY_TAG) => Part::Entry(Entry {
-                id: take_id(input)?,
-                content: Blob::from(piece(input, MAX_VALUE_BYTES)?),
-            }),
+            tag if tag == u64::from(ENTRY_TAG) => {
+                Part::Entry(Entry { id: take_id(input)?, content: Blob::from(piece(input)?) })
+            }
             3 => Part::Group {
                 name: name(input)?,
                 last: take_id(input)?,

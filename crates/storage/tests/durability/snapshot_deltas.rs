@@ -10,7 +10,7 @@ use proto::slots::slot_of;
 use std::sync::Arc;
 use storage::disk::{self, Disk, DiskOp};
 use storage::snapshot::{
-    Base, SnapshotError, SnapshotWriter, check_blocks, file_name, read, remove_ops, remove_stale,
+    Base, SnapshotError, SnapshotWriter, file_name, read, remove_ops, remove_stale, visit_slots,
 };
 use storage::state::{Item, SlotState};
 
@@ -57,7 +57,10 @@ fn a_delta_has_only_the_changed_and_the_emptied_slots() {
     assert_reads_as(&mut disk, 2, &new);
     let [base, delta] = [1, 2].map(|index| disk.content(&file_name(GROUP, LogIndex(index))).len());
     assert!(4 * delta < base, "{delta} and {base} bytes");
-    assert!(check_blocks(&mut disk, GROUP, LogIndex(2)).is_err(), "a backup needs full snapshots");
+    assert!(
+        visit_slots(&mut disk, GROUP, LogIndex(2), &mut |_| ()).is_err(),
+        "a backup needs full snapshots"
+    );
 }
 
 #[test]

@@ -228,7 +228,8 @@ fn text(reply: Reply) -> String {
 
 /// The write of a command, in the form that behaves like Redis 8. `None` if it changes nothing.
 fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
-    let mut command = proto::commands::parse(command).map_err(text)?;
+    // An oversized element matters only if it remains at the end.
+    let mut command = proto::commands::parse_with_any_elements(command).map_err(text)?;
     // Redis 7.0 may have logged an XSETID that later versions reject.
     command.revise(Versions::REVISED_XSETID - 1);
     match command.into_step() {

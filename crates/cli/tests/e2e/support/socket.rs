@@ -24,6 +24,13 @@ impl Socket {
         Socket { stream, input: BytesMut::new(), decoder: ReplyDecoder::default() }
     }
 
+    /// Connects at this level, with a deadline that allows for large values on a busy machine.
+    pub(crate) fn at_level(address: &str, level: &str) -> Socket {
+        let mut socket = Socket::connect(address);
+        socket.ok(&format!("CONSISTENCY {level} DEADLINE 80000"));
+        socket
+    }
+
     /// Connects and logs in.
     #[track_caller]
     pub(crate) fn log_in(address: &str, user: &str, password: &str) -> Socket {
@@ -67,6 +74,13 @@ impl Socket {
     #[track_caller]
     pub(crate) fn call(&mut self, line: &str) -> Reply {
         self.send(line);
+        self.reply()
+    }
+
+    /// Like `call`, for a command whose arguments may hold any bytes.
+    #[track_caller]
+    pub(crate) fn call_words(&mut self, words: &[impl AsRef<[u8]>]) -> Reply {
+        self.send_words(words);
         self.reply()
     }
 

@@ -39,9 +39,13 @@ pub(crate) fn request(at: &str, method: &str, path: &str, headers: &[(&str, &str
         head.push_str(&format!("{name}: {value}\r\n"));
     }
     head.push_str("\r\n");
-    stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body)).expect("the request is sent");
+    // A node rejects an oversized body without reading it, and the connection is then reset.
+    let sent = stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body));
     let mut all = Vec::new();
-    stream.read_to_end(&mut all).expect("the response comes");
+    let received = stream.read_to_end(&mut all);
+    if !all.starts_with(b"HTTP/1.1 413") {
+        sent.and(received).expect("the request is sent, and the response comes");
+    }
     parse(&all)
 }
 

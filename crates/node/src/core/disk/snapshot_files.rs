@@ -22,6 +22,7 @@ use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use storage::disk::Lane;
+use storage::snapshot::AssembleError;
 
 /// When disk space is short, how many seconds each worker has it exclusively.
 const TURN_S: u64 = 2;
@@ -167,8 +168,14 @@ impl Core {
             }
             SnapshotStep::Piece { transfer, slot, number, last, data } => {
                 let piece = Piece { from, transfer, slot, number, last, data };
-                let ops = self.transfers.piece(id, piece, now, &mut self.outbox);
-                self.housekeeping(ops);
+                match self.transfers.piece(id, piece, now, &mut self.outbox) {
+                    Ok(ops) => self.housekeeping(ops),
+                    // A link has lost a piece, which is not the sender's fault.
+                    Err(AssembleError::OutOfOrder) => {}
+                    Err(error) => {
+                        self.reject_snapshot(from, id, transfer, &format!("{error} in slot {slot}"))
+                    }
+                }
             }
             SnapshotStep::Finished { transfer, installed } => {
                 if let Some(replica) = self.transfers.follower_finished(id, from, transfer) {

@@ -100,7 +100,8 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             return Err(self.read_only_error());
         }
         self.charge(DUMPED_BYTE_UNITS * argv[3].len() as u64)?;
-        let Restore { absent, commands } = restore::parse(self.database, argv)?;
+        let Restore { absent, commands } =
+            restore::parse(self.database, argv, restore::MAX_REPLICATED_BYTES)?;
         match absent.map(|key| self.run_command(Command::Exists { keys: vec![key] })) {
             None | Some(Reply::Int(0)) => {}
             Some(Reply::Int(_)) => return Err(Reply::error(restore::BUSY)),

@@ -12,7 +12,7 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use storage::disk::DiskOp;
-use storage::snapshot::{Partial, SlotAssembler, SlotPiece, SnapshotWriter};
+use storage::snapshot::{AssembleError, Partial, SlotAssembler, SlotPiece, SnapshotWriter};
 use storage::state::SlotState;
 
 /// The largest slot that a peer may send. There is no bound here: the memory limit bounds what a
@@ -114,11 +114,20 @@ impl SnapshotTransfers {
     }
 
     /// Handles a piece of a slot. Returns the operations that append it to the partial file.
-    pub fn piece(&mut self, group: GroupId, piece: Piece, now: Mono, outbox: &mut Outbox) -> Vec<DiskOp> {
+    ///
+    /// # Errors
+    /// The piece is invalid, or an earlier one was lost. The transfer is then abandoned.
+    pub fn piece(
+        &mut self,
+        group: GroupId,
+        piece: Piece,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) -> Result<Vec<DiskOp>, AssembleError> {
         let Piece { from, transfer, slot, number, last, data } = piece;
-        let Some(incoming) = self.incoming.get_mut(&group) else { return Vec::new() };
+        let Some(incoming) = self.incoming.get_mut(&group) else { return Ok(Vec::new()) };
         if incoming.transfer != transfer || incoming.from != from || !incoming.lacking.contains(&slot) {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         if incoming.assembler.as_ref().is_none_or(|(of, _)| *of != slot) {
             let digest = incoming.digests[&slot];
@@ -127,11 +136,9 @@ impl SnapshotTransfers {
         let (_, assembler) = incoming.assembler.as_mut().expect("made above");
         let assembled = match assembler.push(number, last, &data) {
             Ok(assembled) => assembled,
-            Err(_) => {
-                // A piece was lost or damaged, so the follower gives up. The leader then gives up
-                // too, and offers a snapshot again.
+            Err(error) => {
                 self.abandon_incoming(group);
-                return Vec::new();
+                return Err(error);
             }
         };
         incoming.acknowledge(group, data.len(), last, now, outbox);
@@ -149,7 +156,7 @@ impl SnapshotTransfers {
         });
         // Append the bytes as received. Encoding the slot here would produce the same bytes.
         ops.extend(partial.append(slot, SlotPiece { number, last, data }));
-        ops
+        Ok(ops)
     }
 
     /// Whether a received snapshot of this group is being written.

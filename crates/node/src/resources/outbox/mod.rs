@@ -135,6 +135,11 @@ impl Outbox {
         self.full.retain(|((node, _), _)| hops.contains_key(node));
     }
 
+    /// The protocol version that every member reads.
+    pub(crate) fn version(&self) -> u8 {
+        self.version
+    }
+
     /// Follows the cluster's version, within the versions of this build.
     pub fn set_version(&mut self, version: u8) {
         self.version = version.clamp(Versions::OURS.oldest, Versions::OURS.newest);

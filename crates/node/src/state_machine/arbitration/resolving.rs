@@ -22,7 +22,7 @@ use proto::ops::single_key;
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
-use storage::state::decode_item;
+use storage::state::decode_logged_item;
 
 /// What a write's request ID says about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,7 +188,7 @@ pub(crate) fn attached_copy(operation: &Operation) -> Supply {
         None => Supply::Missing,
         Some(Supplied::Nothing) => Supply::Nothing,
         Some(Supplied::Value(copy)) => {
-            decode_item(&copy.item).map_or(Supply::Nothing, |item| Supply::Value(copy.with_item(item)))
+            decode_logged_item(&copy.item).map_or(Supply::Nothing, |item| Supply::Value(copy.with_item(item)))
         }
     }
 }

@@ -9,7 +9,7 @@ use proto::batch::{BatchPart, Effect, StagedChunk};
 use proto::limits::MAX_TRANSFERRED_BYTES;
 use proto::ops::{KeyWrite, Write};
 use serde::{Deserialize, Serialize};
-use storage::state::{Item, LazyFree, ShardState, decode_chunk, decode_item, encode_item};
+use storage::state::{Item, LazyFree, ShardState, decode_item, decode_logged_chunk, encode_item};
 
 /// The values that have arrived for one part.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl StagedValues {
     /// Adds a chunk. `is_next`: its attempt directly follows the last one.
     pub(super) fn add(&mut self, chunk: &StagedChunk, is_next: bool) {
         let is_expected = is_next && self.progress == Progress::Incomplete;
-        if !is_expected || decode_chunk(&mut self.items, &chunk.records).is_err() {
+        if !is_expected || decode_logged_chunk(&mut self.items, &chunk.records).is_err() {
             self.progress = Progress::Invalid;
         } else if chunk.is_last {
             self.progress = Progress::Complete;

@@ -28,6 +28,7 @@ use proto::commands::{
 };
 use proto::database::Database;
 use proto::ids::RequestId;
+use proto::limits::DEFAULT_DEADLINE_MS;
 use proto::reply::Reply;
 use proto::script_calls::{Detail, Ending};
 use proto::time::Now;
@@ -84,6 +85,7 @@ impl RespFrontend {
         let is_silent =
             |connection: &Connection| is_skipped || connection.session().replies == ReplyMode::Off;
         let setting = Setting::of(&head.argv);
+        let mut is_harmless = false;
         let dispatch = match row {
             _ if self.drains_until.is_some() && connection.has_commands() => {
                 Dispatch::Reply(Reply::error(STOPPING))
@@ -94,9 +96,14 @@ impl RespFrontend {
             }
             Err(rejection) => Dispatch::Reply(self.reject_unresolved(connection, &head.argv, rejection)),
             Ok(row) => {
-                let (row, is_silent) = (row_number(row), is_silent(connection));
-                let meta = CommandMeta { row, bytes: head.bytes, arrived: head.arrived, is_silent };
-                self.call(connection, head, meta, core, others, now)
+                let is_silent = is_silent(connection);
+                let meta =
+                    CommandMeta { row: row_number(row), bytes: head.bytes, arrived: head.arrived, is_silent };
+                self.reject_forbidden(connection, meta.row, &head.argv, now).unwrap_or_else(|| {
+                    // As in Redis, these fail inside a transaction without aborting it.
+                    is_harmless = matches!(row.name, "multi" | "watch");
+                    self.call(connection, head, meta, core, others, now)
+                })
             }
         };
         // A command that was put back will be executed again.
@@ -113,7 +120,9 @@ impl RespFrontend {
             if let Some(setting) = setting {
                 connection.session_mut().rejections.setting(setting, reply.is_error(), sends_reply);
             }
-            if sends_reply {
+            if reply.is_error() && !is_harmless {
+                connection.reject(reply, sends_reply, now.mono);
+            } else if sends_reply {
                 connection.reply(reply, now.mono);
             }
         }
@@ -132,11 +141,27 @@ impl RespFrontend {
             connection.session_mut().transaction = Default::default();
             return exec_aborted(Reply::error("wrong number of arguments for 'exec' command"));
         }
-        connection.session_mut().transaction.abort();
         standalone::rejection_of_unsupported(connection.peer().port, argv).unwrap_or(rejection)
     }
 
-    /// Checks a command, dispatches it, and records what has become of it.
+    /// Begins a command. Returns its error if the connection may not run it.
+    #[inline]
+    fn reject_forbidden(
+        &mut self,
+        connection: &mut Connection,
+        number: usize,
+        argv: &[Bytes],
+        now: Now,
+    ) -> Option<Dispatch> {
+        let (row, unmet) = (&table()[number], connection.begin_command(number, now.mono));
+        let rejection = self.authorize(connection, row, argv, now).or(unmet)?;
+        self.shared.command_stats.count(number, Ending::Rejected, 1);
+        // The commands of an exchange must not run outside of their transaction.
+        let is_last = connection.is_exchange() && row.name == "multi";
+        Some(if is_last { Dispatch::ReplyAndClose(rejection) } else { Dispatch::Reply(rejection) })
+    }
+
+    /// Dispatches a command, and records what has become of it.
     fn call(
         &mut self,
         connection: &mut Connection,
@@ -146,14 +171,7 @@ impl RespFrontend {
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
-        let (row, unmet) = (&table()[meta.row], connection.begin_command(meta.row, now.mono));
-        if let Some(rejection) = self.authorize(connection, row, &head.argv, now).or(unmet) {
-            self.shared.command_stats.count(meta.row, Ending::Rejected, 1);
-            connection.session_mut().transaction.abort();
-            // The commands of an exchange must not run outside of their transaction.
-            let is_last = connection.is_exchange() && row.name == "multi";
-            return if is_last { Dispatch::ReplyAndClose(rejection) } else { Dispatch::Reply(rejection) };
-        }
+        let row = &table()[meta.row];
         let (database, request) = (connection.session().database, connection.pipeline().next_request());
         let line = self
             .is_monitored()
@@ -206,8 +224,6 @@ impl RespFrontend {
     ) -> Dispatch {
         let row = &table()[meta.row];
         if let Some(Progress::Rejected(rejection)) = head.progress.as_deref() {
-            // EXEC must not apply the other commands without this one.
-            connection.session_mut().transaction.abort();
             return Dispatch::Reply(rejection.clone());
         }
         if connection.peer().port.is_sentinel()
@@ -369,6 +385,9 @@ impl RespFrontend {
             Ok(parsed) => parsed,
             Err(rejection) => {
                 self.tally_of(connection).count(table()[meta.row].name, OutcomeClass::Error, Duration::ZERO);
+                if table()[meta.row].name == "watch" {
+                    connection.session_mut().transaction.lose_watch();
+                }
                 return Dispatch::Reply(rejection);
             }
         };
@@ -423,6 +442,9 @@ impl RespFrontend {
         }
         let submitted =
             self.submit_linearizable(connection, Command::Watch { keys: keys.clone() }, meta, core, now);
+        if submitted.is_err() {
+            connection.session_mut().transaction.lose_watch();
+        }
         submitted.map_or_else(Dispatch::Reply, |request| {
             connection.await_reply(request, Awaited::Versions { keys });
             Dispatch::NoReply
@@ -459,7 +481,11 @@ impl RespFrontend {
             return Dispatch::Reply(connection.session_mut().transaction.queue(queued, argv));
         }
         let submitted = planned.and_then(|(command, transform)| {
-            let parsed = ParsedRequest { request: Request::new(command), meta: Meta::Off };
+            // A large payload or library may need more time than the default.
+            let deadline_ms =
+                connection.session().consistency.deadline_ms.filter(|ms| *ms > DEFAULT_DEADLINE_MS);
+            let parsed =
+                ParsedRequest { request: Request { deadline_ms, ..Request::new(command) }, meta: Meta::Off };
             self.submit(connection, parsed, meta, transform, core, now)
         });
         submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)

@@ -111,7 +111,6 @@ impl RespFrontend {
             false => (connection.session().database, Context::TopLevel),
         };
         let error = self.check(connection, (row, argv, database), context, now).err()?;
-        connection.session_mut().transaction.abort();
         match row.family {
             Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
                 connection.session_mut().transaction = Default::default();

@@ -13,8 +13,7 @@ use node::core::Core;
 use node::restore::{self, BUSY, Restore};
 use node::state_machine::dump;
 use proto::command::Command;
-use proto::commands::{PayloadCommand, parse_in};
-use proto::database::Database;
+use proto::commands::{PayloadCommand, SizeLimit, parse_in};
 use proto::hlc::Timestamp;
 use proto::ops::Watch;
 use proto::reply::Reply;
@@ -36,8 +35,7 @@ pub(crate) fn restored(reply: Reply) -> Reply {
     }
 }
 
-fn as_transaction(database: Database, argv: &[Bytes]) -> Result<(Command, ReplyTransform), Reply> {
-    let Restore { absent, commands } = restore::parse(database, argv)?;
+fn as_transaction(Restore { absent, commands }: Restore) -> Result<(Command, ReplyTransform), Reply> {
     match (commands, absent) {
         (Ok(commands), absent) => {
             // The key must be absent now; its history does not matter.
@@ -69,7 +67,15 @@ impl RespFrontend {
         let planned = if command == PayloadCommand::Dump {
             dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
         } else if !transaction.is_open() {
-            as_transaction(database, argv)
+            let is_alone = core.metadata().members.len() == 1;
+            let max_bytes =
+                if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
+            restore::parse(database, argv, max_bytes).and_then(as_transaction)
+        } else if let Ok(Restore { commands: Err(error), .. }) =
+            restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
+            && SizeLimit::of(&error).is_some()
+        {
+            Err(error)
         } else {
             let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
             parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))

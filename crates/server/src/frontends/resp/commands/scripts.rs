@@ -231,10 +231,7 @@ impl RespFrontend {
                 connection.await_reply(request, awaited);
                 Dispatch::NoReply
             }
-            Err(rejection) => {
-                connection.session_mut().transaction.abort();
-                Dispatch::Reply(rejection)
-            }
+            Err(rejection) => Dispatch::Reply(rejection),
         }
     }
 

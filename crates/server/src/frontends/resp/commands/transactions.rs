@@ -2,7 +2,8 @@
 //! them to the core as one request.
 //!
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
-//! command with invalid options is queued, and its error is one of the replies.
+//! command with invalid options is queued, and its error is one of the replies. One that
+//! exceeds a `SizeLimit` cannot be queued.
 
 use super::deferred::{DeferredCommand, DeferredExec, Risk, is_deferred};
 use super::functions;
@@ -19,7 +20,7 @@ use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::resolve;
 use proto::commands::{
-    ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, TransactionCommand,
+    ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, SizeLimit, TransactionCommand,
 };
 use proto::database::{Database, plain};
 use proto::hlc::Timestamp;
@@ -249,6 +250,7 @@ impl Transaction {
             Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
                 Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
             }
+            Queued::Known(error @ Reply::Error(text)) if SizeLimit::of(error).is_some() => Some(text.clone()),
             Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
             Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,
             Queued::Data(command) if command.clone().into_step().is_none() => Some(NOT_ALLOWED.to_owned()),
@@ -285,7 +287,7 @@ impl Transaction {
     /// Stores the versions that WATCH read. Returns the outcome for the client.
     pub(crate) fn watch(&mut self, keys: Vec<Bytes>, outcome: Outcome) -> Outcome {
         let Outcome::Done { reply: Reply::Array(seen), certificate } = outcome else {
-            self.is_watch_lost = true;
+            self.lose_watch();
             return outcome;
         };
         let time = |reply: &Reply| match reply {
@@ -305,6 +307,11 @@ impl Transaction {
             }
         }
         Outcome::Done { reply: Reply::OK, certificate }
+    }
+
+    /// Makes the next EXEC fail, because the keys of a WATCH are not watched.
+    pub(crate) fn lose_watch(&mut self) {
+        self.is_watch_lost = true;
     }
 
     fn unwatch(&mut self) {

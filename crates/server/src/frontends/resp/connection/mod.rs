@@ -303,13 +303,23 @@ impl Connection {
 
     /// Replies to malformed or oversized input.
     pub(crate) fn reject_input(&mut self, error: &ProtocolError, now: Mono) {
-        match (error, self.session.replies) {
-            (ProtocolError::Broken(_), _) => self.close(),
-            (ProtocolError::TooLong(_), ReplyMode::On) => {}
-            (ProtocolError::TooLong(_), ReplyMode::Off) => return,
-            (ProtocolError::TooLong(_), ReplyMode::SkipNext) => return self.session.replies = ReplyMode::On,
+        let is_broken = matches!(error, ProtocolError::Broken(_));
+        let sends_reply = is_broken || self.session.replies == ReplyMode::On;
+        if is_broken {
+            self.close();
+        } else if self.session.replies == ReplyMode::SkipNext {
+            self.session.replies = ReplyMode::On;
         }
-        self.reply(error.reply(), now);
+        self.reject(error.reply(), sends_reply, now);
+    }
+
+    /// Ends a command that was neither submitted nor queued. If a transaction is open, EXEC must
+    /// not apply the other commands without this one.
+    pub(crate) fn reject(&mut self, error: Reply, sends_reply: bool, now: Mono) {
+        self.session.transaction.abort();
+        if sends_reply {
+            self.reply(error, now);
+        }
     }
 
     /// Limits the size of commands according to whether it has a user.

@@ -12,7 +12,7 @@ use crate::frontends::resp::connection::{Connection, Progress};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
-use proto::commands::{FunctionCommand, StoredCall, help};
+use proto::commands::{FunctionCommand, SizeLimit, StoredCall, help};
 use proto::database::{Database, LIBRARIES};
 use proto::glob;
 use proto::limits::{MAX_RESTORED_LIBRARIES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
@@ -151,9 +151,11 @@ fn push_library(arguments: &mut Vec<Bytes>, text: &Bytes) -> Result<Bytes, Reply
         let script = Bytes::from([&[first], &library.script_of(function)[..]].concat());
         bytes += script.len();
         if bytes > MAX_SCRIPT_EFFECT_BYTES {
-            return Err(Reply::error(format!(
-                "ERR the libraries take more than {MAX_SCRIPT_EFFECT_BYTES} bytes with one copy for each function; load fewer or smaller ones"
-            )));
+            return Err(SizeLimit::Libraries.error());
+        }
+        // Otherwise `CHANGE` would fail after its first writes.
+        if script.len() > MAX_VALUE_BYTES {
+            return Err(SizeLimit::Library.error());
         }
         arguments.extend([Bytes::from(function.name.clone()), script]);
     }
@@ -186,7 +188,7 @@ fn restore(argv: &[Bytes]) -> Result<Command, Reply> {
         }
         match input.string(MAX_VALUE_BYTES).map_err(|Damaged(why)| invalid(&why))? {
             Text::Whole(text) => push_library(&mut arguments, &text)?,
-            Text::TooLong(_) => return Err(invalid(&format!("one has more than {MAX_VALUE_BYTES} bytes"))),
+            Text::TooLong(_) => return Err(SizeLimit::Library.error()),
         };
     }
     Ok(on_scripts(CHANGE, arguments))

@@ -1,0 +1,214 @@
+//! Takes each limit on stored data (`cases`) to its edge and beyond, through each of the `ways`.
+//!
+//! A rejection must change nothing. Whatever is accepted must survive a restart, a snapshot
+//! transfer, and a backup with its restore. The seed chooses the keys and so their shards, the
+//! nodes, the variants, and the distances beyond the edges. `QUARTET_LIMITS_SEED` repeats a run.
+//!
+//! `totals` covers sizes that no single argument has, and `transactions` the other rejections.
+
+mod cases;
+mod content;
+mod totals;
+mod transactions;
+mod ways;
+
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
+use crate::support::manual::ManualCluster;
+use crate::support::socket::{Socket, until};
+use cases::{Case, Limit};
+use proto::limits::MAX_STRING_REPLY_BYTES;
+use quartet_client::Reply;
+use std::hash::{BuildHasher, RandomState};
+use std::process::Command;
+use ways::Way;
+use workload::keys::Rng;
+
+const SHARDS: usize = 4;
+/// The error for a limit contains one of these. A timeout or a syntax error does not.
+const LIMIT_ERRORS: [&str; 8] = [
+    "longer than",
+    "too large",
+    "too_large",
+    "the limit is",
+    "out of range",
+    "invalid expire",
+    "exceeded",
+    "at most",
+];
+
+fn start(nodes: usize) -> TestCluster {
+    TestCluster::start_with(nodes, |plan| plan.flags.extend(["--shards".into(), SHARDS.to_string().into()]))
+}
+
+fn connect(address: &str, level: &str, database: u8) -> Socket {
+    let mut socket = Socket::at_level(address, level);
+    socket.ok(&format!("SELECT {database}"));
+    socket
+}
+
+fn first_error(reply: &Reply) -> Option<String> {
+    match reply {
+        Reply::Error(text) => Some(text.chars().take(300).collect()),
+        Reply::Array(items) => items.iter().find_map(first_error),
+        _ => None,
+    }
+}
+
+fn contains(reply: &Reply, part: &Reply) -> bool {
+    reply == part || matches!(reply, Reply::Array(items) if items.iter().any(|item| contains(item, part)))
+}
+
+fn is_stored(address: &str, level: &str, case: &Case) -> bool {
+    contains(&connect(address, level, case.database).call_words(&case.read()), &case.expected)
+}
+
+/// Calls `check` with an address and a level after a restart, at a replica that has started from
+/// transferred snapshots, and after a restore.
+fn assert_survives(mut cluster: TestCluster, check: impl Fn(&str, &str)) {
+    eprintln!("restart");
+    cluster.kill_all(&[1, 2, 3]);
+    (1..=3).for_each(|node| cluster.restart(node).expect("it starts"));
+    cluster.wait_for_service();
+    check(&cluster.node(1).resp, "linearizable");
+
+    eprintln!("snapshot transfer");
+    cluster.kill(3);
+    expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(&cluster.node(3).data), b""), 0);
+    cluster.restart(3).expect("it starts");
+    until("the node is rebuilt", || {
+        let log = std::fs::read_to_string(&cluster.node(3).log).expect("a log");
+        (0..SHARDS).all(|shard| log.contains(&format!("rebuilt shard {shard}")))
+    });
+    cluster.stop(3).expect("it stops");
+    cluster.restart(3).expect("it starts");
+    cluster.wait_for_service();
+    check(&cluster.node(3).resp, "sequential");
+
+    eprintln!("backup and restore");
+    let restored = ManualCluster::new();
+    let backups = restored.data(9);
+    expect_exit(&cluster.quartet(&["backup", backups.to_str().expect("UTF-8"), "--deadline", "80s"]), 0);
+    cluster.kill_all(&[1, 2, 3]);
+    expect_exit(
+        &run(Command::new(QUARTET).arg("restore").arg(backups).arg("--data").arg(restored.data(0)), b""),
+        0,
+    );
+    let _node = restored.spawn(0, &[]);
+    restored.until(0, "readiness", |status| status["ready"] == true);
+    check(&restored.address(0, 0), "linearizable");
+}
+
+/// Tries two sizes beyond the edge, and then the edge. Returns the last case.
+fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Rng) -> Case {
+    let mut below = |end: usize| random.below(end as u64) as usize;
+    let (name, node) = (format!("{way:?}-{limit:?}-{}", below(1_000_000)), 1 + below(3) as u64);
+    let (address, edge) = (&cluster.node(node).resp, way.edge(limit, &name));
+    eprintln!("{name} at node {node}");
+    // One read must be able to return a string.
+    let size = if limit == Limit::String { edge.min(MAX_STRING_REPLY_BYTES) } else { edge };
+    let accepted = Case::new(limit, size, &name);
+    let mut socket = connect(address, "linearizable", accepted.database);
+    accepted.setup().iter().for_each(|command| assert_eq!(first_error(&socket.call_words(command)), None));
+    let mut state = || {
+        let others = ["DBSIZE", "GET witness", "FUNCTION STATS"].map(|line| socket.call(line));
+        (socket.call_words(&accepted.read()), others)
+    };
+    let (before, variants) = (state(), way.variants(&accepted));
+    let further = (2 + below(edge / 8), below(variants));
+    for (excess, variant) in (0..variants).map(|variant| (1, variant)).chain([further]) {
+        let what = format!("{name}, variant {variant}, {excess} beyond the edge");
+        let error =
+            way.write(cluster, node, &Case::new(limit, edge + excess, &name), variant).expect_err(&what);
+        assert!(LIMIT_ERRORS.iter().any(|known| error.contains(known)), "{what}: {error:.400}");
+        assert!(state() == before, "{what}: the rejected write has changed the data");
+    }
+    if let Err(error) = way.write(cluster, node, &accepted, below(variants)) {
+        panic!("{name} is rejected at the edge: {error:.400}");
+    }
+    if way == Way::Weak {
+        until("the write is resolved", || is_stored(address, "linearizable", &accepted));
+    }
+    accepted
+}
+
+fn run_matrix(seed: u64, pairs: impl IntoIterator<Item = (Way, Limit)>) {
+    eprintln!("QUARTET_LIMITS_SEED={seed}");
+    let (cluster, mut random) = (start(3), Rng::seeded(seed));
+    let accepted: Vec<Case> =
+        pairs.into_iter().map(|(way, limit)| probe(&cluster, way, limit, &mut random)).collect();
+    assert_survives(cluster, |address, level| {
+        for case in &accepted {
+            // Functions have no weaker level.
+            let level = if case.limit == Limit::Library { "linearizable" } else { level };
+            assert!(is_stored(address, level, case), "{:.40} of size {} is lost", case.key, case.size);
+        }
+    });
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_sample_of_the_limits_holds() {
+    run_matrix(
+        1,
+        [
+            (Way::Script, Limit::SetMember),
+            (Way::Multi, Limit::Key),
+            (Way::HttpTransaction, Limit::GroupName),
+            (Way::Weak, Limit::EditedString),
+            (Way::RestoreInMulti, Limit::KeyInDatabase),
+            (Way::ImportLines, Limit::ConsumerName),
+        ],
+    );
+}
+
+fn run_all_limits(way: Way) {
+    let given = std::env::var("QUARTET_LIMITS_SEED").map(|seed| seed.parse().expect("the seed is a number"));
+    let limits = Limit::ALL.into_iter().filter(|limit| way.reaches(*limit));
+    run_matrix(given.unwrap_or_else(|_| RandomState::new().hash_one(0)), limits.map(|limit| (way, limit)));
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_resp() {
+    run_all_limits(Way::Resp);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_transactions() {
+    run_all_limits(Way::Multi);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_scripts() {
+    run_all_limits(Way::Script);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_http() {
+    run_all_limits(Way::Http);
+    run_all_limits(Way::HttpTransaction);
+    run_all_limits(Way::HttpPut);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_weak_writes() {
+    run_all_limits(Way::Weak);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_restore() {
+    run_all_limits(Way::Restore);
+    run_all_limits(Way::RestoreInMulti);
+}
+
+#[test]
+#[ignore = "soak: stores hundreds of megabytes"]
+fn all_limits_hold_for_import() {
+    run_all_limits(Way::ImportLines);
+    run_all_limits(Way::ImportRdb);
+}

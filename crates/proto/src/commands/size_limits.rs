@@ -1,0 +1,137 @@
+//! The limits on what a command may store, and their errors.
+//!
+//! Redis has none of these limits, so an application does not expect its command to fail by one.
+//! Unlike an invalid option, such an error therefore aborts the transaction of the command.
+
+use crate::database::TAG_BYTES;
+use crate::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
+use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
+use crate::reply::Reply;
+use bytes::Bytes;
+
+/// A limit that is checked before a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SizeLimit {
+    /// The length of a key in database 0.
+    Key,
+    /// The length of a key in another database.
+    TaggedKey,
+    /// The number of keys in a command.
+    Keys,
+    /// The length of an element, member, field or field value.
+    Element,
+    /// The size of a stream entry.
+    StreamEntry,
+    /// The length of the name of a consumer or its group.
+    ConsumerName,
+    /// The length of a string in a payload of RESTORE.
+    RestoredString,
+    /// The size of any other value in such a payload.
+    RestoredValue,
+    /// The size of a function library.
+    Library,
+    /// The size of all libraries of a command.
+    Libraries,
+}
+
+impl SizeLimit {
+    const ALL: [SizeLimit; 10] = [
+        Self::Key,
+        Self::TaggedKey,
+        Self::Keys,
+        Self::Element,
+        Self::StreamEntry,
+        Self::ConsumerName,
+        Self::RestoredString,
+        Self::RestoredValue,
+        Self::Library,
+        Self::Libraries,
+    ];
+
+    /// The reply to a command that exceeds it.
+    #[cold]
+    pub fn error(self) -> Reply {
+        Reply::error(match self {
+            Self::Key => format!("ERR key is longer than {MAX_KEY_BYTES} bytes"),
+            Self::TaggedKey => format!("ERR key is longer than {} bytes", MAX_KEY_BYTES - TAG_BYTES),
+            Self::Keys => format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command"),
+            Self::Element => format!(
+                "ERR value is longer than {} MiB: split it across several keys or fields; the command was not executed",
+                MAX_VALUE_BYTES >> 20
+            ),
+            Self::StreamEntry => {
+                format!(
+                    "ERR Elements are too large to be stored: an entry has at most {MAX_VALUE_BYTES} bytes"
+                )
+            }
+            Self::ConsumerName => format!("ERR group or consumer name is longer than {MAX_KEY_BYTES} bytes"),
+            Self::RestoredString => format!(
+                "ERR the string is longer than {MAX_VALUE_BYTES} bytes, the limit of RESTORE; copy it with `quartet import`"
+            ),
+            Self::RestoredValue => {
+                "ERR the unpacked value is too large for RESTORE; copy it with `quartet import`".to_owned()
+            }
+            Self::Library => format!(
+                "ERR the library is longer than {MAX_VALUE_BYTES} bytes with the name and flags of a function; split it into smaller ones"
+            ),
+            Self::Libraries => format!(
+                "ERR the libraries take more than {MAX_SCRIPT_EFFECT_BYTES} bytes with one copy for each function; load fewer or smaller ones"
+            ),
+        })
+    }
+
+    /// The reverse of [`SizeLimit::error`].
+    pub fn of(reply: &Reply) -> Option<SizeLimit> {
+        Self::ALL.into_iter().find(|limit| reply.is_error() && limit.error() == *reply)
+    }
+}
+
+/// Whether a write would add an element above `MAX_VALUE_BYTES` to a collection. Other arguments
+/// may be longer: a script can write a longer string, and remove an element of any size.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(super) fn adds_oversized_element(write: &Write) -> bool {
+    let is_long = |element: &Bytes| element.len() > MAX_VALUE_BYTES;
+    match write {
+        Write::Hash(write) => match write {
+            HashWrite::Set { fields, .. } | HashWrite::SetEx { fields, .. } => {
+                fields.iter().any(|(field, value)| is_long(field) || is_long(value))
+            }
+            HashWrite::SetNx { field, value, .. } => is_long(field) || is_long(value),
+            HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => is_long(field),
+            HashWrite::Delete { .. }
+            | HashWrite::Expire { .. }
+            | HashWrite::Persist { .. }
+            | HashWrite::GetEx { .. }
+            | HashWrite::GetDel { .. } => false,
+        },
+        Write::List(write) => match write {
+            ListWrite::Push { values, .. } => values.iter().any(is_long),
+            ListWrite::Set { value, .. } | ListWrite::Insert { value, .. } => is_long(value),
+            ListWrite::Pop { .. }
+            | ListWrite::MultiPop { .. }
+            | ListWrite::Remove { .. }
+            | ListWrite::Trim { .. }
+            | ListWrite::Move { .. }
+            | ListWrite::PopFirst { .. } => false,
+        },
+        Write::Set(write) => match write {
+            SetWrite::Add { members, .. } => members.iter().any(is_long),
+            SetWrite::Remove { .. }
+            | SetWrite::Pop { .. }
+            | SetWrite::Move { .. }
+            | SetWrite::Store { .. } => false,
+        },
+        Write::SortedSet(write) => match write {
+            SortedSetWrite::Add { members, .. } => members.iter().any(|(_, member)| is_long(member)),
+            SortedSetWrite::Remove { .. }
+            | SortedSetWrite::RemoveRange { .. }
+            | SortedSetWrite::Pop { .. }
+            | SortedSetWrite::MultiPop { .. }
+            | SortedSetWrite::StoreRange { .. }
+            | SortedSetWrite::Store { .. }
+            | SortedSetWrite::PopFirst { .. } => false,
+        },
+        // The parsers of stream commands check their own, lower limits.
+        Write::String(_) | Write::Key(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => false,
+    }
+}
