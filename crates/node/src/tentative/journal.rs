@@ -554,6 +554,12 @@ mod tests {
     }
 
     #[test]
+    fn a_renewed_value_keeps_its_encoding() {
+        let entry = JournalEntry::Value(GroupId(3), "k".into(), "value".into());
+        assert_eq!(postcard::to_stdvec(&entry).unwrap(), b"\x05\x03\x01k\x05value");
+    }
+
+    #[test]
     fn a_cut_keeps_its_encoding() {
         let dots = [Dot { origin: Origin::first_of(NodeId(2)), number: 7 }].into_iter().collect();
         let cut = JournalEntry::Cut(Some(Cut {

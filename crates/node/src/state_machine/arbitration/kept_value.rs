@@ -269,6 +269,7 @@ fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
+    use proto::lifetime::{Details, Lifetime};
     use proto::ops::{StringWrite, Write};
     use proto::tentative::Origin;
 
@@ -293,6 +294,35 @@ mod tests {
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
         assert_eq!(kept.item().unwrap().value, Item::string(b"a", Timestamp::ZERO).value);
+    }
+
+    #[test]
+    fn the_encoding_of_protocol_14_is_unchanged() {
+        let dot = |node, number| Dot { origin: Origin::first_of(NodeId(node)), number };
+        let mut kept = KeptValue::absent(Timestamp(3), [dot(2, 4)].into_iter().collect());
+        for (number, line) in (7..).zip(["HSET k f v g w", "HDEL k g", "PEXPIREAT k 900"]) {
+            let words: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
+            let step = proto::commands::parse(&words).unwrap().into_step().unwrap();
+            let lifetime = Lifetime { until_ms: Some(900), renewed_by: None };
+            let operation = Operation {
+                dot: dot(1, number),
+                predecessor: number - 1,
+                time: Timestamp(10 + number),
+                seen: Timestamp(3),
+                held: Dots::NONE,
+                dep_hlc: Timestamp::ZERO,
+                dots: Dots::NONE,
+                client: None,
+                details: Some(Box::new(Details { lifetime, ..Details::default() })),
+                write: step.as_write().unwrap().clone(),
+            };
+            let writes = [Held { operation: &operation, lifetime: Some(lifetime) }];
+            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+        }
+        let encoded = kept.encode(b"k", &Dots::NONE);
+        assert_eq!(KeptValue::decode(&encoded).unwrap().encode(b"k", &Dots::NONE), encoded);
+        let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, include_str!("../../../tests/fixtures/kept-value-14.txt").trim_end());
     }
 
     #[test]
