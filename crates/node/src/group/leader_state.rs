@@ -230,11 +230,6 @@ impl LeaderState {
         self.window.take_opened()
     }
 
-    /// Proposes a gc floor that every origin has promised.
-    pub fn propose_floor(&mut self, gc_floor: Timestamp, watermarks: Vec<Watermark>) {
-        self.push(Proposal::GcFloor { gc_floor, watermarks });
-    }
-
     /// Proposes the promises of some origins, and that of all hints.
     pub fn propose_promises(
         &mut self,

@@ -79,13 +79,6 @@ pub enum Proposal {
     },
     /// A tentative write, to be resolved.
     Tentative(SharedOperation),
-    /// A new gc floor.
-    GcFloor {
-        /// The gc floor.
-        gc_floor: Timestamp,
-        /// The newest watermark of each origin.
-        watermarks: Vec<Watermark>,
-    },
     /// A change of the cluster metadata.
     Metadata(Bytes),
     /// Admits a rebuilt replica. Its origin has no unresolved writes in this shard up to the given
@@ -135,7 +128,6 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::Quota(..) => 48,
         Proposal::Promises { promises, watermarks, .. } => 32 * (1 + promises.len() + watermarks.len()),
         Proposal::Tentative(operation) => operation.weight_bytes(),
-        Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
         Proposal::RecordScopes(scopes, _) => 32 + scopes.iter().map(|it| 4 + it.bytes().len()).sum::<usize>(),
         Proposal::RecordChanges(scope, _) => 32 + scope.as_ref().map_or(0, |scope| scope.bytes().len()),
@@ -209,9 +201,6 @@ pub(super) fn push_entry(
         Proposal::BatchCommit(commit) => LogEntry::BatchCommit { proposed, commit: take(commit) },
         &mut Proposal::BatchOutcome { id, committed, is_awaited } => {
             LogEntry::BatchOutcome { is_awaited, proposed, id, committed }
-        }
-        Proposal::GcFloor { gc_floor, watermarks } => {
-            LogEntry::GcFloor { proposed, gc_floor: *gc_floor, watermarks: take(watermarks) }
         }
     };
     run.push(run_bytes, |out| entry.put(out));

@@ -12,8 +12,6 @@
 //! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
 //! of a lost data directory, because other nodes may hold its unresolved writes. The others'
 //! promises are still logged, so that only its own filters grow (`state_machine::origin_filters`).
-//!
-//! Until a shard has a quota, its log gets only the lowest promise, and only when all have replied.
 
 use super::journal::JournalEntry;
 use super::watermarks::Watermarks;
@@ -57,7 +55,7 @@ impl Tentative {
         if !wants_floor && !machine.filters.promises().any(lags) {
             return;
         }
-        let is_urgent = wants_floor && (machine.quota().is_none() || machine.origins.iter().all(is_heard));
+        let is_urgent = wants_floor && machine.origins.iter().all(is_heard);
         let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
         if !shard
             .gc_floor
@@ -132,36 +130,15 @@ impl Tentative {
             return;
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
+        let Some((machine, _)) = ctx.groups.led(id) else { return };
         if machine.origins.get(origin).is_none() {
             return;
         }
         shard.gc_floor.promises.insert(origin, gc_floor);
-        if machine.quota().is_some() {
-            let has_replied =
-                |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
-            if machine.origins.iter().all(has_replied) {
-                self.propose_promises(ctx, id);
-            }
-            return;
-        }
-        let promised = |origin| shard.gc_floor.promises.get(&origin).copied();
-        let of_replicas = ctx.config.planted.is(Planted::FloorOfReplicas);
-        let is_newest = |origin: &Origin| {
-            machine.origins.iter().all(|other| other.node != origin.node || other <= *origin)
-        };
-        let asked = machine.origins.iter().filter(|origin| !of_replicas || is_newest(origin));
-        let all: Option<Vec<Timestamp>> = asked.map(promised).collect();
-        let Some(gc_floor) = all.and_then(|all| all.into_iter().min()) else { return };
-        let (watermarks, folded) = watermarks_for(gc_floor, &self.watermarks, ctx.config.planted);
-        shard.gc_floor.promises.clear();
-        // The entry itself advances the shard's time, and with it the next promise. Without this
-        // condition, a shard with a dot that no watermark covers would never become idle.
-        if machine.arbitration.would_forget(gc_floor) || folded != shard.gc_floor.folded {
-            shard.gc_floor.folded = folded;
-            reached(Mark::FloorProposed);
-            leader_state.propose_floor(gc_floor, watermarks);
-            ctx.dirty.insert(id);
+        let has_replied =
+            |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
+        if machine.origins.iter().all(has_replied) {
+            self.propose_promises(ctx, id);
         }
     }
 

@@ -17,6 +17,16 @@ use proto::sequencer::BatchMessage;
 use std::cell::Cell;
 use std::rc::Rc;
 
+/// Writes reach the leader of `a` as under protocol 13. It cannot return them, so they stay in its
+/// queue.
+fn forward_without_series(cluster: &mut Cluster) {
+    cluster.tampers = Some(Box::new(|at, message| {
+        if let (A, Message::ForwardWrite { forward, .. }) = (at, message) {
+            forward.series = Series::NONE;
+        }
+    }));
+}
+
 /// Commits a transaction on `a` and `c`, whose outcome is lost from now on.
 pub(super) fn commit_without_outcome(cluster: &mut Cluster) {
     cluster.lost = Some(Box::new(is_outcome));
@@ -128,12 +138,7 @@ fn a_new_leader_takes_over_the_locks() {
 #[test]
 fn a_repeated_part_passes_the_writes_that_wait_for_its_batch() {
     story(Planted::RepeatWaitsInQueue, |cluster| {
-        // A write without a series is not returned, so it stays in the leader's queue.
-        cluster.tampers = Some(Box::new(|at, message| {
-            if let (A, Message::ForwardWrite { forward, .. }) = (at, message) {
-                forward.series = Series::NONE;
-            }
-        }));
+        forward_without_series(cluster);
         cluster.lost = Some(Box::new(|message| is_news(message, A, B)));
         cluster.call(A, "SET a 5");
         let request = cluster.send_request(CLIENT, Request::new(script("a c", "GET a;SET a ?")));
@@ -200,6 +205,17 @@ fn a_lock_without_an_outcome_does_not_stop_other_keys_for_long() {
         let locked = cluster.send_request(A, Request { deadline_ms: Some(10_000), ..Request::new(command) });
         let other = cluster.send_by(A, ConnectionId(2), request("INCR {a}other"));
         reply_of(cluster, A, other) == Some(Reply::Int(1)) && reply_of(cluster, A, locked).is_none()
+    });
+}
+
+#[test]
+fn a_write_without_a_series_is_rejected_once_the_outcome_of_its_lock_is_overdue() {
+    story(Planted::StuckLockStopsQueue, |cluster| {
+        commit_without_outcome(cluster);
+        forward_without_series(cluster);
+        let locked = cluster.send_request(B, Request { deadline_ms: Some(10_000), ..request("INCR a") });
+        cluster.pass(3_000);
+        cluster.answers.contains_key(&(B, locked)) && reply_of(cluster, B, locked).is_none()
     });
 }
 

@@ -82,11 +82,6 @@ const RARE: &[(Family, &str, &str)] = &[
         "one world in sixteen has eviction",
     ),
     (
-        Family::Branches,
-        "a write was rejected because the outcome of a batch was overdue",
-        "the home shard must be unreachable for a second while a plain write waits for a locked key",
-    ),
-    (
         Family::Verdicts,
         "rejected by the current value",
         "its origin must not have seen what the key became meanwhile",
@@ -190,6 +185,11 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         Family::Messages,
         "two-phase",
         "only earlier releases begin one; `node/tests/rules/stored_transactions.rs` has it",
+    ),
+    (
+        Family::Branches,
+        "a write was rejected because the outcome of a batch was overdue",
+        "a write with a series is returned before that; `node/tests/rules/locks.rs` has it",
     ),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
