@@ -10,7 +10,7 @@ shift
 out=$PWD/target/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 passes='-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares'
-RUSTFLAGS="$passes" CARGO_PROFILE_SOAK_LTO=off cargo build --profile soak --locked -p fuzz --features libfuzzer --bins --target "$host" --target-dir "$out"
+RUSTFLAGS="$passes" cargo build --profile soak --locked -p fuzz --features libfuzzer --bins --target "$host" --target-dir "$out"
 if [ $# = 0 ]; then set -- fuzz/fuzz_targets/*.rs; fi
 for target in "$@"; do
   name=$(basename "$target" .rs)

@@ -1,6 +1,6 @@
 //! The steps of the soak: tests that are too slow for CI, need root, or depend on random seeds.
 //!
-//! The tests that drive a cluster from outside use the release binary.
+//! Only the last steps wait for the release build. The others use builds that are quick to repeat.
 
 use std::time::Duration;
 
@@ -11,68 +11,62 @@ use super::tools::{
 };
 
 const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEFAULT };
+const OPTIMISED: Step = Step { build: Some(Build::Soak), ..LONG };
 const RELEASE: Step = Step { build: Some(Build::Release), ..LONG };
 const TEST: Step = Step { build: Some(Build::Test), ..LONG };
 const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
-/// Builds the `sim` command together with its tests, so that all simulations share one build. The
-/// feature `planted` changes nothing unless a bug is selected.
-const BUILD_SIMULATOR: &str = "cargo test --profile soak --locked -p sim --test planted --no-run";
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
-    [release_binary(), test_build(), three_cores(), simulation()].concat()
+    [behaviour(), test_build(), three_cores(), simulation(), release_binary()].concat()
 }
 
-fn release_binary() -> Vec<Step> {
+fn behaviour() -> Vec<Step> {
     vec![
-        Step { name: "release-build", is_fatal: true, ..RELEASE },
+        Step { name: "soak-build", is_fatal: true, ..OPTIMISED },
         Step {
-            name: "packages",
-            tools: &[PYTHON, Tool::Program("dpkg-deb"), Tool::Program("systemd-analyze")],
-            commands: &[
-                "{xtask} package",
-                "bash packaging/verify-packages.sh",
-                "bash packaging/verify-unit.sh",
-            ],
-            ..RELEASE
+            name: "large-commands",
+            tools: &[PYTHON],
+            commands: &["python3 tests/endurance/large_commands.py"],
+            ..OPTIMISED
         },
-        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..RELEASE },
+        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..OPTIMISED },
         Step {
             name: "client-packages",
             tools: CLIENT_PACKAGES,
             commands: &["python3 tests/packages/run.py --slow"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "tls-clients",
             tools: TLS_CLIENTS,
             commands: &["python3 tests/clients/run_tls.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "tls-versions",
             tools: &[PYTHON, Tool::Program("sslscan")],
             commands: &["python3 tests/clients/run_tls.py --scan"],
-            ..RELEASE
+            ..OPTIMISED
         },
-        Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/soak.js"], ..RELEASE },
+        Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/soak.js"], ..OPTIMISED },
         Step {
             name: "applications",
             tools: APPLICATIONS,
             commands: &["python3 tests/applications/run.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "go-redis",
             tools: &[PYTHON, Tool::Directory("go"), Tool::Directory("go-redis")],
             commands: &["python3 tests/clients/run_go.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "failover",
             tools: &[PYTHON, Tool::Program("node"), Tool::Directory("applications"), Tool::Directory("go")],
             commands: &["python3 tests/failover/run.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "upgrade",
@@ -84,12 +78,94 @@ fn release_binary() -> Vec<Step> {
                 "python3 tests/upgrade/below_14.py",
                 "python3 tests/upgrade/mixed.py",
             ],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "monitoring",
             tools: &[PYTHON, Tool::Root, Tool::Directory("prometheus"), Tool::Program("prlimit")],
             commands: &["python3 tests/monitoring/run.py"],
+            ..OPTIMISED
+        },
+        Step {
+            name: "kubernetes",
+            tools: &[
+                PYTHON,
+                Tool::Root,
+                Tool::Directory("kubernetes"),
+                Tool::Program("bwrap"),
+                Tool::Program("git"),
+                Tool::Program("openssl"),
+                Tool::NodeModule("s3rver"),
+            ],
+            commands: &["python3 tests/kubernetes/run.py"],
+            ..OPTIMISED
+        },
+        Step {
+            name: "openapi",
+            tools: &[PYTHON, Tool::PythonModule("schemathesis")],
+            commands: &["python3 tests/api/run.py"],
+            ..OPTIMISED
+        },
+        Step { name: "redis-units", tools: REDIS_UNITS, commands: &["bash tests/redis/run.sh"], ..OPTIMISED },
+        Step {
+            name: "tls-redis-units",
+            tools: &[Tool::TclPackage("tls"), Tool::Directory("redis")],
+            // SOAK adds the tests of blocking commands.
+            environment: &[("SOAK", "1")],
+            commands: &[
+                "bash tests/redis/run.sh --tls type/string type/list protocol pubsub multi tracking acl acl-v2",
+            ],
+            ..OPTIMISED
+        },
+        Step {
+            name: "slow-redis-units",
+            tools: REDIS_UNITS,
+            environment: &[("SOAK", "1")],
+            commands: &[
+                "bash tests/redis/run.sh type/list-2 type/list-3 geo hyperloglog sort type/list type/hash type/set type/zset scan maxmemory other introspection info latency-monitor",
+            ],
+            ..OPTIMISED
+        },
+        Step {
+            name: "differential",
+            tools: DIFFERENTIAL,
+            commands: &[
+                "python3 tests/differential/run.py --commands 200000",
+                "env QUARTET_CORES=2 python3 tests/differential/run.py --nodes 5 --commands 100000",
+                "python3 tests/differential/large_values.py",
+                "python3 tests/differential/aof.py --seed 1 --seeds 200",
+                "python3 tests/differential/offline.py --seeds 20 --windows 10",
+                "python3 tests/differential/offline.py --seeds 20 --cores 2",
+            ],
+            ..OPTIMISED
+        },
+        Step {
+            name: "migration",
+            tools: &[
+                PYTHON,
+                Tool::Directory("redis-server"),
+                Tool::Directory("valkey"),
+                Tool::Directory("applications"),
+                Tool::Program("sidekiq"),
+            ],
+            commands: &["env SEEDS=30 python3 tests/migration/migrate.py"],
+            ..OPTIMISED
+        },
+    ]
+}
+
+/// These steps package the binary, measure its speed, or need it to sustain a rate of requests.
+fn release_binary() -> Vec<Step> {
+    vec![
+        Step { name: "release-build", is_fatal: true, ..RELEASE },
+        Step {
+            name: "packages",
+            tools: &[PYTHON, Tool::Program("dpkg-deb"), Tool::Program("systemd-analyze")],
+            commands: &[
+                "{xtask} package",
+                "bash packaging/verify-packages.sh",
+                "bash packaging/verify-unit.sh",
+            ],
             ..RELEASE
         },
         Step {
@@ -112,71 +188,6 @@ fn release_binary() -> Vec<Step> {
             name: "watch-targets",
             tools: &[PYTHON],
             commands: &["python3 tests/endurance/watches.py"],
-            ..RELEASE
-        },
-        Step {
-            name: "kubernetes",
-            tools: &[
-                PYTHON,
-                Tool::Root,
-                Tool::Directory("kubernetes"),
-                Tool::Program("bwrap"),
-                Tool::Program("git"),
-                Tool::Program("openssl"),
-                Tool::NodeModule("s3rver"),
-            ],
-            commands: &["python3 tests/kubernetes/run.py"],
-            ..RELEASE
-        },
-        Step {
-            name: "openapi",
-            tools: &[PYTHON, Tool::PythonModule("schemathesis")],
-            commands: &["python3 tests/api/run.py"],
-            ..RELEASE
-        },
-        Step { name: "redis-units", tools: REDIS_UNITS, commands: &["bash tests/redis/run.sh"], ..RELEASE },
-        Step {
-            name: "tls-redis-units",
-            tools: &[Tool::TclPackage("tls"), Tool::Directory("redis")],
-            // SOAK adds the tests of blocking commands.
-            environment: &[("SOAK", "1")],
-            commands: &[
-                "bash tests/redis/run.sh --tls type/string type/list protocol pubsub multi tracking acl acl-v2",
-            ],
-            ..RELEASE
-        },
-        Step {
-            name: "slow-redis-units",
-            tools: REDIS_UNITS,
-            environment: &[("SOAK", "1")],
-            commands: &[
-                "bash tests/redis/run.sh type/list-2 type/list-3 geo hyperloglog sort type/list type/hash type/set type/zset scan maxmemory other introspection info latency-monitor",
-            ],
-            ..RELEASE
-        },
-        Step {
-            name: "differential",
-            tools: DIFFERENTIAL,
-            commands: &[
-                "python3 tests/differential/run.py --commands 200000",
-                "env QUARTET_CORES=2 python3 tests/differential/run.py --nodes 5 --commands 100000",
-                "python3 tests/differential/large_values.py",
-                "python3 tests/differential/aof.py --seed 1 --seeds 200",
-                "python3 tests/differential/offline.py --seeds 20 --windows 10",
-                "python3 tests/differential/offline.py --seeds 20 --cores 2",
-            ],
-            ..RELEASE
-        },
-        Step {
-            name: "migration",
-            tools: &[
-                PYTHON,
-                Tool::Directory("redis-server"),
-                Tool::Directory("valkey"),
-                Tool::Directory("applications"),
-                Tool::Program("sidekiq"),
-            ],
-            commands: &["env SEEDS=30 python3 tests/migration/migrate.py"],
             ..RELEASE
         },
     ]
@@ -218,21 +229,21 @@ fn three_cores() -> Vec<Step> {
             tools: CLIENTS,
             environment: THREE_CORES,
             commands: &["python3 tests/clients/run.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "three-cores-applications",
             tools: APPLICATIONS,
             environment: THREE_CORES,
             commands: &["python3 tests/applications/run.py"],
-            ..RELEASE
+            ..OPTIMISED
         },
         Step {
             name: "three-cores-redis-units",
             tools: REDIS_UNITS,
             environment: THREE_CORES,
             commands: &["bash tests/redis/run.sh"],
-            ..RELEASE
+            ..OPTIMISED
         },
     ]
 }
@@ -241,40 +252,34 @@ fn three_cores() -> Vec<Step> {
 fn simulation() -> Vec<Step> {
     vec![
         // From 150 seeds on, the simulator also checks its coverage expectations.
-        Step { name: "coverage", commands: &[BUILD_SIMULATOR, "{target}/soak/sim --seeds 150"], ..LONG },
+        Step { name: "coverage", commands: &["{target}/soak/sim --seeds 150"], ..OPTIMISED },
         Step {
             name: "planted-seeds",
             tools: &[NEXTEST],
             commands: &[
-                "cargo nextest run --cargo-profile soak --locked -p sim --test planted --profile soak",
+                "cargo nextest run --cargo-profile soak --locked -p quartet -p sim --test planted --profile soak",
             ],
-            ..LONG
+            ..OPTIMISED
         },
         Step {
             name: "fresh-seeds",
-            commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 30"],
-            ..LONG
+            commands: &["{target}/soak/sim --from {seed} --minutes 30"],
+            ..OPTIMISED
         },
         Step {
             name: "short-seeds",
-            commands: &[
-                BUILD_SIMULATOR,
-                "{target}/soak/sim --from {seed} --minutes 10 --short --moves --cores 4",
-            ],
-            ..LONG
+            commands: &["{target}/soak/sim --from {seed} --minutes 10 --short --moves --cores 4"],
+            ..OPTIMISED
         },
         Step {
             name: "wan-seeds",
-            commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 10 --aim wan"],
-            ..LONG
+            commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim wan"],
+            ..OPTIMISED
         },
         Step {
             name: "region-seeds",
-            commands: &[
-                BUILD_SIMULATOR,
-                "{target}/soak/sim --from {seed} --minutes 10 --aim regions --short",
-            ],
-            ..LONG
+            commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim regions --short"],
+            ..OPTIMISED
         },
     ]
 }

@@ -61,6 +61,9 @@ impl Step {
 pub(super) enum Build {
     /// What `cargo test --workspace` builds: all test programs, binaries and examples.
     Test,
+    /// The optimised binary and simulator, with assertions. It includes the planted bugs, so that
+    /// all steps share one build. They change nothing unless a bug is selected.
+    Soak,
     /// The binary that users get.
     Release,
 }
@@ -69,6 +72,7 @@ impl Build {
     pub(super) fn command(self) -> &'static str {
         match self {
             Build::Test => "cargo test --workspace --locked --no-run --quiet",
+            Build::Soak => "cargo build --profile soak --locked -p quartet -p sim --bins --test planted",
             Build::Release => "cargo build --release --locked -p quartet",
         }
     }
@@ -77,6 +81,7 @@ impl Build {
     pub(super) fn binary(self) -> &'static str {
         match self {
             Build::Test => "debug/quartet",
+            Build::Soak => "soak/quartet",
             Build::Release => "release/quartet",
         }
     }
