@@ -6,10 +6,11 @@
 //!
 //! The leader enforces the memory limit before it proposes a write (`growth`).
 
+use crate::replay_cost;
 use crate::report::Report;
 use crate::writer::Writer;
 use proto::hlc::Timestamp;
-use proto::ops::{KeyWrite, StringWrite, Write, single_key};
+use proto::ops::{StringWrite, Write, single_key};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -47,17 +48,18 @@ pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, rep
 }
 
 fn apply_by_type(state: &mut Writer<'_>, write: &Write) -> Applied {
+    let work = replay_cost::of_write(state, write);
+    state.charge(work);
     let reply = for_type!(Write, write, datatype, write => datatype::apply(state, write));
+    state.charge(replay_cost::of_reply(&reply));
     let version = single_key(write).map_or(Timestamp::ZERO, |key| state.version_of(key));
     Applied { reply, version }
 }
 
 /// Applies FLUSHALL or FLUSHDB to a copy of a state, which has no arbitration.
 pub fn flush_copy(state: &mut ShardState, ts: Timestamp, flush: &Write) {
-    let Write::Key(KeyWrite::FlushDatabase { database }) = flush else { return state.flush(ts) };
-    if state.len_in(*database) == state.len() {
-        return state.flush(ts);
+    match flush.flushed_database() {
+        Some(database) => state.flush_database(database, ts),
+        None => state.flush(ts),
     }
-    let keys: Vec<Vec<u8>> = state.iter_database(*database).map(|(key, _)| key.to_vec()).collect();
-    keys.iter().for_each(|key| drop(state.remove(key, ts)));
 }

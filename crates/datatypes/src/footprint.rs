@@ -80,6 +80,14 @@ impl<'a> Footprint<'a> {
 }
 
 impl<'a> Names<'a> {
+    pub(crate) fn count(self) -> usize {
+        match self {
+            Names::Plain(names) => names.len(),
+            Names::WithValues(fields) => fields.len(),
+            Names::WithScores(members) => members.len(),
+        }
+    }
+
     /// The names, in the order of the write.
     pub fn to_vec(self) -> Vec<&'a Bytes> {
         match self {

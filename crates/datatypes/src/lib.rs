@@ -7,7 +7,8 @@
 //! * `apply` and `read` execute its operations on a [`ShardState`](storage::state::ShardState).
 //!   `apply` changes it only through a `writer`, which fills a [`Report`].
 //! * `cost` describes them to the estimates: [`effort`] for the elements that a read visits,
-//!   [`work`] for CPU time, [`script_cost`] for a script's budget, and [`growth`] for memory.
+//!   [`work`] for CPU time, [`script_cost`] for a script's budget, [`replay_cost`] for the time of
+//!   a restart, and [`growth`] for memory.
 //! * `footprint` describes its writes to arbitration and to batches ([`footprint`]).
 //!
 //! No match on an enum has a default case, so an operation that one of them omits does not compile.
@@ -78,6 +79,7 @@ pub mod random;
 mod read;
 #[cfg(test)]
 mod released_results;
+pub mod replay_cost;
 mod report;
 pub mod script_cost;
 pub mod selections;

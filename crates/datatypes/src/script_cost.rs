@@ -90,7 +90,7 @@ pub fn estimate(state: &ShardState, step: &Step) -> Cost {
     }
 }
 
-fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) -> Cost {
+pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) -> Cost {
     let copying = |bytes: u64| (bytes + write.map_or(0, |write| made_bytes(state, write))) / BYTES_PER_UNIT;
     let storing_if = |stores: bool, units: u64| if stores { Cost::storing(units) } else { Cost::of(units) };
     Cost::of(match *task {

@@ -198,7 +198,7 @@ fn step_task(step: &Step) -> Task<'_> {
 impl Task<'_> {
     /// Whether other limits bound it outside a transaction.
     #[inline]
-    fn is_bounded_alone(&self) -> bool {
+    pub(crate) fn is_bounded_alone(&self) -> bool {
         matches!(self, Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..))
     }
 

@@ -213,6 +213,14 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Counts work that the size of the write does not show (`replay_cost`).
+    #[inline]
+    pub(crate) fn charge(&mut self, work: u64) {
+        if work > 0 {
+            self.state.charge(work);
+        }
+    }
+
     /// Call this before a change that removes much of a large value.
     pub(crate) fn keep_until_freed(&mut self, key: &[u8]) {
         self.state.keep_until_freed(key);

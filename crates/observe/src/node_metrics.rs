@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 30] = [
+const GAUGES: [Reading; 32] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -49,6 +49,12 @@ const GAUGES: [Reading; 30] = [
         "state_weight_bytes",
         "Weight of this node's replicas, by which it plans its disk space",
         |status, _| status.weight_bytes,
+    ),
+    ("lazy_free_bytes", "Memory of deleted data that is not yet freed", |_, stats| stats.lazy_free_bytes),
+    (
+        "replay_work_seconds",
+        "Estimated time that a restart would spend on slow commands that no snapshot contains yet",
+        |_, stats| stats.replay_work.as_secs(),
     ),
     (
         "unresolved_write_bytes",

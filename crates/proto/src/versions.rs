@@ -26,6 +26,8 @@ impl Versions {
     pub const OURS: Versions = Versions { oldest: 14, newest: 15 };
     /// A log entry can carry a value with an element above `MAX_VALUE_BYTES`.
     pub const OVERSIZED_ELEMENTS: u8 = 15;
+    /// The first version in which `FLUSHDB` leaves no tombstones.
+    pub const REVISED_FLUSH: u8 = 15;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.

@@ -332,6 +332,8 @@ fn samples() -> Vec<(String, LogEntry)> {
     let one = Database::selected(1).expect("there is one");
     let flush = Write::Key(KeyWrite::FlushDatabase { database: one });
     all.push(("flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
+    let flush = Write::Key(KeyWrite::RevisedFlushDatabase { database: one });
+    all.push(("revised flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
     // A string without an expiry, as `storage::state::item` has it.
     let item = b("\u{1}\u{1}\0\u{5}\0\0\0\0\0\0\0\u{1}\0\0\0k\u{1}\0\0\0v");
     let restore = Write::Key(KeyWrite::Restore { key: b("to"), item });

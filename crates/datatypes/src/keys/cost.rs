@@ -67,6 +67,7 @@ pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
         | KeyWrite::Rename { .. }
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Restore { .. }
         | KeyWrite::Move { .. } => Task::Bounded,
     }
@@ -83,6 +84,7 @@ pub(crate) fn addition(write: &KeyWrite) -> Addition<'_> {
         | KeyWrite::ExpireAt { .. }
         | KeyWrite::Persist { .. }
         | KeyWrite::Flush
-        | KeyWrite::FlushDatabase { .. } => Addition::Nothing,
+        | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::RevisedFlushDatabase { .. } => Addition::Nothing,
     }
 }

@@ -22,6 +22,7 @@ pub(crate) fn footprint(write: &KeyWrite) -> Footprint<'_> {
         | KeyWrite::Copy { .. }
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Move { .. } => Footprint::of(Part::Value),
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             Err(error) => Reply::error(format!("ERR this is no value: {error}")),
         },
         // `arbitration::strong` deletes the keys of one database alone.
-        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => {
+        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
             state.flush();
             Reply::OK
         }
@@ -101,6 +101,7 @@ pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
         | KeyWrite::Persist { .. }
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
+        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Restore { .. } => None,
     }
 }

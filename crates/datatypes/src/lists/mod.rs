@@ -4,6 +4,7 @@ pub(crate) mod cost;
 pub(crate) mod footprint;
 
 use crate::collection::{bounded, bounded_pops, bulk, count, either, look};
+use crate::replay_cost::of_search;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -184,6 +185,12 @@ fn remove(state: &mut Writer<'_>, key: &[u8], wanted: i64, value: &[u8]) -> Resu
     } else {
         list.iter().enumerate().filter(is_it).take(most).map(|(index, _)| index).collect()
     };
+    let visited = match (found.first(), found.last()) {
+        (Some(first), _) if found.len() == most && wanted < 0 => list.len() - first,
+        (_, Some(last)) if found.len() == most => last + 1,
+        _ => list.len(),
+    };
+    state.charge(of_search(visited));
     if !found.is_empty() {
         state.edit(key, &[Event::list("lrem")], |list: &mut List| (list.remove_all(&found), true));
     }
@@ -214,9 +221,10 @@ fn insert(
     value: &[u8],
 ) -> Result<Reply, Reply> {
     let Some(list) = look::<List>(state, key)? else { return Ok(Reply::Int(0)) };
-    let Some(index) = list.iter().position(|element| element.as_slice() == pivot) else {
-        return Ok(Reply::Int(-1));
-    };
+    let found = list.iter().position(|element| element.as_slice() == pivot);
+    let visited = found.unwrap_or(list.len());
+    state.charge(of_search(visited));
+    let Some(index) = found else { return Ok(Reply::Int(-1)) };
     let index = if before { index } else { index + 1 };
     Ok(count(state.edit(key, &[Event::list("linsert")], |list: &mut List| {
         list.insert(index, value);

@@ -3,8 +3,8 @@
 //! This takes the place of the library's `Ready`, which copies every entry three times. Work names
 //! entries by their indexes, and its group reads them in the in-memory log.
 //!
-//! Invariants: each entry is handed out once for the WAL, and once to be applied. It is applied
-//! only when it is committed and durable here.
+//! Invariants: each entry is handed out once for the WAL, and once to be applied, unless its group
+//! hands it back. It is applied only when it is committed and durable here.
 
 use super::replication::{Acknowledgement, Append};
 use super::tail::Tail;
@@ -82,6 +82,8 @@ pub(super) struct Backlog {
     unlogged: Option<u64>,
     /// The last entry that was handed out to be applied.
     delivered: u64,
+    /// Whether no more are handed out for now.
+    is_paused: bool,
     /// For each work with entries that is not durable: its number, last index and last term.
     unpersisted: VecDeque<(u64, u64, u64)>,
     /// The number of the work that restores a snapshot, until it is durable, and that index.
@@ -126,7 +128,7 @@ impl Backlog {
             && !self.has_unsent
             && self.acknowledgement.is_none()
             && self.unlogged.is_none()
-            && self.delivered >= log.committed.min(log.persisted)
+            && (self.delivered >= log.committed.min(log.persisted) || self.is_paused)
             && self.ballot == (raft.term, raft.vote)
             && log.unstable.entries.is_empty()
             && !has_library_work(raft)
@@ -179,7 +181,10 @@ impl Backlog {
 
     fn take_committed(&mut self, raft: &Raft<Tail>) -> Range<u64> {
         let (log, first, mut bytes) = (&raft.raft_log, self.delivered + 1, 0);
-        while self.delivered < log.committed.min(log.persisted) && bytes < MAX_COMMITTED_BYTES {
+        while self.delivered < log.committed.min(log.persisted)
+            && bytes < MAX_COMMITTED_BYTES
+            && !self.is_paused
+        {
             self.delivered += 1;
             bytes += log.store.entry(self.delivered).data.len();
         }
@@ -258,6 +263,23 @@ impl Replica {
             message.index = self.replicated_everywhere;
         }
         true
+    }
+
+    /// Takes back the committed entries of the newest work, from `first` on. No work has any until
+    /// `resume_applying` is called.
+    pub(crate) fn pause_applying(&mut self, first: LogIndex) {
+        if self.last_view.leads {
+            let returned = self.entries(first.0..self.backlog.delivered + 1);
+            let bytes: usize = returned.map(|entry| entry.data.len()).sum();
+            self.backlog.proposed_bytes += bytes;
+        }
+        self.backlog.delivered = first.0 - 1;
+        self.backlog.is_paused = true;
+    }
+
+    /// Ends a pause, if there is one.
+    pub(crate) fn resume_applying(&mut self) {
+        self.backlog.is_paused = false;
     }
 
     /// The entries with these indexes, which the newest work has named.

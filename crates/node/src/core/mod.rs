@@ -317,7 +317,10 @@ impl Core {
             // inputs run first.
             if leased.is_empty() {
                 self.effort = EFFORT_PER_FLUSH;
-                self.dirty.extend(&mut self.postponed);
+                for id in &mut self.postponed {
+                    self.groups.get_mut(&id).into_iter().for_each(|group| group.replica().resume_applying());
+                    self.dirty.insert(id);
+                }
             }
             for id in leased {
                 self.with_group(id, |group, ctx| group.recheck_lease(ctx));

@@ -74,6 +74,8 @@ pub(super) struct Admitter<'a> {
     pub(super) sandbox: Option<Box<Sandbox>>,
     /// The request IDs of the entries in the sandbox.
     pub(super) sandbox_ids: BTreeSet<ClientRequestId>,
+    /// The estimated work of the entries so far.
+    pub(super) work: u64,
     /// Whether a write waits for a locked key.
     pub(super) awaits_lock: bool,
     /// The origins with a discarded tentative write.
@@ -84,6 +86,8 @@ impl Admitter<'_> {
     /// Decides about the next proposal. The batch has `entries` entries so far.
     pub(super) fn admit(&mut self, entries: usize, proposal: &mut Proposal) -> Admission {
         match proposal {
+            // It begins the next batch. Replicas can pause only between Raft entries.
+            _ if self.work > work_limit::HEAVY => Admission::Wait,
             Proposal::Write { forward, deadline, .. } => self.admit_write(entries, forward, *deadline),
             Proposal::Tentative(operation) => self.admit_tentative(operation),
             Proposal::BatchPart(part) => self.admit_part(entries, part),
@@ -214,7 +218,10 @@ impl Admitter<'_> {
                 (Some(ran.transaction), Some(copy))
             }
             action => match work_limit::check_action(&self.shard.state, action, is_first, fresh) {
-                Verdict::Propose => (None, copy),
+                Verdict::Propose { work } => {
+                    self.work += work;
+                    (None, copy)
+                }
                 Verdict::Wait => return Admission::Wait,
                 Verdict::Reject(reply) => {
                     let script = Some(ScriptResult { reply, looked_at: Vec::new() });
@@ -249,9 +256,9 @@ impl Admitter<'_> {
         self.sandbox = copy.filter(|_| {
             !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
         });
-        replacement.map_or(Admission::Propose, |done| {
-            Admission::Replace(Box::new(EntryAction::Together(Box::new(done))))
-        })
+        let mut replacement = replacement.map(|done| Box::new(EntryAction::Together(Box::new(done))));
+        revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action), self.protocol);
+        replacement.map_or(Admission::Propose, Admission::Replace)
     }
 
     /// Records the ID of a write in the sandbox. Returns `false` if the write may be a duplicate. A
@@ -290,7 +297,7 @@ impl Admitter<'_> {
         }
     }
 
-    fn admit_part(&mut self, entries: usize, part: &BatchPart) -> Admission {
+    fn admit_part(&mut self, entries: usize, part: &mut BatchPart) -> Admission {
         let mut keys = match &self.locks.held {
             Some(held) if held.id == part.id && held.attempt < part.attempt => KeyLocks::clone(&held.keys),
             Some(held) if held.id == part.id => return Admission::Discard,
@@ -306,7 +313,7 @@ impl Admitter<'_> {
         };
         let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
         match work_limit::check_steps(&self.shard.state, &part.steps, entries == 0 && self.is_quiet, fresh) {
-            Verdict::Propose => {}
+            Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
         }
@@ -328,6 +335,8 @@ impl Admitter<'_> {
             None => self.turn.reset(),
         }
         self.locks.held = Some(held);
+        part.effects.iter_mut().for_each(|effect| effect.write.revise_flush(self.protocol));
+        part.steps.iter_mut().for_each(|step| step.revise_flush(self.protocol));
         Admission::Propose
     }
 
@@ -335,6 +344,16 @@ impl Admitter<'_> {
         let (to, message) = vote_message(self.group, part, Err(why));
         self.outbox.send(to, message);
         Admission::Discard
+    }
+}
+
+/// Gives the flushes of an action the form of this protocol version.
+#[inline]
+fn revise_flushes(action: &mut EntryAction, protocol: u8) {
+    if let EntryAction::Apply(write) = action {
+        write.revise_flush(protocol);
+    } else if let EntryAction::Together(transaction) = action {
+        transaction.steps.iter_mut().for_each(|step| step.revise_flush(protocol));
     }
 }
 

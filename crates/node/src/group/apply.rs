@@ -1,4 +1,7 @@
 //! Applies committed entries to the state machine and distributes the results.
+//!
+//! After about a second of estimated work, a group leaves its remaining entries to the next flush.
+//! So a replica that catches up on slow commands still serves requests and writes snapshots.
 
 use crate::group::applied_entry::{AppliedEntry, KeyAfterEntry};
 use crate::group::state_digests::EVERY_ENTRIES;
@@ -6,7 +9,7 @@ use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::batch::BatchProgress;
-use crate::state_machine::{Applied, ShardMachine, Touched};
+use crate::state_machine::{Applied, ShardMachine, StateMachine, Touched};
 use bytes::Bytes;
 use proto::changed_keys::Cause;
 use proto::entry_run;
@@ -14,6 +17,13 @@ use proto::ids::{LogIndex, Term};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind};
 use std::ops::Range;
+
+/// The work after which a group pauses (`datatypes::replay_cost`). That is long enough for the
+/// driver to report the worker as busy, so that requests behind the entries do not time out.
+const WORK_PER_FLUSH: u64 = 1_000_000_000;
+/// The work of building values from one byte of an entry. It only frees deleted data, because the
+/// other limits count these bytes directly.
+const WORK_PER_ENTRY_BYTE: u64 = 8;
 
 /// Where an entry is in the log.
 #[derive(Clone, Copy)]
@@ -36,7 +46,14 @@ impl Group {
         self.machine.set_key_events(ctx.key_events);
         self.machine.follow(ctx.tentative.interest_in(self.id));
         let mut last = self.applied;
+        let work_before = self.applied_work;
         for index in committed {
+            // A node must not serve an older state than before its restart.
+            if self.applied_work - work_before > WORK_PER_FLUSH && index > self.committed_at_start.0 {
+                self.replica.0.pause_applying(LogIndex(index));
+                self.postponed = true;
+                break;
+            }
             let entry = self.replica.0.entries(index..index + 1).next().expect("the range has one entry");
             let (index, term) = (entry.index, entry.term);
             let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
@@ -46,6 +63,10 @@ impl Group {
                 self.apply_entry(place, entry.as_mut(), ctx);
                 place.offset += 1;
             });
+            if let StateMachine::Shard(shard) = &mut self.machine {
+                self.applied_work = self.applied_work.saturating_add(shard.state.take_work());
+                shard.state.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
+            }
             if let Some(change) = change {
                 self.replica.0.apply_configuration_change(&change);
             }

@@ -38,6 +38,7 @@ mod notify;
 mod persist;
 mod propose;
 pub(crate) mod reading;
+mod replay_work;
 mod script_server_commands;
 pub(crate) mod scripts;
 mod tentative_window;
@@ -173,7 +174,7 @@ pub struct Group {
     pub steps: Vec<(GroupId, TwoPhaseStep)>,
     batch_leader: BatchLeader,
     growing: GroupGrowth,
-    /// Whether large reads wait for the next flush because this one has no effort left.
+    /// Whether large reads or slow entries wait for the next flush.
     pub postponed: bool,
     replica: ReplicaBox,
     unpersisted: VecDeque<Unpersisted>,
@@ -183,6 +184,9 @@ pub struct Group {
     durable_last: LogIndex,
     /// The last entry that the state machine has applied, and its term.
     applied: (LogIndex, Term),
+    /// The estimated work of all entries that it has applied (`datatypes::replay_cost`).
+    applied_work: u64,
+    committed_at_start: LogIndex,
     led: Option<Term>,
 }
 
@@ -244,6 +248,8 @@ impl Group {
             logged_applied: LogIndex(0),
             durable_last,
             applied,
+            applied_work: 0,
+            committed_at_start: durable_hard_state.commit,
             led: None,
         }
     }

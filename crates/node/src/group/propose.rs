@@ -92,6 +92,7 @@ impl Group {
             turn: &mut self.batch_leader.turn,
             sandbox: None,
             sandbox_ids: BTreeSet::new(),
+            work: 0,
             awaits_lock: false,
             discarded: Vec::new(),
         });

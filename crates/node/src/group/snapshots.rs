@@ -5,7 +5,8 @@
 //! WAL, and removes the previous file once that record is durable.
 //!
 //! A snapshot is due when the log since the last one is larger than the state, so snapshots write
-//! no more than the log did. It is also due when a group pins the oldest WAL segment.
+//! no more than the log did. It is also due when a group pins the oldest WAL segment, or
+//! when its entries would take long to replay (`replay_work`).
 //!
 //! If most of the data is as in the group's last full snapshot, the file is a delta of that one.
 //! The first snapshot after a start or a transfer is full.
@@ -17,13 +18,13 @@
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
+use crate::group::replay_work::ReplayWork;
 use crate::group::snapshot_pace::PIECES_PER_TICK;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use proto::time::Mono;
 use std::collections::BTreeMap;
@@ -46,6 +47,8 @@ struct InProgress {
     /// Its description, unless it is a delta.
     full: Option<Base>,
     data_bytes: u64,
+    /// The work of the entries that it contains.
+    applied_work: u64,
     /// The time of its last entry.
     last: Timestamp,
     /// Whether its next piece waits for a tick.
@@ -87,6 +90,7 @@ pub struct UrgentSnapshots {
 pub struct Snapshots {
     in_progress: Option<InProgress>,
     rest_ticks: u64,
+    replay_work: ReplayWork,
     stored: SmallMap<GroupId, Stored>,
     /// Groups whose next snapshot frees disk space, and when they were chosen.
     reclaiming: Vec<GroupId>,
@@ -114,11 +118,17 @@ impl Snapshots {
         Snapshots { stored: stored.collect(), reclaimed_at: now, ..Snapshots::default() }
     }
 
-    /// Records the data size of a snapshot that a group has just installed.
-    pub fn installed(&mut self, group: GroupId, data_bytes: u64) {
-        if let Some(stored) = self.stored.get_mut(&group) {
-            stored.data_bytes = data_bytes;
+    /// Records that a group has just installed a snapshot.
+    pub fn installed(&mut self, group: &Group) {
+        self.replay_work.save(group.id, group.applied_work);
+        if let Some(stored) = self.stored.get_mut(&group.id) {
+            stored.data_bytes = group.machine.bytes();
         }
+    }
+
+    /// The estimated time that a restart would spend on slow entries of these groups.
+    pub(crate) fn replay_work(&self, groups: &GroupMap<Group>) -> Duration {
+        groups.values().map(|group| Duration::from_nanos(self.replay_work.of(group))).sum()
     }
 
     /// Chooses the groups whose next snapshot frees disk space, once in each interval. These are
@@ -171,9 +181,10 @@ impl Snapshots {
             .filter(|(id, group)| log.bytes_since_snapshot(**id) > min_log_bytes.max(group.machine.bytes()))
             .max_by_key(|(id, _)| log.bytes_since_snapshot(**id))
             .map(|(id, _)| *id);
+        let costly = self.replay_work.due(groups);
         // The tentative journal comes first. It waits for a group that may have little log itself,
         // so others would always be chosen before it.
-        let urgent = [pressing.outbox, grown, pressing.oldest_segment].into_iter().flatten();
+        let urgent = [pressing.outbox, costly, grown, pressing.oldest_segment].into_iter().flatten();
         let due = urgent.chain(std::iter::from_fn(|| self.reclaiming.pop())).find_map(|id| {
             let group = groups.get(&id)?;
             let durable = self.stored.get(&id).map_or(LogIndex(0), |stored| stored.index);
@@ -196,6 +207,7 @@ impl Snapshots {
             writer,
             full,
             data_bytes,
+            applied_work: group.applied_work,
             last,
             is_paused: false,
             paced_pieces: 0,
@@ -228,9 +240,9 @@ impl Snapshots {
     }
 
     /// The next piece to write. `None` when the file is complete; the caller then calls `finished`.
-    pub fn next_piece(&mut self) -> Option<Vec<DiskOp>> {
+    pub fn next_piece(&mut self, groups: &GroupMap<Group>) -> Option<Vec<DiskOp>> {
         let writer = &mut self.in_progress.as_mut()?.writer;
-        let ops = writer.next(SNAPSHOT_CHUNK_BYTES);
+        let ops = writer.next(self.replay_work.next_piece_bytes(groups));
         self.remains.absorb(writer.lazy_free());
         ops
     }
@@ -251,9 +263,16 @@ impl Snapshots {
 
     /// The file is durable. Records the snapshot in the log, and returns its group and index.
     pub fn finished(&mut self, log: &mut SharedLog) -> Option<(GroupId, LogIndex)> {
-        let InProgress { group, point: SnapshotPoint { index, term, .. }, full, data_bytes, .. } =
-            self.in_progress.take()?;
+        let InProgress {
+            group,
+            point: SnapshotPoint { index, term, .. },
+            full,
+            data_bytes,
+            applied_work,
+            ..
+        } = self.in_progress.take()?;
         self.rest_ticks = REST_TICKS;
+        self.replay_work.save(group, applied_work);
         log.push(Record::SnapshotMark { group, index, term, reset: false });
         let stored = if full.is_some() {
             Stored { index, base: None, full, data_bytes }
@@ -277,6 +296,7 @@ impl Snapshots {
 
     /// Retires the snapshot of a replica whose deletion is recorded in the current WAL batch.
     pub fn forget(&mut self, group: GroupId) {
+        self.replay_work.save(group, 0);
         self.replace(group, None);
     }
 

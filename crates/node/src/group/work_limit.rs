@@ -15,11 +15,12 @@ use storage::state::ShardState;
 /// A write with more work than this waits until all earlier entries are applied. So its estimate
 /// uses the state that it will be applied to, and replicas do not apply many such writes in one
 /// turn.
-const HEAVY: u64 = MAX_COMMAND_WORK / 20;
+pub(super) const HEAVY: u64 = MAX_COMMAND_WORK / 20;
 
 /// The result of checking a write.
 pub(super) enum Verdict {
-    Propose,
+    /// It is proposed, and this is its estimated work.
+    Propose { work: u64 },
     /// It is proposed as the first entry of a later batch.
     Wait,
     /// It changes nothing, and this is its error.
@@ -41,7 +42,7 @@ pub(super) fn check_action(
         EntryAction::Together(transaction) => check_steps(state, &transaction.steps, is_first, copy),
         EntryAction::Prepare(part) => check_steps(state, &part.transaction.steps, is_first, copy),
         EntryAction::Commit(part) => check_steps(state, &part.transaction.steps, is_first, copy),
-        _ => Verdict::Propose,
+        _ => Verdict::Propose { work: 0 },
     }
 }
 
@@ -64,7 +65,7 @@ fn verdict(work: u64, potential: u64, is_first: bool, exact: impl FnOnce() -> u6
         return Verdict::Wait;
     }
     let work = if could_exceed && work <= MAX_COMMAND_WORK { exact() } else { work };
-    work::rejection(work).map_or(Verdict::Propose, Verdict::Reject)
+    work::rejection(work).map_or(Verdict::Propose { work }, Verdict::Reject)
 }
 
 /// The work of a transaction, with each step estimated on the state that the earlier ones leave.

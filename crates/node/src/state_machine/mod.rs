@@ -421,6 +421,7 @@ impl ShardMachine {
     /// Resolves a tentative write, and emits its keyspace notifications.
     fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
         self.keep_departed_ids();
+        self.state.charge(datatypes::replay_cost::of_arbitration(&operation.write));
         let endangered = self.value_that_may_expire_late(at, operation);
         let is_duplicate = arbitration::is_duplicate(&*self, operation);
         let verdict = self.observing(&operation.write, None, |shard, report| {

@@ -5,7 +5,7 @@
 
 use super::{ShardMachine, arbitration, query};
 use bytes::Bytes;
-use datatypes::Applied;
+use datatypes::{Applied, replay_cost};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
@@ -39,6 +39,7 @@ impl ShardMachine {
                 )),
                 Step::Read(read) => {
                     let answered = query::answer(&*self, at.wall_ms(), read);
+                    self.state.charge(replay_cost::of_read(&self.state, read, &answered.reply));
                     dots.join(&answered.dots);
                     version = answered.version;
                     answered.reply

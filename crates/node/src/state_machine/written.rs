@@ -6,7 +6,7 @@ use super::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
 use proto::batch::BatchId;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{KeyWrite, Write, single_key};
+use proto::ops::{Write, single_key};
 use smallvec::{SmallVec, smallvec};
 
 /// Most entries have one write of one key.
@@ -48,9 +48,7 @@ pub(super) fn written_by<'a>(
 
 /// Whether an entry empties the shard, or a database in it.
 pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches) -> bool {
-    let is_flush =
-        |write: &&Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
-    writes_of(entry, two_phase, batches).iter().any(is_flush)
+    writes_of(entry, two_phase, batches).into_iter().any(Write::is_flush)
 }
 
 impl super::StateMachine {

@@ -68,6 +68,8 @@ pub enum KeyWrite {
     Restore { key: Bytes, item: Bytes },
     /// MOVE. The keys are the stored names in both databases.
     Move { from: Bytes, to: Bytes },
+    /// The revised FLUSHDB, which leaves no tombstones, even if the shard has other databases.
+    RevisedFlushDatabase { database: Database },
 }
 
 impl KeyWrite {
@@ -82,7 +84,9 @@ impl KeyWrite {
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => WriteScope::FromTo(from, to),
-            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => WriteScope::Shard,
+            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
+                WriteScope::Shard
+            }
         }
     }
 
@@ -96,7 +100,7 @@ impl KeyWrite {
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => from.len() + to.len(),
-            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => 0,
+            KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => 0,
             KeyWrite::Restore { key, item } => key.len() + item.len(),
         }
     }
@@ -112,6 +116,7 @@ impl KeyWrite {
             | KeyWrite::Copy { .. }
             | KeyWrite::Flush
             | KeyWrite::FlushDatabase { .. }
+            | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Move { .. } => true,
         }
@@ -132,6 +137,7 @@ impl KeyWrite {
             | KeyWrite::Copy { .. }
             | KeyWrite::Flush
             | KeyWrite::FlushDatabase { .. }
+            | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Move { .. } => None,
         }

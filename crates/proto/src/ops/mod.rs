@@ -73,6 +73,7 @@ pub use streams::{
 pub use strings::{Condition, Presence, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 
+use crate::database::Database;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -123,6 +124,23 @@ pub enum Read {
 }
 
 impl Write {
+    /// Whether it is a FLUSHALL or a FLUSHDB.
+    #[inline]
+    pub fn is_flush(&self) -> bool {
+        matches!(self, Write::Key(KeyWrite::Flush)) || self.flushed_database().is_some()
+    }
+
+    /// The database of a FLUSHDB, in either form.
+    #[inline]
+    pub fn flushed_database(&self) -> Option<Database> {
+        let Write::Key(KeyWrite::FlushDatabase { database } | KeyWrite::RevisedFlushDatabase { database }) =
+            self
+        else {
+            return None;
+        };
+        Some(*database)
+    }
+
     /// The key and value of a SET without options. This is the most common write, and its result
     /// does not depend on the old value.
     #[inline]

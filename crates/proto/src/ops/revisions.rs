@@ -5,10 +5,13 @@
 //! Where Redis has changed since 7.0, or where the released form differs from Redis, an operation
 //! therefore has a second, *revised* form. Parsers produce the original, and [`Command::revise`]
 //! converts it before it runs.
+//!
+//! A flush is converted later, by the leader that proposes it, because coordinators, scripts and
+//! the sequencer all derive the flushes of single shards from a command.
 
 use super::{
-    HashRead, KeyRead, Read, SelectionRead, SelectionWrite, SetRead, SortedSetRead, Step, StreamRead,
-    StreamWrite, Write,
+    HashRead, KeyRead, KeyWrite, Read, SelectionRead, SelectionWrite, SetRead, SortedSetRead, Step,
+    StreamRead, StreamWrite, Write,
 };
 use crate::command::Command;
 use crate::versions::Versions;
@@ -71,6 +74,14 @@ impl Command {
 }
 
 impl Step {
+    /// See [`Write::revise_flush`].
+    #[inline]
+    pub fn revise_flush(&mut self, protocol: u8) {
+        if let Step::Write(write) = self {
+            write.revise_flush(protocol);
+        }
+    }
+
     fn revise(&mut self, protocol: u8) {
         match self {
             Step::Read(read) => read.revise(protocol),
@@ -126,6 +137,16 @@ impl Read {
 }
 
 impl Write {
+    /// Converts a FLUSHDB to the revised form, if this peer protocol version has it.
+    #[inline]
+    pub fn revise_flush(&mut self, protocol: u8) {
+        if let Write::Key(KeyWrite::FlushDatabase { database }) = *self
+            && protocol >= Versions::REVISED_FLUSH
+        {
+            *self = Write::Key(KeyWrite::RevisedFlushDatabase { database });
+        }
+    }
+
     fn revise(&mut self, protocol: u8) {
         match self {
             Write::Stream(StreamWrite::Add { trim: Some(trim), .. } | StreamWrite::Trim { trim, .. }) => {

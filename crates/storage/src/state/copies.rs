@@ -69,7 +69,7 @@ impl ShardState {
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
         let mut copy = self.overlay();
-        for (due_ms, slot, position) in self.expiry.due_by(self.expired_by_ms(at)) {
+        for (due_ms, slot, position, _) in self.expiry.due_by(self.expired_by_ms(at)) {
             let due = keys_at(self.slot(Slot(slot)), position)
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
             due.for_each(|(key, _)| drop(copy.take_out(key, at)));

@@ -16,8 +16,7 @@ impl ShardState {
         slots.map(Slot)
     }
 
-    /// The number of keys of a database in this shard. This iterates over keys only in a slot that
-    /// has both overdue items and keys of a numbered database.
+    /// The number of keys of a database in this shard.
     pub fn len_in(&self, database: Database) -> usize {
         let tagged = |database| self.slots_of(database).map(|slot| self.tagged_in(slot)).sum::<usize>();
         match database {
@@ -38,12 +37,7 @@ impl ShardState {
     }
 
     fn tagged_in(&self, slot: Slot) -> usize {
-        let content = self.slot(slot);
-        match content.tagged_len() {
-            0 => 0,
-            _ if self.expiry.overdue_len_of(slot.0) == 0 => content.tagged_len(),
-            _ => self.iter_slot(slot).filter(|(key, _)| Database::of(key) != Database::MAIN).count(),
-        }
+        self.slot(slot).tagged_len() - self.expiry.overdue_tagged_len_of(slot.0)
     }
 
     /// The keys of a database in this shard, with their items.

@@ -20,6 +20,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Overdue {
     keys: usize,
+    /// How many of them are in a numbered database.
+    tagged: usize,
     latest_ms: u64,
 }
 
@@ -86,6 +88,7 @@ impl Expiries {
         } else if let Some(slot) = self.overdue.get_mut(&due.1) {
             self.overdue_len -= 1;
             slot.keys -= 1;
+            slot.tagged -= usize::from(due.3);
             if slot.keys == 0 {
                 self.overdue.remove(&due.1);
             }
@@ -95,6 +98,7 @@ impl Expiries {
     fn note_overdue(&mut self, due: Due) {
         let slot = self.overdue.entry(due.1).or_default();
         slot.keys += 1;
+        slot.tagged += usize::from(due.3);
         slot.latest_ms = slot.latest_ms.max(due.0);
         self.overdue_len += 1;
     }
@@ -156,6 +160,11 @@ impl Expiries {
         self.overdue.get(&slot).map_or(0, |slot| slot.keys)
     }
 
+    /// How many of those are in a numbered database.
+    pub(super) fn overdue_tagged_len_of(&self, slot: u16) -> usize {
+        self.overdue.get(&slot).map_or(0, |slot| slot.tagged)
+    }
+
     /// The newest expiry among the overdue items of a slot.
     pub(super) fn latest_overdue_ms(&self, slot: u16) -> Option<u64> {
         if self.overdue_len == 0 { None } else { self.overdue.get(&slot).map(|slot| slot.latest_ms) }
@@ -199,6 +208,7 @@ impl Expiries {
         assert_eq!(self.overdue_len, rebuilt.overdue_len, "the overdue items are miscounted");
         for (slot, overdue) in &rebuilt.overdue {
             assert_eq!(self.overdue_len_of(*slot), overdue.keys, "a slot's overdue items are miscounted");
+            assert_eq!(self.overdue_tagged_len_of(*slot), overdue.tagged, "a database is miscounted");
             assert!(self.latest_overdue_ms(*slot) >= Some(overdue.latest_ms), "a slot hides a deletion");
         }
     }
@@ -211,8 +221,8 @@ mod tests {
     #[test]
     fn overdue_items_are_counted_until_removed() {
         let mut expiries = Expiries::default();
-        for due in [(10, 1, 5), (10, 1, 5), (20, 1, 6), (20, 2, 7), (90, 2, 8)] {
-            expiries.insert(due);
+        for (at_ms, slot, position) in [(10, 1, 5), (10, 1, 5), (20, 1, 6), (20, 2, 7), (90, 2, 8)] {
+            expiries.insert((at_ms, slot, position, false));
         }
         assert_eq!(
             (expiries.count_by(20, 9), expiries.count_by(20, 2), expiries.next_ms()),
@@ -232,9 +242,9 @@ mod tests {
             (expiries.first_overdue(), expiries.latest_overdue_ms(1), expiries.len()),
             (None, None, 1)
         );
-        expiries.insert((40, 3, 1));
+        expiries.insert((40, 3, 1, false));
         assert_eq!(expiries.overdue_len(), 1, "it had expired before it was inserted");
-        expiries.remove((90, 2, 8));
+        expiries.remove((90, 2, 8, false));
         assert_eq!((expiries.overdue_len(), expiries.next_ms(), expiries.ahead()), (1, None, (0, 0)));
     }
 }

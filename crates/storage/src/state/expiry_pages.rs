@@ -7,21 +7,34 @@ use super::compaction::Effort;
 use super::page::{INDEX_BYTES, NewRecord, Record};
 use super::page_nodes::Order;
 use super::page_tree::{PageTree, Pages};
+use super::slot::position_of;
+use proto::database::Database;
+use proto::ids::Slot;
 use std::ops::Range;
 
-/// An expiry in milliseconds, a slot, and a position in the slot.
-pub(super) type Due = (u64, u16, u64);
+/// An expiry in milliseconds, a slot, a position in the slot, and whether the key is in a numbered
+/// database.
+pub(super) type Due = (u64, u16, u64, bool);
 
 const RECORD_BYTES: usize = 16;
 
-fn encode((at_ms, slot, position): Due) -> [u8; RECORD_BYTES] {
-    (u128::from(at_ms) << 64 | u128::from(slot) << 48 | u128::from(position)).to_be_bytes()
+/// The entry for a key of this slot that expires at this time.
+#[inline]
+pub(super) fn due_of(at_ms: u64, slot: Slot, key: &[u8]) -> Due {
+    (at_ms, slot.0, position_of(key), Database::of(key) != Database::MAIN)
+}
+
+/// A slot has 14 bits, and a position 48.
+fn encode((at_ms, slot, position, is_tagged): Due) -> [u8; RECORD_BYTES] {
+    let place = u64::from(slot) << 49 | position << 1 | u64::from(is_tagged);
+    (u128::from(at_ms) << 64 | u128::from(place)).to_be_bytes()
 }
 
 #[inline]
 fn decode(record: Record<'_, ()>) -> Due {
     let all = u128::from_be_bytes(record.bytes.try_into().expect("all records have one size"));
-    ((all >> 64) as u64, (all >> 48) as u16, all as u64 & ((1 << 48) - 1))
+    let place = all as u64;
+    ((all >> 64) as u64, (place >> 49) as u16, (place >> 1) & ((1 << 48) - 1), place & 1 == 1)
 }
 
 #[derive(Clone, Debug)]

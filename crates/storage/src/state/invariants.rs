@@ -3,6 +3,7 @@
 use super::ShardState;
 use super::allocation::Sizes;
 use super::expiries::Expiries;
+use super::expiry_pages::due_of;
 use super::field_expiries::FieldExpiries;
 use super::shared_names::held_by;
 
@@ -24,13 +25,13 @@ impl ShardState {
                 continue;
             }
             content.check_invariants();
-            for (position, key, item) in content.iter_from(0) {
+            for (key, item) in content.iter() {
                 assert!(super::slot_of(key) == slot, "a key is stored in the wrong slot");
                 item.value.open().check_invariants();
                 held.extend(held_by(item.value));
                 field_expiries.moved(key, None, item.field_expiry_ms());
                 if let Some(at) = item.expires_at_ms() {
-                    expiry.insert((at, slot.0, position));
+                    expiry.insert(due_of(at, slot, key));
                 }
             }
         }

@@ -4,6 +4,10 @@
 //! values, flushed slots, and slots that a snapshot held are therefore queued here. The owner frees
 //! as much as it has time for ([`LazyFree::free`]).
 //!
+//! Writes pay for the queue too ([`LazyFree::keep_pace`]). Building a value takes longer than
+//! freeing it, so a write frees at least as much as it builds. The data and the queue together thus
+//! stay near the largest size that the data has had, however many writes are applied at once.
+//!
 //! Dropping a part that is still shared costs one step. Its last holder queues it again.
 //!
 //! The queue is not part of the state and affects no digest, snapshot or reply. Its approximate
@@ -21,6 +25,8 @@ use std::sync::Arc;
 
 /// A value with fewer elements or chunks is freed at once.
 const SMALL_ELEMENTS: usize = 1_024;
+/// One element is freed for this many nanoseconds of other work.
+const WORK_PER_STEP: u64 = 64;
 
 /// Memory that can be freed in parts.
 pub(super) trait IncrementalFree: Send {
@@ -51,6 +57,8 @@ struct QueueEntry {
 pub struct LazyFree {
     queue: VecDeque<QueueEntry>,
     bytes: u64,
+    /// Work for which this queue had nothing to free. The queue that absorbs it may have.
+    unspent_work: u64,
 }
 
 /// A copy of a state has nothing to free yet.
@@ -113,16 +121,27 @@ impl LazyFree {
     /// Moves the contents of another queue into this one.
     #[inline]
     pub fn absorb(&mut self, other: &mut LazyFree) {
+        self.keep_pace(std::mem::take(&mut other.unspent_work));
         self.bytes += std::mem::take(&mut other.bytes);
         if !other.queue.is_empty() {
             self.queue.append(&mut other.queue);
         }
     }
 
-    /// Frees about `steps` elements.
-    pub fn free(&mut self, mut steps: usize) {
+    /// Frees elements in proportion to other work, which is given in estimated nanoseconds.
+    #[inline]
+    pub fn keep_pace(&mut self, mut work: u64) {
+        if !self.queue.is_empty() {
+            let steps = usize::try_from(work / WORK_PER_STEP).unwrap_or(usize::MAX);
+            work = self.free(steps) as u64 * WORK_PER_STEP;
+        }
+        self.unspent_work = self.unspent_work.saturating_add(work);
+    }
+
+    /// Frees about `steps` elements. Returns the steps that were not needed.
+    pub fn free(&mut self, mut steps: usize) -> usize {
         while steps > 0 {
-            let Some(entry) = self.queue.front_mut() else { return };
+            let Some(entry) = self.queue.front_mut() else { break };
             let before = steps;
             entry.free(&mut steps);
             let freed = if entry.parts.is_empty() {
@@ -136,6 +155,7 @@ impl LazyFree {
                 self.queue.pop_front();
             }
         }
+        steps
     }
 }
 

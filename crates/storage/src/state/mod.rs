@@ -35,6 +35,7 @@ mod expiries;
 mod expiry_pages;
 mod field_expiries;
 mod fingerprint;
+mod flushing;
 mod hash;
 mod insertion_order;
 #[cfg(debug_assertions)]
@@ -120,6 +121,7 @@ pub use value_ref::ValueRef;
 
 use allocation::Sizes;
 use expiries::Expiries;
+use expiry_pages::due_of;
 use field_expiries::FieldExpiries;
 use item_counts::ItemCounts;
 use proto::hlc::Timestamp;
@@ -181,6 +183,8 @@ pub struct ShardState {
     sizes: Sizes,
     shared_names: SharedNames,
     lazy_free: LazyFree,
+    /// See [`ShardState::charge`].
+    work: u64,
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
     /// Whether new values get a time of birth. Logs of earlier releases produce none.
@@ -205,6 +209,7 @@ impl ShardState {
             sizes: Sizes::default(),
             shared_names: SharedNames::default(),
             lazy_free: LazyFree::default(),
+            work: 0,
             is_sparse: false,
             records_births: false,
             uses_later_kinds: false,
@@ -309,6 +314,20 @@ impl ShardState {
     /// Memory that the state no longer needs and that is not yet freed.
     pub fn lazy_free(&mut self) -> &mut LazyFree {
         &mut self.lazy_free
+    }
+
+    /// Counts the work of an operation, in estimated nanoseconds, and frees deleted data for at
+    /// most as long. No reply may depend on the count.
+    #[inline]
+    pub fn charge(&mut self, work: u64) {
+        self.work = self.work.saturating_add(work);
+        self.lazy_free.keep_pace(work);
+    }
+
+    /// The work that was charged since the last call.
+    #[inline]
+    pub fn take_work(&mut self) -> u64 {
+        std::mem::take(&mut self.work)
     }
 
     /// The content of a slot, overdue items included.
@@ -455,7 +474,7 @@ impl ShardState {
         if old_expiry != item.expires_at_ms() {
             self.forget_expiry(slot, key, old_expiry);
             if let Some(at) = item.expires_at_ms() {
-                self.expiry.insert((at, slot.0, slot::position_of(key)));
+                self.expiry.insert(due_of(at, slot, key));
             }
         }
     }
@@ -533,16 +552,14 @@ impl ShardState {
         }
         self.sizes += content.sizes();
         let old = old?;
-        self.shared_names.release(held_by(old.view().value));
-        self.field_expiries.moved(key, old.view().field_expiry_ms(), None);
-        self.forget_expiry(slot, key, old.expires_at_ms());
+        self.remove_from_indexes(slot, key, old.view());
         self.lazy_free.take_value(old.view().value);
         Some(old)
     }
 
     fn forget_expiry(&mut self, slot: Slot, key: &[u8], expires_at_ms: Option<u64>) {
         if let Some(at) = expires_at_ms {
-            self.expiry.remove((at, slot.0, slot::position_of(key)));
+            self.expiry.remove(due_of(at, slot, key));
         }
     }
 
@@ -552,21 +569,6 @@ impl ShardState {
         if self.get(key).is_none() {
             self.note_deletion(key, at);
         }
-    }
-
-    /// Deletes every key at this time. A slot with overdue items alone counts as one that had keys:
-    /// its newest deletion is this one. Every replica has the same overdue items, so all agree.
-    pub fn flush(&mut self, at: Timestamp) {
-        for content in self.slots.iter_mut().filter(|content| !content.is_empty()) {
-            let mut empty = SlotState::default();
-            empty.note_deletion(content.newest_deletion().max(at));
-            self.lazy_free.take_slot(std::mem::replace(content, Arc::new(empty)));
-        }
-        self.lazy_free.take_expiries(self.expiry.take());
-        self.field_expiries = FieldExpiries::default();
-        self.shared_names.clear();
-        self.counts = ItemCounts::new(self.slots.len());
-        self.sizes = Sizes::default();
     }
 
     /// Returns the current slots for a snapshot. This only clones a few hundred pointers.
@@ -596,26 +598,34 @@ impl ShardState {
             let key = key.as_slice();
             Arc::make_mut(&mut content).repack(key, |value| self.shared_names.hold(key, value));
         }
-        let old = std::mem::replace(&mut self.slots[index], content);
-        for (position, key, item) in old.iter_from(0) {
-            self.shared_names.release(held_by(item.value));
-            self.field_expiries.moved(key, item.field_expiry_ms(), None);
-            if let Some(at) = item.expires_at_ms() {
-                self.expiry.remove((at, slot.0, position));
-            }
-        }
-        let new = &self.slots[index];
-        for (position, key, item) in new.iter_from(0) {
-            self.field_expiries.moved(key, None, item.field_expiry_ms());
-            if let Some(at) = item.expires_at_ms() {
-                self.expiry.insert((at, slot.0, position));
-            }
-        }
-        self.counts.subtract(index, old.len());
-        self.counts.add(index, new.len());
-        self.sizes -= old.sizes();
-        self.sizes += new.sizes();
+        let old = self.exchange_slot(index, Arc::clone(&content));
+        old.iter().for_each(|(key, item)| self.remove_from_indexes(slot, key, item));
+        content.iter().for_each(|(key, item)| self.index_expiries(slot, key, item));
         self.lazy_free.take_slot(old);
+    }
+
+    /// Replaces a slot, and returns the old one. The caller updates the indexes.
+    fn exchange_slot(&mut self, index: usize, new: Arc<SlotState>) -> Arc<SlotState> {
+        self.counts.add(index, new.len());
+        self.sizes += new.sizes();
+        let old = std::mem::replace(&mut self.slots[index], new);
+        self.counts.subtract(index, old.len());
+        self.sizes -= old.sizes();
+        old
+    }
+
+    fn index_expiries(&mut self, slot: Slot, key: &[u8], item: ItemRef<'_>) {
+        self.field_expiries.moved(key, None, item.field_expiry_ms());
+        if let Some(at) = item.expires_at_ms() {
+            self.expiry.insert(due_of(at, slot, key));
+        }
+    }
+
+    #[inline]
+    fn remove_from_indexes(&mut self, slot: Slot, key: &[u8], item: ItemRef<'_>) {
+        self.shared_names.release(held_by(item.value));
+        self.field_expiries.moved(key, item.field_expiry_ms(), None);
+        self.forget_expiry(slot, key, item.expires_at_ms());
     }
 
     /// Converts the whole shard into a queue of memory to free.

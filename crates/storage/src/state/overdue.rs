@@ -45,7 +45,7 @@ impl ShardState {
     /// such an expiry.
     pub fn expiring_by(&self, to: Timestamp) -> Vec<(Slot, Timestamp)> {
         let mut all = Vec::new();
-        for (ms, slot, _) in self.expiry.coming_by(self.expired_by_ms(to)) {
+        for (ms, slot, ..) in self.expiry.coming_by(self.expired_by_ms(to)) {
             let expiry = (Slot(slot), Timestamp::from_wall_ms(ms));
             all.extend(Some(expiry).filter(|expiry| all.last() != Some(expiry)));
         }
@@ -66,7 +66,7 @@ impl ShardState {
     pub fn sweep(&mut self, limit: usize) -> Vec<Expired> {
         let mut expired = Vec::new();
         while expired.len() < limit
-            && let Some((at, slot, position)) = self.expiry.first_overdue()
+            && let Some((at, slot, position, _)) = self.expiry.first_overdue()
         {
             let keys = keys_at(self.slot(Slot(slot)), position)
                 .filter(|(_, item)| item.expires_at_ms() == Some(at))

@@ -70,9 +70,17 @@ impl SharedNames {
         SharedNames { is_off: true, ..SharedNames::default() }
     }
 
-    /// Forgets all lists, after all keys were deleted.
+    /// Forgets all lists, for a flush.
     pub(super) fn clear(&mut self) {
         *self = SharedNames { is_off: self.is_off, ..SharedNames::default() };
+    }
+
+    /// Counts a stored value as a holder again, after [`SharedNames::clear`].
+    pub(super) fn hold_again(&mut self, value: ValueRef<'_>) {
+        if let Some(names) = value.shared_names().filter(|_| !self.is_off) {
+            let new = || SharedList { names: Names::clone(names), holders: 0 };
+            self.lists.entry(names.header.header).or_insert_with(new).holders += 1;
+        }
     }
 
     /// Call this for a value that is about to be stored. It may make the value share its names.

@@ -38,13 +38,10 @@ impl PendingEntries {
 
 impl Core {
     fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {
-        self.with_group(id, |group, ctx| {
-            group.replay(entries, ctx);
-            // No client waits, so deleted data is freed at once.
-            if let StateMachine::Shard(shard) = &mut group.machine {
-                shard.state.lazy_free().free(usize::MAX);
-            }
-        });
+        self.with_group(id, |group, ctx| group.replay(entries, ctx));
+        if let Some(StateMachine::Shard(shard)) = self.groups.get_mut(&id).map(|group| &mut group.machine) {
+            self.remains.absorb(shard.state.lazy_free());
+        }
     }
 
     fn finish_replay(&mut self, id: GroupId, newest: Vec<ConsensusEntry>) {

@@ -118,7 +118,7 @@ impl Core {
 
     /// Writes the next piece of the snapshot.
     fn own_snapshot_piece(&mut self) {
-        if let Some(ops) = self.snapshots.next_piece() {
+        if let Some(ops) = self.snapshots.next_piece(&self.groups) {
             self.job(Lane::Bulk, ops, Purpose::OwnSnapshot);
         } else if let Some(cut) =
             self.stable.cut().filter(|_| !self.config.planted.is(Planted::SnapshotBeforeCut))

@@ -40,6 +40,10 @@ pub struct InfoStats {
     pub delayed_replies: u64,
     /// The size of the log entries that the local replicas have in memory.
     pub log_memory_bytes: u64,
+    /// The size of the deleted data that is not yet freed.
+    pub lazy_free_bytes: u64,
+    /// The estimated time that a restart would spend on slow commands.
+    pub replay_work: Duration,
     /// Snapshots that are being sent to other nodes.
     pub outgoing_snapshots: u64,
     /// The largest number of spans of independent replies in a local replica.
@@ -97,6 +101,8 @@ impl<C: Borrow<Core>> WholeNode<C> {
             oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.cores().map(|core| core.tentative.delayed_replies() as u64).sum(),
             log_memory_bytes: self.cores().map(|core| core.tail_bytes() as u64).sum(),
+            lazy_free_bytes: self.cores().map(|core| core.remains.bytes()).sum(),
+            replay_work: self.cores().map(|core| core.snapshots.replay_work(&core.groups)).sum(),
             outgoing_snapshots: self.cores().map(|core| core.transfers.outgoing_count() as u64).sum(),
             independent_reply_spans: groups()
                 .filter_map(|group| Some(group.machine.as_shard()?.independent_replies.len() as u64))

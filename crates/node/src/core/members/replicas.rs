@@ -59,7 +59,9 @@ impl Core {
     /// Reports an installed snapshot to the leader that sent it, and removes the partial files of
     /// earlier transfers.
     pub(in crate::core) fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
-        self.snapshots.installed(id, self.groups.get(&id).map_or(0, |group| group.machine.bytes()));
+        if let Some(group) = self.groups.get(&id) {
+            self.snapshots.installed(group);
+        }
         let step = SnapshotStep::Finished { transfer, installed: true };
         self.outbox.send(from, Message::Snapshot { group: id, step });
         let ops = self.transfers.forget_partial(id);

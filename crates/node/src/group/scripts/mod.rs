@@ -35,7 +35,7 @@ use datatypes::work;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES;
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyWrite, ScriptResult, Step, Transaction, Write};
+use proto::ops::{ScriptResult, Step, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::script_calls::Recorder;
@@ -199,7 +199,7 @@ impl Sandbox {
 
     /// Applies a write to the copy.
     pub(super) fn write(&mut self, write: &Write) -> Reply {
-        if let Write::Key(KeyWrite::FlushDatabase { .. }) = write {
+        if write.flushed_database().is_some() {
             datatypes::flush_copy(&mut self.state, self.at, write);
             return Reply::OK;
         }

@@ -198,6 +198,11 @@ impl Arbitration {
         flush.map_or(Timestamp::ZERO, |(_, at)| *at)
     }
 
+    fn record_flush_of(&mut self, database: Database, at: Timestamp) {
+        self.flushed_databases.retain(|(other, _)| *other != database);
+        self.flushed_databases.push((database, at));
+    }
+
     /// What a snapshot needs beside the serialized fields.
     pub(super) fn later_parts(&self) -> LaterParts<&LaterHistory> {
         (self.compacted, self.flushed_databases.clone(), self.keys.later_parts())
@@ -394,7 +399,7 @@ pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp
     let shard = shard.into();
     let of = |history: &KeyHistory| history.strong.max(history.later.forgotten);
     let implied = || of(&shard.arbitration.implied_history(shard.state, key));
-    shard.arbitration.keys.get(key).map_or_else(implied, of)
+    shard.arbitration.keys.get(key).map_or_else(implied, of).max(shard.arbitration.flush_of_database(key))
 }
 
 /// The bytes that protocol 13 counts for a history, or the mark of an element in it.

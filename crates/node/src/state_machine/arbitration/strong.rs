@@ -31,6 +31,9 @@ use proto::slots::slot_of;
 use proto::tentative::Dots;
 use storage::state::{Expired, ShardState};
 
+/// The nanoseconds in which a flush passes over a key or a history.
+const WORK_PER_KEY: u64 = 20;
+
 /// The keys that a strong write touches.
 enum Touch<'a> {
     /// Every key.
@@ -84,7 +87,13 @@ pub(crate) fn apply(
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
     let result = match write {
-        Write::Key(KeyWrite::FlushDatabase { database }) => flush_database(state, arbitration, at, *database),
+        // Only a shard with a quota stores the times of its flushes.
+        Write::Key(KeyWrite::RevisedFlushDatabase { database }) if state.records_births() => {
+            flush_database(state, arbitration, at, *database)
+        }
+        Write::Key(KeyWrite::FlushDatabase { database } | KeyWrite::RevisedFlushDatabase { database }) => {
+            original_flush_database(state, arbitration, at, *database)
+        }
         Write::Key(KeyWrite::ExpireAfter { key, .. } | KeyWrite::ExpireAt { key, .. })
         | Write::String(StringWrite::GetEx { key, .. })
             if state.records_births() && is_permanent(state, key) =>
@@ -143,31 +152,46 @@ fn apply_to_keys(
     }
 }
 
-/// Deletes the keys of one database. If the shard has no others, that costs little; without a quota
-/// it is a FLUSHALL. Otherwise each key leaves a tombstone, so that the others stay as they are.
+/// Deletes the keys of one database. The time of the flush stands for the histories of all of them.
 fn flush_database(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
     at: Timestamp,
     database: Database,
 ) -> (Applied, Dots) {
-    let (flush, has_quota) = (Write::Key(KeyWrite::Flush), state.records_births());
+    state.advance(at);
+    state.charge(arbitration.len() as u64 * WORK_PER_KEY);
+    arbitration.record_flush_of(database, at);
+    arbitration.note_flush(state, at);
+    let names = arbitration.keys.names().filter(|key| Database::of(key) == database);
+    names.cloned().collect::<Vec<_>>().iter().for_each(|key| drop(arbitration.keys.take(key)));
+    state.flush_database(database, at);
+    (Applied { reply: Reply::OK, version: Timestamp::ZERO }, Dots::NONE)
+}
+
+/// The FLUSHDB of protocol 14 and earlier. If the shard has keys of other databases, each deleted
+/// key leaves a tombstone. If it has none and no quota, this is a FLUSHALL.
+fn original_flush_database(
+    state: &mut ShardState,
+    arbitration: &mut Arbitration,
+    at: Timestamp,
+    database: Database,
+) -> (Applied, Dots) {
+    let has_quota = state.records_births();
+    let is_alone = state.len_in(database) == state.len();
     // A flush has no events, however it deletes its keys.
     let unreported = &mut Report::new(false);
+    if is_alone && !has_quota {
+        return apply(state, arbitration, at, &Write::Key(KeyWrite::Flush), unreported);
+    }
+    if is_alone && state.overdue_len() == 0 {
+        return flush_database(state, arbitration, at, database);
+    }
     if has_quota {
-        arbitration.flushed_databases.retain(|(other, _)| *other != database);
-        arbitration.flushed_databases.push((database, at));
+        arbitration.record_flush_of(database, at);
     }
-    if state.len_in(database) == state.len() && !has_quota {
-        return apply(state, arbitration, at, &flush, unreported);
-    }
-    // An overdue item of another database still stands for its last strong write.
-    if state.len_in(database) == state.len() && state.overdue_len() == 0 {
-        arbitration.note_flush(state, at);
-        let names = arbitration.keys.names().filter(|key| Database::of(key) == database);
-        names.cloned().collect::<Vec<_>>().iter().for_each(|key| drop(arbitration.keys.take(key)));
-        return (datatypes::apply(state, at, &flush), Dots::NONE);
-    }
+    let visited = if database == Database::MAIN { state.len() } else { state.len_in(database) };
+    state.charge(visited as u64 * WORK_PER_KEY);
     let keys = state.iter_database(database).map(|(key, _)| Bytes::copy_from_slice(key)).collect();
     let (applied, dots) = apply(state, arbitration, at, &Write::Key(KeyWrite::Del { keys }), unreported);
     (Applied { reply: Reply::OK, ..applied }, dots)

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_WATCHED_ABSENT_BYTES, WATCHED_ABSENT_RETENTION_MS};
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyRead, KeyWrite, Read, Watch, Write};
+use proto::ops::{KeyRead, Read, Watch, Write};
 use std::collections::BTreeMap;
 use storage::state::ShardState;
 
@@ -110,11 +110,9 @@ impl StateMachine {
 impl ShardMachine {
     /// Whether the part that awaits its outcome has a flush, which drops the histories of all keys.
     pub(crate) fn has_prepared_flush(&self) -> bool {
-        let is_flush =
-            |write: &Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
         self.batches
             .prepared()
-            .is_some_and(|held| held.locks.is_whole_shard() && held.part.writes().any(is_flush))
+            .is_some_and(|held| held.locks.is_whole_shard() && held.part.writes().any(Write::is_flush))
     }
 
     /// Renews the watches of a write that the leader is about to propose.

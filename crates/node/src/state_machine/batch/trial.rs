@@ -13,7 +13,7 @@ use proto::batch::{Effect, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_VOTE_REPLY_BYTES;
-use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write};
+use proto::ops::{HashRead, KeyRead, Read, Step, StringWrite, Watch, Write};
 use proto::reply::Reply;
 use proto::watch::ItemSummary;
 use storage::state::{Item, ItemRef, ShardState};
@@ -73,9 +73,9 @@ impl<'a> Trial<'a> {
     ) -> Reply {
         let at = self.copies.last();
         self.pending.push(write);
-        let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {
+        if !write.is_flush() {
             return datatypes::apply_reporting(&mut self.copies, at, write, report).reply;
-        };
+        }
         for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
             self.copies.remove(key, at);
         }
@@ -98,11 +98,10 @@ impl<'a> Trial<'a> {
             self.shard.state.overlay()
         });
         for write in self.pending.drain(..) {
-            match write {
-                Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) => {
-                    datatypes::flush_copy(state, at, write)
-                }
-                _ => keys.extend(arbitration::keys_of(write)),
+            if write.is_flush() {
+                datatypes::flush_copy(state, at, write);
+            } else {
+                keys.extend(arbitration::keys_of(write));
             }
         }
         for key in keys {
@@ -121,7 +120,7 @@ pub(super) fn is_changed_only_quietly(copies: &ShardState, key: &[u8]) -> bool {
 }
 
 fn is_flushed(flush: &Write, key: &[u8]) -> bool {
-    !matches!(flush, Write::Key(KeyWrite::FlushDatabase { database }) if *database != Database::of(key))
+    flush.flushed_database().is_none_or(|database| database == Database::of(key))
 }
 
 impl ShardMachine {

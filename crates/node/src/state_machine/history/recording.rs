@@ -17,7 +17,7 @@ use datatypes::Report;
 use datatypes::keys::summary_of;
 use proto::hlc::Timestamp;
 use proto::log_entry::LogEntry;
-use proto::ops::{KeyWrite, Step, Write, single_key};
+use proto::ops::{Step, Write, single_key};
 use proto::watch::{Scope, StoredChange};
 use std::collections::BTreeSet;
 use storage::state::{Item, ShardState};
@@ -60,10 +60,8 @@ impl ChangeHistory {
         times: Option<(Timestamp, Timestamp)>,
     ) -> Vec<&'a Bytes> {
         let at = times.map_or(state.last(), |(at, _)| at);
-        match write {
-            Write::Key(KeyWrite::Flush) => self.flush(None, at),
-            Write::Key(KeyWrite::FlushDatabase { database }) => self.flush(Some(*database), at),
-            _ => {}
+        if write.is_flush() {
+            self.flush(write.flushed_database(), at);
         }
         let events = match self.rules {
             Rules::OneQueue => {

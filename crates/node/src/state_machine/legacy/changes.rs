@@ -142,7 +142,8 @@ fn name(
             KeyWrite::Del { .. }
             | KeyWrite::Delete { .. }
             | KeyWrite::Flush
-            | KeyWrite::FlushDatabase { .. } => "del",
+            | KeyWrite::FlushDatabase { .. }
+            | KeyWrite::RevisedFlushDatabase { .. } => "del",
         },
         Write::Set(write) => match write {
             SetWrite::Add { .. } => "sadd",

@@ -1,0 +1,73 @@
+//! `FLUSHDB` in a shard that also has keys of another database.
+
+use crate::cluster::lines::{script, transaction, words};
+use crate::cluster::{Cluster, text};
+use proto::command::Request;
+use proto::commands::parse_in;
+use proto::database::Database;
+use proto::reply::Reply;
+
+const KEYS: usize = 600;
+
+fn request(database: i64, line: &str) -> Request {
+    let database = Database::selected(database).expect("it exists");
+    Request::new(parse_in(database, &words(line)).expect("a command"))
+}
+
+fn call(cluster: &mut Cluster, request: Request) -> Reply {
+    let request = cluster.send_request(0, request);
+    cluster.reply_to(0, request)
+}
+
+/// A cluster with keys in databases 0 and 1. Its last node is cut off, so tombstones stay.
+fn filled(protocol: u8, shards: u32) -> Cluster {
+    let mut cluster = Cluster::new(3, shards).speaking(protocol).upgraded();
+    let pairs: Vec<String> = (0..KEYS).map(|number| format!("key{number} old")).collect();
+    for database in [0, 1] {
+        call(&mut cluster, request(database, &format!("MSET {}", pairs.join(" "))));
+    }
+    cluster.pass(200);
+    cluster.part(&[2]);
+    cluster.pass(1_500);
+    cluster
+}
+
+fn tombstones(cluster: &Cluster) -> usize {
+    let core = cluster.cores[0].as_ref().expect("it runs");
+    core.views().filter_map(|(id, ..)| core.shard_machine(id)).map(|shard| shard.arbitration.len()).sum()
+}
+
+#[test]
+fn a_flush_leaves_tombstones_only_before_protocol_15() {
+    for (shards, flushed, flush) in [
+        (1, 0, request(0, "FLUSHDB")),
+        (1, 1, request(1, "FLUSHDB ASYNC")),
+        (1, 0, transaction(Vec::new(), &["GET key1", "FLUSHDB"])),
+        (2, 0, transaction(Vec::new(), &["GET key1", "FLUSHDB"])),
+        (1, 0, Request::new(script("key1", "FLUSHDB"))),
+        (2, 0, Request::new(script("key1", "FLUSHDB"))),
+    ] {
+        for protocol in [14, 15] {
+            let mut cluster = filled(protocol, shards);
+            call(&mut cluster, flush.clone());
+            assert_eq!(call(&mut cluster, request(flushed, "DBSIZE")), Reply::Int(0));
+            assert_eq!(call(&mut cluster, request(1 - flushed, "DBSIZE")), Reply::Int(KEYS as i64));
+            cluster.pass(100);
+            assert_eq!(tombstones(&cluster) > 0, protocol == 14, "{protocol}, {shards} shards: {flush:?}");
+        }
+    }
+}
+
+#[test]
+fn a_weak_write_loses_only_to_an_unseen_flush_of_its_own_database() {
+    for (flushed, expected) in [(0, Reply::Nil), (1, text("weak"))] {
+        let mut cluster = filled(15, 1);
+        assert_eq!(cluster.call(2, "SET@eventual key1 weak"), Reply::OK);
+        call(&mut cluster, request(flushed, "FLUSHDB"));
+        assert_eq!(cluster.call(0, "SET@causal key2 later"), Reply::OK);
+        cluster.part(&[]);
+        cluster.pass(2_000);
+        assert_eq!(cluster.call(1, "GET key1"), expected);
+        assert_eq!(cluster.call(1, "GET key2"), text("later"));
+    }
+}
