@@ -3,8 +3,8 @@
 //!
 //! A machine is *damaged* from the fault until all its replicas are rebuilt. At most a minority of
 //! each group's replicas may be damaged at a time, because more would lose data in any
-//! implementation. For the same reason no node loses data while it holds unresolved tentative
-//! writes, of which it may have the only copy.
+//! implementation. For the same reason a node that holds unresolved tentative writes loses only
+//! snapshots: its WAL may have the only copy of those writes.
 //!
 //! Bits flip anywhere except in the node's identity files and in the newest WAL batch. With nothing
 //! after it, a corrupt batch cannot be distinguished from a torn one (`docs/operations/disks.md`).
@@ -24,20 +24,21 @@ const MAX_METADATA_VOTERS: usize = 5;
 
 impl World {
     /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many
-    /// machines are already damaged, or if this node is being rebuilt or holds unresolved tentative
-    /// writes.
+    /// machines are already damaged, or if this node is being rebuilt.
     pub(crate) fn damage_disk(&mut self, node: usize, kind: Kind, length_ns: u64) {
-        if !self.may_damage(node) {
+        if !self.may_damage_snapshots(node) {
             return;
         }
+        let spares_log = !self.may_damage(node);
         self.crash_for(node, true, length_ns);
         let machine = &mut self.machines[node];
-        let what = if kind == Kind::LostDisk {
+        let what = if kind == Kind::LostDisk && !spares_log {
             machine.is_damaged = true;
             self.coverage.incident(Incident::DiskLost);
             lose(&mut machine.disk).map(|()| "everything".to_owned())
         } else {
-            let flipped = flip(&mut machine.disk, &mut machine.random);
+            let damage = if spares_log { flip_in_snapshots } else { flip };
+            let flipped = damage(&mut machine.disk, &mut machine.random);
             machine.is_damaged = !flipped.is_empty();
             self.coverage.incident(Incident::BitsFlipped);
             Ok(flipped.join(", "))
@@ -71,13 +72,16 @@ impl World {
 
     /// Whether this machine may lose its data.
     pub(crate) fn may_damage(&mut self, node: usize) -> bool {
+        self.may_damage_snapshots(node)
+            && self.machines[node].core().is_some_and(|core| core.unresolved_writes() == 0)
+    }
+
+    fn may_damage_snapshots(&mut self, node: usize) -> bool {
         self.clear_rebuilt();
         let machine = &self.machines[node];
         self.tolerates_more_damage()
             && !machine.is_damaged
-            && machine
-                .core()
-                .is_some_and(|core| core.rebuilding().next().is_none() && core.unresolved_writes() == 0)
+            && machine.core().is_some_and(|core| core.rebuilding().next().is_none())
             && self.is_fully_replicated()
     }
 
@@ -164,6 +168,20 @@ fn flip(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
             disk.damage(&file, offset, 1 << random.below(8));
             flipped.push(format!("{file} at {offset}"));
         }
+    }
+    flipped
+}
+
+/// Flips a bit in each of up to three snapshots. Returns their locations.
+fn flip_in_snapshots(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
+    let mut files = disk.list().unwrap_or_default();
+    files.retain(|file| storage::snapshot::group_of(file).is_some());
+    let mut flipped = Vec::new();
+    for _ in 0..random.between(1, 3).min(files.len() as u64) {
+        let file = files.swap_remove(random.below(files.len() as u64) as usize);
+        let offset = random.below(disk.len_bytes(&file).ok().flatten().unwrap_or(0).max(1));
+        disk.damage(&file, offset, 1 << random.below(8));
+        flipped.push(format!("{file} at {offset}"));
     }
     flipped
 }
