@@ -1,4 +1,4 @@
-"""Cases for the lengths at which the encoding of a listpack's element changes. Only ordinary commands judge the results."""
+"""Cases for the lengths at which the encoding of a listpack's element changes. Only ordinary commands check the results."""
 
 import re
 from collections.abc import Sequence

@@ -22,6 +22,7 @@ use xxhash_rust::xxh3::Xxh3;
 /// A recorded log is checked after every so many entries.
 const CHECKPOINT_ENTRIES: usize = 100;
 
+#[allow(clippy::disallowed_methods)] // the test reads its fixtures; the core reads no file
 fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).expect(name)
 }

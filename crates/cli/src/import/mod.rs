@@ -50,7 +50,7 @@ use writers::Writers;
 /// The source of the keys.
 enum Source {
     Input(Input),
-    Live(LiveSource),
+    Live(Box<LiveSource>),
 }
 
 pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     client.execute(&["PING"])?;
     let mut report = Report::default();
     let (source, only) = match &arguments.from_redis {
-        Some(address) => (Source::Live(connect(address, arguments)?), address.database),
+        Some(address) => (Source::Live(Box::new(connect(address, arguments)?)), address.database),
         None => {
             (Source::Input(Input::open(arguments.file.as_deref(), &mut progress, &mut report)?), arguments.db)
         }

@@ -4,7 +4,7 @@
 //! * `admission`: accepts clients, and schedules which connection may start a command.
 //! * `access`: logins, permissions and audit records.
 //! * `connection`: one client's state, buffers, session and commands in flight.
-//! * `execution`: dispatches one command.
+//! * `execution`: dispatches one command. `submission`: passes its request to the core.
 //! * `calls`: records completed commands. `exchange`: runs those of an HTTP request.
 //! * `failover`: sends plain clients away from a node without the majority.
 //! * `commands`: the commands that the frontend handles or translates itself.
@@ -30,6 +30,7 @@ mod execution;
 mod failover;
 mod siblings;
 mod state;
+mod submission;
 #[cfg(test)]
 mod tests;
 
