@@ -111,7 +111,7 @@ def flush(cluster: Cluster) -> Findings:
     """Flushes two million keys of database 1, half of them with an expiry, beside database 0."""
 
     def terms() -> list[int]:
-        return [shard["term"] for node in cluster.nodes for shard in node.status()["shards"]]
+        return [shard["local"]["term"] for node in cluster.nodes for shard in node.status()["shards"]]
 
     def pairs(first: int) -> list[str]:
         return [word for number in range(first, first + 5_000) for word in (f"counter:{number}", "1")]
@@ -145,6 +145,9 @@ def flush(cluster: Cluster) -> Findings:
 CASES: dict[str, Callable[[Cluster], Findings]] = {
     case.__name__: case for case in (bitops, transaction, unions, weak_adds, weak_values, flush)
 }
+# A limit would reject the transaction for the sum of its results, and would make each union wait until
+# deleted data is freed. The same memory must suffice without that protection.
+WITHOUT_LIMIT = ("transaction", "unions")
 
 
 def main() -> int:
@@ -153,7 +156,8 @@ def main() -> int:
     results: list[bool] = []
     for name in parser.parse_args().only or CASES:
         print(name, flush=True)
-        with partitioned.start(os.environ["QUARTET_BIN"], [f"--memory-limit={LIMIT_MIB * MIB}"]) as cluster:
+        options = [] if name in WITHOUT_LIMIT else [f"--memory-limit={LIMIT_MIB * MIB}"]
+        with partitioned.start(os.environ["QUARTET_BIN"], options) as cluster:
             for expectation, holds in CASES[name](cluster).items():
                 results.append(holds)
                 if not holds:
