@@ -1,7 +1,7 @@
 //! A node that runs a slow command keeps its leaderships, and a script does not follow a failover
 //! that it may have caused. All times are virtual.
 
-use crate::cluster::lines::{script, words};
+use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use node::io::{Busy, Input};
 use proto::command::Request;
@@ -78,6 +78,27 @@ fn busy_nodes_cause_no_election_and_no_wrong_verdict_on_clocks() {
         assert_eq!(terms(&cluster), before, "{busy:?}");
         assert!(cluster.clock_events.is_empty(), "{:?}", cluster.clock_events);
         assert_eq!(cluster.call(0, "GET k"), text("8"));
+    }
+}
+
+#[test]
+fn a_pipeline_of_slow_writes_does_not_time_out_while_its_replies_keep_arriving() {
+    let mut cluster = Cluster::new(1, 1).upgraded();
+    cluster.is_measured = true;
+    cluster.call(0, &format!("RPUSH list{}", " x".repeat(50_000)));
+    cluster.hanging = Some(0);
+    // Each counts as over a second of work, so it is applied in a flush of its own.
+    let requests = [(); 6].map(|()| {
+        cluster.round();
+        cluster.send_request(0, transaction(Vec::new(), &["COPY list copy REPLACE"; 210]))
+    });
+    cluster.round();
+    cluster.resume_disk();
+    for request in requests {
+        cluster.until("the next reply", |cluster| cluster.answers.contains_key(&(0, request)));
+        assert!(matches!(cluster.reply_to(0, request), Reply::Array(_)));
+        assert!(!cluster.answers.contains_key(&(0, request + 1)), "the replies arrive one by one");
+        stall(&mut cluster, &[0], MAX_BUSY_MS / 3, MAX_BUSY_MS);
     }
 }
 

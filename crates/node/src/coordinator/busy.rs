@@ -2,6 +2,9 @@
 //!
 //! A request with the default deadline waits correspondingly longer, up to a limit, so that it gets
 //! its result instead of a timeout. A deadline set by the client is never extended.
+//!
+//! For a request in a write channel, the limit starts again whenever an earlier write of that
+//! channel gets its reply. So a pipeline of slow commands can take longer than any one of them may.
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::connections::{Connection, QueuedRequest};
@@ -47,7 +50,21 @@ impl Coordinator {
         let mut local = BTreeMap::new();
         self.promote_begun_by(now);
         self.watching.excuse(span);
+        let advancing: Vec<GroupId> = self
+            .channels
+            .iter_mut()
+            .filter_map(|(group, channel)| channel.take_progress().then_some(*group))
+            .collect();
         for (id, flight) in &mut self.in_flight {
+            let has_moved_up = if let [part] = &flight.parts[..] {
+                matches!(part.what, PartOperation::Write(_) | PartOperation::Placed(_))
+                    && advancing.contains(&part.group)
+            } else {
+                false
+            };
+            if has_moved_up && !flight.extension_left.is_zero() {
+                flight.extension_left = MAX_EXTENSION;
+            }
             let by = span.min(flight.extension_left);
             if by.is_zero() {
                 continue;

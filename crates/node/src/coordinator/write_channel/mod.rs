@@ -104,6 +104,8 @@ pub struct WriteChannel {
     next_number: u64,
     /// The highest number that has a reply, along with all lower ones.
     acknowledged: u64,
+    /// Its value at the last call of `take_progress`.
+    acknowledged_before: u64,
     /// The predecessor of the first entry of `pending`. It equals `acknowledged`, unless the group
     /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
@@ -130,6 +132,7 @@ impl WriteChannel {
             group,
             next_number: 1,
             acknowledged: 0,
+            acknowledged_before: 0,
             before_pending: 0,
             open_returns: OpenReturns::default(),
             open_merge: OpenMerge::default(),
@@ -335,6 +338,11 @@ impl WriteChannel {
         if let Some(at) = self.at(number).filter(|at| self.pending[*at].waiter.is_some()) {
             self.pending[at].deadline = deadline;
         }
+    }
+
+    /// Whether its oldest write has had a reply since the last call.
+    pub(crate) fn take_progress(&mut self) -> bool {
+        std::mem::replace(&mut self.acknowledged_before, self.acknowledged) < self.acknowledged
     }
 
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
