@@ -127,6 +127,10 @@ pub fn describe(event: &Event) -> (Level, String) {
                 name(*group)
             ),
         ),
+        Event::RebuildBegun { groups: 1, alone: 0 } => (
+            Level::WARN,
+            "rebuilding: fetching one replica from the other nodes; it does not vote until it is rebuilt".to_owned(),
+        ),
         Event::RebuildBegun { groups, alone: 0 } => (
             Level::WARN,
             format!(

@@ -49,7 +49,7 @@ pub(super) fn hold(survey: &Survey) -> Option<Finding> {
             nodes,
             format!("the upgrade is held at peer protocol {used} by {list}, so you can still roll back"),
             format!(
-                "to finish it, which cannot be undone, restart {list} without --hold-upgrade (Helm: holdUpgrade=false)"
+                "to finish it, which cannot be undone, restart {list} without --hold-upgrade and QUARTET_HOLD_UPGRADE (Helm: holdUpgrade=false)"
             ),
         )
     } else {
