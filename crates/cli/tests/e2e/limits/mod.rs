@@ -119,7 +119,10 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Rng) -> Cas
         let what = format!("{name}, variant {variant}, {excess} beyond the edge");
         let error =
             way.write(cluster, node, &Case::new(limit, edge + excess, &name), variant).expect_err(&what);
-        assert!(LIMIT_ERRORS.iter().any(|known| error.contains(known)), "{what}: {error:.400}");
+        // Far beyond the edge, a script reaches its memory limit while it builds the string.
+        let cannot_be_built = limit == Limit::String && excess > 1 && error.contains("bytes of memory");
+        let names_limit = cannot_be_built || LIMIT_ERRORS.iter().any(|known| error.contains(known));
+        assert!(names_limit, "{what}: {error:.400}");
         assert!(state() == before, "{what}: the rejected write has changed the data");
     }
     if let Err(error) = way.write(cluster, node, &accepted, below(variants)) {
