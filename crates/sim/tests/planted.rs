@@ -164,7 +164,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { aim: Some(Aim::PartialCuts), ..short_world(60) };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 312);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 99);
 }
 
 #[test]
