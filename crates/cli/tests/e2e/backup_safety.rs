@@ -138,7 +138,14 @@ fn a_backup_of_protocol_14_restores_every_kind_of_item() {
     assert_restores("backup-c26d711", "export-c26d711.jsonl");
 }
 
-/// An earlier release wrote the backup and the export of one cluster, which has a user.
+/// It is of the same data, after a restore and the switch to protocol 15.
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_of_format_3_restores_every_kind_of_item() {
+    assert_restores("backup-3", "export-c26d711.jsonl");
+}
+
+/// The stored backup and export are of the same data, and the backup has a user.
 fn assert_restores(backup: &str, export: &str) {
     let (backup, cluster) = (stored().with_file_name(backup), ManualCluster::new());
     expect_exit(&verify(&backup), 0);
