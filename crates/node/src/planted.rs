@@ -329,4 +329,18 @@ planted! {
     SequentialSkipsWrites,
     /// A sleeping feed is not woken when one of its keys is locked.
     LookoutIgnoresLocks,
+    /// An origin sends no spare copy with a write whose value has expired in the log.
+    NoSpareCopy,
+    /// A second attempt of a request moves lifetimes, and stops later renewals.
+    RetryMovesLifetime,
+    /// An origin without a replica drops its renewed values without asking what became of them.
+    LeftValuesNotChecked,
+    /// The time of a kept value stops advancing once any history of its shard is compacted.
+    CompactionFreezesValues,
+    /// After a slow command, only the coordinator extends the deadlines of weak writes.
+    ReplicaKeepsDeadline,
+    /// A slow command does not extend the ladder step of a request that waits for its session.
+    WaitingStepNotExtended,
+    /// An oversized command does not abort its transaction.
+    OversizedCommandSkipped,
 }

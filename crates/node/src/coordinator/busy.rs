@@ -10,6 +10,7 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::connections::{Connection, QueuedRequest};
 use crate::coordinator::in_flight::{LadderPosition, PartOperation};
 use crate::coordinator::request_plan::RequestPlan;
+use crate::planted::Planted;
 use crate::tentative::Extensions;
 use proto::ids::{GroupId, NodeId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_BUSY_MS};
@@ -94,7 +95,7 @@ impl Coordinator {
                 }
             }
         }
-        self.connections.values_mut().for_each(|connection| extend_queued(connection, span));
+        self.connections.values_mut().for_each(|connection| extend_queued(connection, span, self.planted));
         for part in self.parts_waiting.iter_mut().filter(|part| part.body.deadline_ms.is_none()) {
             let by = span.min(MAX_EXTENSION - part.extended);
             (part.until, part.extended) = (part.until + by, part.extended + by);
@@ -105,7 +106,7 @@ impl Coordinator {
 
 /// Extends the default deadlines of a connection's queued requests. One that waits for its session,
 /// or was returned, has already begun a ladder step.
-fn extend_queued(connection: &mut Connection, span: Duration) {
+fn extend_queued(connection: &mut Connection, span: Duration, planted: Planted) {
     let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
     let extension = |queued: &QueuedRequest| match queued.body.deadline_ms {
         None => span.min(longest.saturating_sub(queued.timeout)),
@@ -113,6 +114,7 @@ fn extend_queued(connection: &mut Connection, span: Duration) {
     };
     if let Some(first) = connection.waiting.front()
         && let Some(RequestPlan { ladder_position, until: Some(until), .. }) = &mut connection.planned
+        && !planted.is(Planted::WaitingStepNotExtended)
     {
         extend_step(ladder_position, until, extension(first));
     }

@@ -16,6 +16,7 @@ use super::kept_values::KeptValues;
 use super::unresolved::Unresolved;
 use super::{Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
@@ -129,7 +130,9 @@ impl Shard {
         id: GroupId,
         operation: SharedOperation,
     ) -> SharedOperation {
-        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
+        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime))
+            || ctx.config.planted.is(Planted::NoSpareCopy)
+        {
             return operation;
         }
         let needs_copy = |machine: &&ShardMachine| {

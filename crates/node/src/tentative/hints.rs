@@ -36,6 +36,7 @@ use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -159,7 +160,7 @@ impl Hints {
     pub(super) fn durable(&mut self, group: GroupId, dot: Dot) {
         if let Some(hinted) = self.shards.get_mut(&group) {
             hinted.holdings.durable(dot);
-            hinted.holdings.renew(dot);
+            hinted.holdings.renew(dot, Planted::Nothing);
         }
     }
 

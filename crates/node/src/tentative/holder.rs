@@ -102,9 +102,12 @@ impl Tentative {
         report: &ValuesReport,
     ) -> bool {
         let (mut keys, mut is_repeat) = (Vec::new(), false);
+        let checks_values = !ctx.config.planted.is(Planted::LeftValuesNotChecked);
         self.with_keeper(ctx, id, |kept, keeper, _| {
-            is_repeat = !kept.check_report(keeper, report) && !report.values.is_empty();
-            keys = kept.unchecked_keys(keeper, report);
+            if checks_values {
+                is_repeat = !kept.check_report(keeper, report) && !report.values.is_empty();
+                keys = kept.unchecked_keys(keeper, report);
+            }
             if keys.is_empty() {
                 kept.follow(keeper, None, Vec::new(), (&report.resolved, &[]));
             }

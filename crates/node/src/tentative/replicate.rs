@@ -66,7 +66,7 @@ impl Tentative {
                     if let Some(shard) = self.shards.get_mut(&group) {
                         shard.holdings.durable(dot);
                         if !ctx.config.planted.is(Planted::LifetimeNotMoved) {
-                            shard.holdings.renew(dot);
+                            shard.holdings.renew(dot, ctx.config.planted);
                         }
                     }
                 }

@@ -115,6 +115,11 @@ impl Core {
         self.me
     }
 
+    /// The bug that is planted in this node.
+    pub fn planted(&self) -> crate::planted::Planted {
+        self.config.planted
+    }
+
     /// Whether this node is ready: it has caught up since its start, and serves every shard.
     pub fn is_ready(&self) -> bool {
         self.has_caught_up() && self.serves_every_shard()

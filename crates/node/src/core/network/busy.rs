@@ -13,6 +13,7 @@
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
+use crate::planted::Planted;
 use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
 use crate::tentative::Extensions;
@@ -157,12 +158,15 @@ impl Core {
         }
         let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
+        let tells_replicas = !self.config.planted.is(Planted::ReplicaKeepsDeadline);
         for (group, extensions) in self.coordinator.extend_deadlines(span, now) {
-            self.extend_weak_writes(self.layout.me, group, extensions);
+            if tells_replicas {
+                self.extend_weak_writes(self.layout.me, group, extensions);
+            }
         }
         self.sequencer.extend_deadlines(span);
         for (id, group) in self.groups.iter_mut() {
-            if self.busy.has(group.view().leader.node(), now) {
+            if tells_replicas && self.busy.has(group.view().leader.node(), now) {
                 self.tentative.excuse_leader(*id, span);
             }
             group.leader_state.extend_deadlines(span);

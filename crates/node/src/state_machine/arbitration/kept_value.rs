@@ -14,6 +14,7 @@ use super::later_history::LaterHistory;
 use super::marks::KeyHistory;
 use super::overlay::Held;
 use super::rules::{Context, rule};
+use crate::planted::Planted;
 use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use crate::state_machine::{Committed, ShardMachine};
 use bytes::Bytes;
@@ -204,6 +205,7 @@ impl KeptValue {
     fn has_compacted_writes(&self, shard: &ShardMachine, key: &[u8]) -> bool {
         let is_only_writer = |Dot { origin, number }| {
             number >= shard.arbitration.mark(origin)
+                && !shard.arbitration.planted.is(Planted::CompactionFreezesValues)
                 && !shard.filters.may_be_written(origin, key, &[Trace::Whole, Trace::Part], self.as_of)
         };
         shard.arbitration.compacted <= self.as_of || self.includes.iter().any(is_only_writer)

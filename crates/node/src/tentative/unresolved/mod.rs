@@ -16,6 +16,7 @@ mod retries;
 
 use super::renewals::Renewals;
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::small_map::SmallMap;
 use crate::state_machine::origins::Origins;
 use proto::hlc::Timestamp;
@@ -189,13 +190,15 @@ impl Unresolved {
         }
         growths.into_iter().for_each(|(dot, bytes)| self.reserve(dot, bytes));
         renewals.sort_unstable();
-        renewals.into_iter().for_each(|(_, dot)| self.renew(dot));
+        renewals.into_iter().for_each(|(_, dot)| self.renew(dot, Planted::Nothing));
     }
 
     /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
-    pub(super) fn renew(&mut self, dot: Dot) {
+    pub(super) fn renew(&mut self, dot: Dot, planted: Planted) {
+        let is_retry =
+            |write: &Operation| self.retries.is_retry(write) && !planted.is(Planted::RetryMovesLifetime);
         let write = self.get(dot).map(|held| &held.operation);
-        let Some(renewal) = write.filter(|it| it.is_renewal() && !self.retries.is_retry(it)).cloned() else {
+        let Some(renewal) = write.filter(|it| it.is_renewal() && !is_retry(it)).cloned() else {
             return;
         };
         let (Some(key), mut renewals) = (single_key(&renewal.write), std::mem::take(&mut self.renewals))
@@ -205,7 +208,7 @@ impl Unresolved {
         for origin in self.origins() {
             let latest = |up_to| {
                 let mut writes = self.of_origin(key, origin, 0, up_to).map(|held| &*held.operation);
-                writes.rfind(|write| !self.retries.is_retry(write))
+                writes.rfind(|write| !is_retry(write))
             };
             if renewals.renew(key, &renewal, origin, latest) {
                 reached(Mark::LifetimeMoved);
