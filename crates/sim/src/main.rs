@@ -8,7 +8,11 @@ use sim::params::overrides::Overrides;
 use sim::runner::arguments::Invocation;
 use sim::runner::batch::{Summary, run_seeds};
 use sim::runner::progress::Progress;
+#[cfg(feature = "planted")]
+use sim::runner::search::{Finding, search};
 use sim::runner::shrink::shrink;
+#[cfg(feature = "planted")]
+use sim::runner::targets::Target;
 use sim::runner::verdict::Class;
 use sim::runner::{Options, RunResult, run_with_overrides};
 use sim::world::schedule::SECOND;
@@ -24,24 +28,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const USAGE: u8 = 2;
 /// The exit code of a batch that missed the expected coverage.
 const UNREACHED: u8 = 14;
+/// The exit code of a search that exceeded its budget.
+#[cfg(feature = "planted")]
+const MISSED: u8 = 15;
 
 fn main() -> ExitCode {
     let invocation = Invocation::parse_from(std::env::args_os()).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "planted")]
-    if let Some(bugs) = &invocation.planted_table {
-        let is_over = |since: Instant| since.elapsed().as_secs() >= invocation.seconds;
-        sim::runner::planted_table::print(
-            bugs,
-            &invocation.starts,
-            invocation.seeds.unwrap_or(2_000),
-            invocation.threads,
-            invocation.options,
-            || {
-                let began = Instant::now();
-                move || is_over(began)
-            },
-        );
-        return ExitCode::SUCCESS;
+    if let Some(targets) = &invocation.search {
+        return ExitCode::from(search_all(targets, &invocation));
     }
     ExitCode::from(match invocation.seed {
         Some(seed) if invocation.shrink => smallest(seed, invocation),
@@ -83,6 +78,38 @@ fn one(seed: u64, invocation: &Invocation) -> u8 {
         return 13;
     }
     0
+}
+
+/// Searches for each planted bug from each start, and prints one line for each search.
+#[cfg(feature = "planted")]
+fn search_all(targets: &[Target], invocation: &Invocation) -> u8 {
+    let began = Instant::now();
+    let (mut caught, mut gravest) = (0, None);
+    for &Target { bug, aim, budget } in targets {
+        let (aim, budget) = (invocation.options.aim.unwrap_or(aim), invocation.seeds.unwrap_or(budget));
+        let options = Options { aim: Some(aim), ..invocation.options };
+        for &start in &invocation.starts {
+            let began = Instant::now();
+            let result = match search(Target { bug, aim, budget }, start, invocation.threads, options) {
+                Finding::Caught { seed, failure } => {
+                    caught += 1;
+                    let needed = seed.wrapping_sub(start) + 1;
+                    format!("{needed} of {budget} seeds; seed {seed} violates \"{}\"", failure.invariant)
+                }
+                Finding::FailsAnyway(result) => {
+                    report(&result, &Overrides::default(), options);
+                    gravest = gravest.max(result.failure.map(|failure| failure.class));
+                    format!("FAILED: seed {} also fails without the bug", result.params.seed)
+                }
+                Finding::Missed => format!("MISSED by {budget} seeds from {start}"),
+            };
+            let (name, seconds) = (format!("{bug:?}"), began.elapsed().as_secs_f64());
+            print(&format!("{name:26} {:16} {seconds:5.1} s  {result}\n", aim.word()));
+        }
+    }
+    let (searches, seconds) = (targets.len() * invocation.starts.len(), began.elapsed().as_secs_f64());
+    print(&format!("sim: {caught} of {searches} searches caught their bug, in {seconds:.1} s\n"));
+    gravest.map_or(if caught < searches { MISSED } else { 0 }, Class::exit_code)
 }
 
 /// Shrinks a failing seed and prints the remaining world.

@@ -3,8 +3,6 @@
 use node::fast_paths::FastPaths;
 use node::marks::Mark;
 use sim::coverage::Family;
-use sim::faults::membership::MemberParams;
-use sim::faults::upgrade::Protocol;
 use sim::params::Params;
 use sim::params::overrides::Overrides;
 use sim::runner::{Options, run_with};
@@ -20,9 +18,9 @@ const MARKS: [Mark; 5] = [
 
 /// How often a short world with these overrides reaches each of `MARKS`.
 fn counts(overrides: &str) -> [u64; 5] {
-    let mut params = Params::draw(6);
+    let mut params = Params::usual(6);
     (params.nodes, params.replicas, params.shards, params.max_cores) = (3, 3, 2, 2);
-    (params.members, params.protocol) = (MemberParams::default(), Protocol::Newest);
+    params.warm_up_ns = 3 * SECOND;
     (params.fast_paths, params.lease) = (FastPaths::default(), true);
     (params.safety_ns, params.workload.deadline_ms) = (4 * SECOND, 2_000);
     Overrides::parse(overrides).expect(overrides).apply(&mut params);

@@ -3,9 +3,10 @@
 mod story_runner;
 
 mod fast_paths;
-mod fixed_seeds;
 mod partitions;
 mod planted_stories;
 mod same_seed;
+mod search;
 mod shiviz;
 mod stories;
+mod worlds;

@@ -1,17 +1,14 @@
 //! For each planted bug, a story whose output changes when every node has that bug. This shows that
 //! the stories can detect real bugs.
 //!
-//! Seeds that catch the same bugs (`docs/internals/simulator.md`)
-//! are in `planted.rs`, but no bug depends on a pinned seed: one without a story has a
-//! scenario in `crates/node/tests`, listed in `every_bug_has_its_story`, or is in `WATCH_BUGS`.
+//! A bug without a story has a scenario in `crates/node/tests`, listed in
+//! `every_bug_has_its_story`, or is in `WATCH_BUGS`.
 
 use crate::story_runner::StoryRunner;
 use node::planted::Planted;
-use sim::params::aims::Aim;
-use sim::runner::{Options, run};
 use sim::stories::Story;
 
-/// Stories have no watchers, so a search of short worlds catches these.
+/// Stories have no watchers, so a search of random worlds catches these.
 const WATCH_BUGS: [Planted; 5] = [
     Planted::WatchSkipsSlowShard,
     Planted::ChangeAtEntryTime,
@@ -23,13 +20,8 @@ const WATCH_BUGS: [Planted; 5] = [
 #[test]
 #[ignore = "ci: repeats a simulation"]
 fn watchers_detect_the_bugs_of_watches() {
-    let world = Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() };
-    let seeds = WATCH_BUGS.map(|planted| {
-        let fails = |seed: &u64| run(*seed, Options { planted, ..world }).failure.is_some();
-        (1..=10).find(fails).unwrap_or_else(|| panic!("no world catches {planted:?}"))
-    });
-    for seed in std::collections::BTreeSet::from(seeds) {
-        assert_eq!(run(seed, world).failure, None, "seed {seed} fails without a bug");
+    for planted in WATCH_BUGS {
+        crate::search::catch(planted);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Tests the vector clocks in the ShiViz log. A host's own component increases by one per event,
 //! and the clock of a receive event covers that of its send event.
 
-use sim::params::overrides::Overrides;
-use sim::runner::{Options, run_with_overrides};
+use sim::params::Params;
+use sim::runner::{Options, RunResult, run_with};
 use std::collections::BTreeMap;
 
 type Clock = BTreeMap<String, u64>;
@@ -32,16 +32,15 @@ fn parse(log: &str) -> Vec<Event> {
     events
 }
 
-fn smaller() -> Overrides {
-    Overrides::parse("--until 4s --shards 2 --operations 60").expect("the overrides are valid")
+fn small_run(with_shiviz: bool) -> RunResult {
+    let mut params = Params::usual(9);
+    params.limits.max_operations = Some(60);
+    run_with(params, Options { with_shiviz, ..Options::default() })
 }
 
 #[test]
 fn vector_clocks_cover_their_senders_and_count_by_one() {
-    #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
-    let options = Options { with_shiviz: true, ..Options::default() };
-    let result = run_with_overrides(9, &smaller(), options);
-    let events = parse(&result.shiviz);
+    let events = parse(&small_run(true).shiviz);
     assert!(events.len() > 500, "{} events", events.len());
     let mut by_host: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
     for event in &events {
@@ -77,10 +76,6 @@ fn vector_clocks_cover_their_senders_and_count_by_one() {
 }
 
 #[test]
-#[ignore = "ci: slow"]
 fn the_shiviz_log_does_not_change_the_run() {
-    #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
-    let options = Options { with_shiviz: true, ..Options::default() };
-    let with = run_with_overrides(9, &smaller(), options).fingerprint;
-    assert_eq!(run_with_overrides(9, &smaller(), Options::default()).fingerprint, with);
+    assert_eq!(small_run(true).fingerprint, small_run(false).fingerprint);
 }

@@ -63,11 +63,7 @@ fn lints() -> Vec<Step> {
         },
         Step {
             name: "clippy",
-            commands: &[
-                "cargo clippy --locked --workspace --all-targets -- -D warnings",
-                // A target with `test = false` is checked only by name.
-                "cargo clippy --locked --workspace --test planted -- -D warnings",
-            ],
+            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings"],
             ..Step::FATAL
         },
         Step {
@@ -98,18 +94,7 @@ fn rust_tests() -> Vec<Step> {
             commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
             ..Step::TEST
         },
-        Step {
-            name: "fixed-seeds",
-            commands: &[
-                // The tests run seeds 1 and 4, and the soak runs all of these at full length.
-                "{target}/debug/sim --from 2 --seeds 2 --short",
-                "{target}/debug/sim --from 5 --seeds 4 --short",
-                "{target}/debug/sim --from 9 --seeds 24 --short --cores 4",
-                // A ladder's step ends while the connection waits for a returned request.
-                "{target}/debug/sim --from 7300210 --seeds 1 --short",
-            ],
-            ..Step::TEST
-        },
+        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --seeds 150"], ..Step::TEST },
     ]
 }
 

@@ -251,14 +251,11 @@ fn three_cores() -> Vec<Step> {
 /// Any change of timing gives a seed a different run, so these steps cannot assess a single change.
 fn simulation() -> Vec<Step> {
     vec![
-        // From 150 seeds on, the simulator also checks its coverage expectations.
-        Step { name: "coverage", commands: &["{target}/soak/sim --seeds 150"], ..OPTIMISED },
+        // From 2,000 seeds on, the simulator also checks its coverage expectations.
+        Step { name: "coverage", commands: &["{target}/soak/sim --seeds 2000"], ..OPTIMISED },
         Step {
             name: "planted-seeds",
-            tools: &[NEXTEST],
-            commands: &[
-                "cargo nextest run --cargo-profile soak --locked -p quartet -p sim --test planted --profile soak",
-            ],
+            commands: &["{target}/soak/sim --search all --starts {seed}"],
             ..OPTIMISED
         },
         Step {
@@ -267,8 +264,8 @@ fn simulation() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
-            name: "short-seeds",
-            commands: &["{target}/soak/sim --from {seed} --minutes 10 --short --moves --cores 4"],
+            name: "long-seeds",
+            commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim long"],
             ..OPTIMISED
         },
         Step {
@@ -278,7 +275,7 @@ fn simulation() -> Vec<Step> {
         },
         Step {
             name: "region-seeds",
-            commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim regions --short"],
+            commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim regions"],
             ..OPTIMISED
         },
     ]

@@ -7,12 +7,12 @@ use super::Family;
 
 /// A batch of this many seeds must have reached all kinds that are not listed here. The soak runs
 /// as many.
-pub(super) const COMMON_SEEDS: u64 = 150;
+pub(super) const COMMON_SEEDS: u64 = 2_000;
 /// A batch of this many seeds must have reached the rare kinds too.
-const SOAK_SEEDS: u64 = 2_000;
+const SOAK_SEEDS: u64 = 20_000;
 /// A batch of this many seeds must have reached even the rarest: branches that only repair the
 /// damage of two or three losses in a row.
-const LONG_SOAK_SEEDS: u64 = 20_000;
+const LONG_SOAK_SEEDS: u64 = 200_000;
 
 /// Kinds that a batch of a few thousand seeds may miss.
 const RAREST: &[(Family, &str, &str)] = &[

@@ -35,8 +35,8 @@ const POLL_INTERVAL_NS: u64 = 200 * MILLISECOND;
 /// After this long a backup is abandoned, because a clock may have been wrong. Another starts
 /// later.
 const TIMEOUT_NS: u64 = 5 * SECOND;
-/// A usual pause between two backups.
-const PAUSE_NS: u64 = 6 * SECOND;
+/// The safety phase is about this many times as long as a pause between two backups.
+const PAUSES: u64 = 16;
 /// How many keys of a backup are read into the history.
 const MAX_KEYS: usize = 60;
 
@@ -134,7 +134,7 @@ impl World {
                         if self.plan.is_none() {
                             return;
                         }
-                        wait_ns = self.backups.random.span(PAUSE_NS);
+                        wait_ns = self.backups.random.span(self.params.safety_ns / PAUSES);
                     }
                 }
             },

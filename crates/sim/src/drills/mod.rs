@@ -16,7 +16,6 @@ mod layout;
 mod migration;
 mod outage;
 
-use crate::disasters::Disaster;
 use crate::runner::run_until_quiescent;
 use crate::runner::verdict::Failure;
 use crate::world::World;
@@ -52,23 +51,43 @@ impl DrillCounts {
     }
 }
 
-/// A drill does nothing if the cluster has no shards that suit it.
-type Drill = fn(&mut World, &Layout, &mut Random) -> Result<(), Failure>;
-
-/// Runs the drills that suit a world whose waiting times could be checked.
-pub(crate) fn run(world: &mut World) {
-    if !world.workload.stats.has_contended || world.params.disasters.at_end != Disaster::None {
-        return;
-    }
-    let drills: &[Drill] = match world.params.memory_limit_bytes {
-        Some(_) => &[full_memory::run],
-        None => &[large_values::run, outage::run, migration::run],
-    };
-    let mut random = Random::new(world.params.seed).fork("drills", world.params.limits.variant);
-    drills.iter().for_each(|drill| run_one(world, *drill, &mut random));
+/// A drill. It does nothing if the cluster has no shards that suit it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Drill {
+    /// Requests for a large remote value.
+    LargeValues,
+    /// Several nodes fail together.
+    Outage,
+    /// A migration holds expiry.
+    Migration,
+    /// Scripts at the memory limit. Only this drill suits a world with such a limit.
+    FullMemory,
 }
 
-fn run_one(world: &mut World, drill: Drill, random: &mut Random) {
+impl Drill {
+    /// All drills.
+    pub const ALL: [Drill; 4] = [Drill::LargeValues, Drill::Outage, Drill::Migration, Drill::FullMemory];
+}
+
+type Experiment = fn(&mut World, &Layout, &mut Random) -> Result<(), Failure>;
+
+/// Runs the drills of a world in which no fault has effects any more.
+pub(crate) fn run(world: &mut World) {
+    let mut random = Random::new(world.params.seed).fork("drills", world.params.limits.variant);
+    for drill in world.params.drills.clone() {
+        let experiment: Experiment = match drill {
+            Drill::LargeValues => large_values::run,
+            Drill::Outage => outage::run,
+            Drill::Migration => migration::run,
+            // An override may have removed the limit.
+            Drill::FullMemory if world.params.memory_limit_bytes.is_none() => continue,
+            Drill::FullMemory => full_memory::run,
+        };
+        run_one(world, experiment, &mut random);
+    }
+}
+
+fn run_one(world: &mut World, drill: Experiment, random: &mut Random) {
     let Some(layout) = Layout::of(world).filter(|_| world.failure.is_none()) else { return };
     world.callers.get_or_insert_with(Callers::default);
     if let Err(failure) = drill(world, &layout, random) {

@@ -31,7 +31,7 @@ const PARTIAL: [Shape; 5] =
 impl World {
     /// Draws the plan's next fault and puts it into the schedule.
     pub(crate) fn plan_next_fault(&mut self) {
-        let Some(plan) = &mut self.plan else { return };
+        let Some(plan) = self.plan.as_mut().filter(|_| !self.params.faults.kinds.is_empty()) else { return };
         let left = &self.params.limits;
         loop {
             let (calm_ns, fault) = plan.draw();

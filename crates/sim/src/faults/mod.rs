@@ -114,7 +114,7 @@ impl Kind {
     /// The kinds that only runs with weak levels have.
     pub const WEAK: [Kind; 3] = [Kind::CutOff, Kind::OriginDies, Kind::LateReplica];
 
-    /// The kinds of which every run draws three to nine.
+    /// The kinds of which a large world draws three to nine.
     pub const ALL: [Kind; 12] = [
         Kind::PowerLoss,
         Kind::Kill,
@@ -153,7 +153,7 @@ impl Kind {
 /// How a run's faults are drawn.
 #[derive(Clone, Debug)]
 pub struct FaultParams {
-    /// The kinds that this run has: at least three, unless the world is aimed.
+    /// The kinds that this run has, if any.
     pub kinds: Vec<Kind>,
     /// A usual calm span between the beginnings of two faults, in nanoseconds.
     pub calm_ns: u64,

@@ -1,5 +1,6 @@
-//! The parameters of a run, drawn from its seed before the first event. `aims` biases them towards
-//! a class of bugs, and `overrides` reduces them from the command line.
+//! The parameters of a run, drawn from its seed before the first event. This file draws the usual
+//! small world. `aims` lists the kinds of world, `worlds` derives each from the usual one, and
+//! `overrides` reduces a world from the command line.
 //!
 //! The parameters are printed at the top of every trace and failure. Their ranges make most seeds
 //! hard, but nearly all still let half of the operations succeed, because a run in which nothing
@@ -10,25 +11,24 @@
 
 pub mod aims;
 pub mod overrides;
+mod worlds;
 
 use crate::disasters::DisasterParams;
+use crate::drills::Drill;
 use crate::faults::membership::MemberParams;
-use crate::faults::regions::Layout;
 use crate::faults::replica_moves::MoveParams;
 use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
 use crate::params::aims::Aim;
 use crate::params::overrides::{Limits, Without};
 use crate::workload::offline::OfflineParams;
+use crate::workload::operations::KeyFamily;
 use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use node::fast_paths::{FastPath, FastPaths};
 use std::fmt;
-
-/// Sizes of a history of changes. With the smallest, watchers often fall too far behind.
-const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
 
 /// Small budgets for each shard. With the largest, a few histories and replies fit. With the
 /// smallest, none does, and hashes are shortened to a few bits.
@@ -43,11 +43,16 @@ pub struct DiskParams {
     pub operation_ns: u64,
 }
 
-/// How clients behave.
+/// How the clients of the main workload behave.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadParams {
-    /// Clients, each with one connection at a time.
+    /// Clients, each with one connection at a time. With 0, the world has no main workload.
     pub clients: usize,
+    /// Whether every client that does not pipeline carries its session between nodes. Otherwise
+    /// every fourth client does.
+    pub all_carry_sessions: bool,
+    /// The family of keys that gets most operations.
+    pub focus: Option<KeyFamily>,
     /// How many requests a pipelining client keeps in flight. Every fourth client pipelines.
     pub pipeline: usize,
     /// A usual time between a reply and the next request, in nanoseconds.
@@ -78,6 +83,30 @@ pub struct WorkloadParams {
     pub starts_after_disaster: bool,
 }
 
+impl WorkloadParams {
+    /// A few busy clients with few keys, at the strong levels.
+    fn draw(random: &mut Random) -> WorkloadParams {
+        WorkloadParams {
+            clients: random.between(4, 6) as usize,
+            all_carry_sessions: false,
+            focus: None,
+            pipeline: random.between(1, 6) as usize,
+            think_ns: *random.pick(&[15, 25, 40]) * MILLISECOND,
+            reads_percent: random.between(30, 60),
+            hot_keys: random.between(1, 3),
+            cold_keys: random.between(5, 30),
+            cold_value_bytes: *random.pick(&[64, 512, 4_096]),
+            cold_deletes_percent: 0,
+            deadline_ms: *random.pick(&[200, 500, 1_000, 2_000]),
+            moves_one_in: *random.pick(&[10, 100]),
+            sequential_percent: *random.pick(&[0, 20, 50, 80]),
+            weak: WeakParams::default(),
+            checks_expiry: false,
+            starts_after_disaster: false,
+        }
+    }
+}
+
 /// A whole run's parameters.
 #[derive(Clone, Debug)]
 pub struct Params {
@@ -94,7 +123,7 @@ pub struct Params {
     /// Whether the nodes bootstrap by exchanging messages. Otherwise they start with a prepared
     /// bootstrap set.
     pub bootstraps_by_messages: bool,
-    /// How long faults continue, in nanoseconds.
+    /// When the faults end, in nanoseconds.
     pub safety_ns: u64,
     /// No fault begins before this time, in nanoseconds.
     pub warm_up_ns: u64,
@@ -135,8 +164,16 @@ pub struct Params {
     pub faults: FaultParams,
     /// Backups and disasters.
     pub disasters: DisasterParams,
-    /// The clients.
+    /// The main workload.
     pub workload: WorkloadParams,
+    /// Whether the world has the clients of `workload::transacting`.
+    pub has_transactors: bool,
+    /// Whether it has those of `workload::pinned`, if its levels and replicas allow that.
+    pub pins_sessions: bool,
+    /// Whether the transactors contend for two keys after healing.
+    pub has_contention: bool,
+    /// The drills that follow the checks.
+    pub drills: Vec<Drill>,
     /// How many administrators change users during the safety phase.
     pub administrators: usize,
     /// The size of each shard's history of changes, if the world has watchers.
@@ -151,7 +188,7 @@ pub struct Params {
     pub budget_per_shard_bytes: Option<u64>,
     /// The clients that write keys with short expiries, if the world has them.
     pub offline: Option<OfflineParams>,
-    /// The direction in which the world is aimed.
+    /// The kind of world.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
     pub limits: Limits,
@@ -160,54 +197,44 @@ pub struct Params {
 impl Params {
     /// The parameters of a seed.
     pub fn draw(seed: u64) -> Params {
-        Params::draw_with(seed, None)
+        Params::aimed(seed, Aim::of(seed))
     }
 
-    /// The parameters of a seed. `weak_percent` overrides the percentage of weak operations.
-    pub fn draw_with(seed: u64, weak_percent: Option<u64>) -> Params {
-        Params::draw_aimed(seed, weak_percent, None)
+    /// The parameters of a seed in a world of this kind.
+    pub fn aimed(seed: u64, aim: Aim) -> Params {
+        let mut params = Params { aim, ..Params::usual(seed) };
+        aim.shape(&mut params, &mut Random::new(seed).fork(aim.word(), 0));
+        let work = &mut params.workload;
+        if params.replicas < 2 || params.members.newcomers > 0 {
+            // There may be no second node to acknowledge a write.
+            work.weak.acks_percent = 0;
+        }
+        if work.weak.is_on() && work.clients > 0 {
+            // At the end a separate client reads from each node.
+            work.clients = work.clients.max(params.nodes);
+        }
+        params
     }
 
-    /// Like [`Params::draw_with`]. `aim` overrides the seed's aim.
-    pub fn draw_aimed(seed: u64, weak_percent: Option<u64>, aim: Option<Aim>) -> Params {
-        let random = Random::new(seed).fork("params", 0);
-        let mut draw = random.clone();
-        let nodes = *draw.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7]);
-        let replicas = if nodes >= 3 && draw.chance(7, 8) {
-            *draw.pick(&[3, 3, 3, nodes - (nodes + 1) % 2])
-        } else {
-            draw.between(1, nodes as u64) as usize
-        };
-        let mut faults = FaultParams::draw(&mut random.fork("faults", 0));
-        let mut draw_weak = random.fork("weak", 0);
-        let mut weak = WeakParams::draw(&mut draw_weak);
-        if aim == Some(Aim::Offline) {
-            weak.percent = weak.percent.max(20);
-        }
-        weak.percent = weak_percent.unwrap_or(weak.percent);
-        if replicas < 2 {
-            weak.acks_percent = 0;
-        }
-        if weak.is_on() {
-            faults.kinds.extend(WeakParams::draw_faults(&mut draw_weak));
-        } else {
-            weak = WeakParams::default();
-        }
-        faults.kinds.extend(crate::faults::draw_of_disks(&mut random.fork("disk faults", 0), replicas));
-        let moves = MoveParams::draw(&mut random.fork("moves", 0));
-        if moves.is_on {
-            faults.kinds.push(Kind::ReplicaMoves);
-        }
-        let mut params = Params {
+    /// The world from which all kinds are derived. It has three nodes, one or two shards, the main
+    /// workload at the strong levels, two kinds of fault for two seconds, and no optional phase.
+    pub fn usual(seed: u64) -> Params {
+        let mut draw = Random::new(seed).fork("params", 0);
+        let mut kinds = [&Kind::ALL[..], &Kind::LATER[..]].concat();
+        draw.shuffle(&mut kinds);
+        kinds.truncate(2);
+        // A new cluster needs a moment with all its nodes to reach the newest protocol.
+        let warm_up_ns = if draw.chance(1, 12) { 0 } else { SECOND };
+        Params {
             seed,
-            nodes,
-            max_cores: *random.fork("cores", 0).pick(&[1, 1, 1, 1, 2, 4]),
-            shards: draw.between(1, 8) as u32,
-            replicas,
-            bootstraps_by_messages: draw.chance(1, 4),
-            safety_ns: draw.between(60, 75) * SECOND,
-            warm_up_ns: 0,
-            scenario_ns: 800 * MILLISECOND,
+            nodes: 3,
+            max_cores: *draw.pick(&[1, 1, 1, 1, 1, 1, 2, 3]),
+            shards: draw.between(1, 2) as u32,
+            replicas: 3,
+            bootstraps_by_messages: draw.chance(1, if warm_up_ns == 0 { 2 } else { 12 }),
+            safety_ns: 3 * SECOND,
+            warm_up_ns,
+            scenario_ns: 150 * MILLISECOND,
             protocol: Protocol::Newest,
             network: NetworkParams {
                 latency_ns: *draw.pick(&[50, 100, 500, 1_000, 5_000, 20_000]) * 1_000,
@@ -224,108 +251,50 @@ impl Params {
             },
             batch_ns: *draw.pick(&[0, 10, 50, 200, 1_000]) * 1_000,
             drift_ppm: *draw.pick(&[0, 50, 200, 5_000]),
-            wall_drift_ppm: *random.fork("wall drift", 0).pick(&[0, 0, 50, 500, 2_000]),
+            wall_drift_ppm: *draw.pick(&[0, 0, 50, 500, 2_000]),
             wall_offset_ms: *draw.pick(&[0, 5, 50, 200]),
             segment_bytes: *draw.pick(&[64, 128, 256, 1_024]) * 1_024,
-            snapshot_log_bytes: *draw.pick(&[16, 64, 256]) * 1_024,
-            // A separate random stream, so that this draw does not affect the others.
-            lease: random.fork("lease", 0).chance(1, 3),
-            fast_paths: draw_fast_paths(&mut random.fork("fast paths", 0)),
-            memory_limit_bytes: draw.chance(1, 8).then(|| draw.between(100, 600) * 256),
-            has_cache: random.fork("cache", 0).chance(1, 2),
-            moves,
+            snapshot_log_bytes: *draw.pick(&[4, 16, 64, 256]) * 1_024,
+            lease: draw.chance(1, 3),
+            fast_paths: draw_fast_paths(&mut draw),
+            memory_limit_bytes: None,
+            has_cache: false,
+            moves: MoveParams { is_on: false, replace_after_ns: 300 * SECOND },
             members: MemberParams::default(),
-            faults,
-            disasters: DisasterParams::draw(&mut random.fork("disasters", 0), nodes),
-            workload: WorkloadParams {
-                clients: draw.between(6, 14) as usize,
-                pipeline: draw.between(1, 6) as usize,
-                think_ns: *draw.pick(&[40, 80, 120, 160]) * MILLISECOND,
-                reads_percent: draw.between(20, 60),
-                hot_keys: draw.between(2, 5),
-                cold_keys: draw.between(20, 400),
-                cold_value_bytes: *draw.pick(&[64, 512, 4_096]),
-                cold_deletes_percent: 0,
-                deadline_ms: *draw.pick(&[500, 1_000, 2_000, 4_000]),
-                moves_one_in: 100,
-                // A separate random stream, so that this draw does not affect the others.
-                sequential_percent: *random.fork("levels", 0).pick(&[0, 20, 50, 80]),
-                weak,
-                checks_expiry: false,
-                starts_after_disaster: false,
+            faults: FaultParams {
+                kinds,
+                calm_ns: 400 * MILLISECOND,
+                length_ns: draw.between(200, 800) * MILLISECOND,
             },
-            administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
-            chunks_all_values: seed % 15 == 6,
-            small_value_bytes: [0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES][(seed / 3 % 4) as usize],
-            budget_per_shard_bytes: (seed % 7 == 3)
-                .then(|| *random.fork("budget", 0).pick(&BUDGET_PER_SHARD_BYTES)),
+            disasters: DisasterParams::NONE,
+            workload: WorkloadParams::draw(&mut draw),
+            has_transactors: false,
+            pins_sessions: false,
+            has_contention: false,
+            drills: Vec::new(),
+            administrators: 0,
+            chunks_all_values: draw.chance(1, 8),
+            small_value_bytes: *draw.pick(&[0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES]),
+            budget_per_shard_bytes: draw.chance(1, 7).then(|| *draw.pick(&BUDGET_PER_SHARD_BYTES)),
             offline: None,
-            watch_history_bytes: random
-                .fork("watchers", 0)
-                .chance(1, 5)
-                .then(|| *random.fork("history", 0).pick(&WATCH_HISTORY_BYTES)),
+            watch_history_bytes: None,
             checks_traffic: false,
-            aim: Aim::Nowhere,
+            aim: Aim::Strong,
             limits: Limits::default(),
-        };
-        if params.memory_limit_bytes.is_some() {
-            // Small values would never fill the memory, and without deletions it would never be
-            // free again.
-            (params.workload.cold_value_bytes, params.workload.cold_deletes_percent) = (8_192, 30);
-        }
-        let mut draw_aim = random.fork("aim", 0);
-        let mut draw_offline = random.fork("offline", 0);
-        let has_offline_clients = draw_offline.chance(1, 4) && weak.is_on();
-        let drawn = match Aim::draw(&mut draw_aim) {
-            Aim::Nowhere if has_offline_clients => Aim::Offline,
-            drawn => drawn,
-        };
-        params.aim = aim.unwrap_or(drawn);
-        // Their checks allow for clocks that are seconds off, but not hours.
-        if params.aim == Aim::Offline && weak.is_on() || has_offline_clients && params.aim != Aim::WrongClocks
-        {
-            params.offline = Some(OfflineParams::draw(&mut draw_offline));
-        }
-        params.aim.bend(&mut params, &mut draw_aim);
-        params.members = MemberParams::draw(&mut random.fork("members", 0), &params);
-        params.protocol = Protocol::draw(&mut random.fork("protocol", 0), &params);
-        if params.members.newcomers > 0 {
-            // At first there may be no second node to acknowledge a write.
-            params.workload.weak.acks_percent = 0;
-        }
-        if weak.is_on() {
-            // At the end a separate client reads from each node.
-            params.workload.clients =
-                params.workload.clients.max(params.network.regions.map_or(nodes, Layout::nodes));
-        }
-        if weak.is_focused {
-            params.workload.hot_keys = 1;
-        }
-        params
-    }
-
-    /// Makes replicas move often, and gives them a node to move to.
-    pub(crate) fn move_replicas(&mut self) {
-        self.moves.is_on = true;
-        self.faults.kinds.extend(vec![Kind::ReplicaMoves; 1 + self.faults.kinds.len() / 4]);
-        self.faults.kinds.sort_unstable();
-        if self.nodes == self.replicas && self.network.regions.is_none() {
-            self.replicas = self.replicas.min(3);
-            self.nodes = self.nodes.max(self.replicas + 1);
-            self.workload.clients = self.workload.clients.max(self.nodes);
         }
     }
 
-    /// Makes the world short, and its faults and cross-shard requests dense.
-    pub(crate) fn shorten(&mut self) {
-        // A new cluster needs a moment with all its nodes to reach the newest protocol.
-        self.warm_up_ns = if self.seed.is_multiple_of(8) { 0 } else { 1_500 * MILLISECOND };
-        self.safety_ns = self.safety_ns.min(self.warm_up_ns + 5 * SECOND);
-        self.scenario_ns = 250 * MILLISECOND;
-        self.shards = self.shards.max(2);
-        // The end of any partition heals all others, so frequent ones would not outlast expiries.
-        self.faults.calm_ns = if self.aim == Aim::Offline { 500 } else { 300 } * MILLISECOND;
-        self.faults.length_ns = self.faults.length_ns.min(800 * MILLISECOND);
+    /// Lets the clients use the weak levels.
+    pub(crate) fn use_weak_levels(&mut self, random: &mut Random) {
+        self.workload.weak = WeakParams::draw(random);
+        if self.workload.weak.is_focused {
+            self.workload.hot_keys = 1;
+        }
+    }
+
+    /// Sets how long the safety phase continues after the warm-up.
+    pub(crate) fn inject_faults_for(&mut self, span_ns: u64) {
+        self.safety_ns = self.warm_up_ns + span_ns;
     }
 
     /// Draws the number of cores for one start of a node: usually several, if the world allows
@@ -347,7 +316,7 @@ impl Params {
     /// promises it anything.
     pub(crate) fn has_pinned_sessions(&self) -> bool {
         let may_have_all = self.replicas >= self.nodes || self.network.regions.is_some();
-        self.workload.weak.is_on() && may_have_all && self.limits.only_clients.is_none()
+        self.pins_sessions && self.workload.weak.is_on() && may_have_all && self.limits.only_clients.is_none()
     }
 
     /// The number of initial members.
@@ -428,6 +397,18 @@ impl fmt::Display for Params {
         if let Some(bytes) = self.watch_history_bytes {
             write!(f, ", watchers with {} KiB of history", bytes / 1_024)?;
         }
+        for (is_present, what) in [
+            (self.has_transactors, "transactors"),
+            (self.has_pinned_sessions(), "pinned sessions"),
+            (self.has_contention, "contention"),
+        ] {
+            if is_present {
+                write!(f, ", {what}")?;
+            }
+        }
+        if !self.drills.is_empty() {
+            write!(f, ", drills {:?}", self.drills)?;
+        }
         if self.administrators > 0 {
             write!(f, ", {} administrators", self.administrators)?;
         }
@@ -456,6 +437,9 @@ impl fmt::Display for Params {
             work.deadline_ms,
             work.moves_one_in
         )?;
+        if let Some(family) = work.focus {
+            write!(f, ", mostly {family:?}")?;
+        }
         if let Some(offline) = self.offline {
             write!(f, "\n  offline clients: {offline}")?;
         }
@@ -466,11 +450,10 @@ impl fmt::Display for Params {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::Kind;
 
     #[test]
     fn seeds_cover_the_shapes_of_clusters_and_never_ask_for_too_many_replicas() {
-        let drawn: Vec<Params> = (0..500).map(Params::draw).collect();
+        let drawn: Vec<Params> = (0..5_000).map(Params::draw).collect();
         assert!(drawn.iter().all(|params| (1..=params.nodes).contains(&params.replicas)));
         for nodes in [1, 2, 3, 4, 5, 7] {
             assert!(drawn.iter().any(|params| params.nodes == nodes));
@@ -478,22 +461,19 @@ mod tests {
         assert!((1..=8).all(|shards| drawn.iter().any(|params| params.shards == shards)));
         for path in FastPath::ALL {
             let without: Vec<_> = drawn.iter().filter(|params| !params.fast_paths.has(path)).collect();
-            assert!((30..100).contains(&without.len()), "{path:?} is off in {} worlds", without.len());
+            assert!((500..750).contains(&without.len()), "{path:?} is off in {} worlds", without.len());
             assert!(without[0].to_string().contains(Without::FastPath(path).word()));
         }
         assert_eq!(drawn[7].to_string(), Params::draw(7).to_string());
     }
 
     #[test]
-    fn weak_operations_do_not_affect_the_other_parameters() {
-        for seed in 0..100 {
-            let drawn = |weak| Params::draw_aimed(seed, Some(weak), Some(Aim::Nowhere));
-            let (with, without) = (drawn(50), drawn(0));
-            assert!(with.workload.weak.is_on() && with.workload.clients >= with.nodes);
-            assert!(!without.workload.weak.is_on());
-            assert!(with.faults.kinds.len() > without.faults.kinds.len());
-            assert_eq!((with.nodes, with.safety_ns), (without.nodes, without.safety_ns));
-            assert!(without.faults.kinds.iter().all(|kind| !Kind::WEAK.contains(kind)));
+    fn aims_are_drawn_by_weight() {
+        let total: u64 = Aim::ALL.iter().map(|aim| aim.weight()).sum();
+        let drawn: Vec<Aim> = (0..100 * total).map(Aim::of).collect();
+        for aim in Aim::ALL {
+            let count = drawn.iter().filter(|drawn| *drawn == aim).count() as u64;
+            assert!((60 * aim.weight()..=140 * aim.weight()).contains(&count), "{aim}: {count}");
         }
     }
 }

@@ -3,6 +3,8 @@
 use crate::params::aims::Aim;
 use crate::params::overrides::{OverrideArguments, Overrides, parse_span};
 use crate::runner::Options;
+#[cfg(feature = "planted")]
+use crate::runner::targets::Target;
 use crate::trace::Filter;
 use clap::builder::PossibleValue;
 use clap::error::ErrorKind;
@@ -21,6 +23,7 @@ Exit codes:
   12  liveness failure
   13  two runs of one seed differ
   14  a batch missed the expected coverage
+  15  a search did not catch a planted bug within its budget
 If several seeds fail, 11 takes precedence over 10, and 10 over 12.";
 
 /// Runs Quartet in a deterministic simulation with random faults
@@ -29,7 +32,7 @@ If several seeds fail, 11 takes precedence over 10, and 10 over 12.";
 #[derive(Parser)]
 #[command(name = "sim", args_override_self = true, after_help = EXIT_CODES)]
 struct Arguments {
-    /// Run a batch of N seeds; with 150 or more, missing coverage is a failure
+    /// Run a batch of N seeds; in a large one, missing coverage is a failure
     #[arg(long, value_name = "N", value_parser = number)]
     seeds: Option<u64>,
     /// Run a batch of seeds for M minutes
@@ -50,21 +53,12 @@ struct Arguments {
     /// Record each seed's result in this file, and skip the seeds that have passed according to it
     #[arg(long, value_name = "FILE", conflicts_with = "seed")]
     progress: Option<PathBuf>,
-    /// Send P percent of the operations at causal or eventual, instead of the seed's choice
-    #[arg(long, value_name = "P", value_parser = number)]
-    weak: Option<u64>,
-    /// Bias the worlds towards one class of bugs, instead of the seed's choice
+    /// Run worlds of this kind, instead of the seed's choice
     #[arg(long)]
     aim: Option<Aim>,
     /// Give each node up to N cores, instead of the seed's choice
     #[arg(long, value_name = "N", value_parser = number)]
     cores: Option<u64>,
-    /// Inject dense faults for five seconds instead of sparse faults for a minute
-    #[arg(long)]
-    short: bool,
-    /// Move replicas between nodes in every world, instead of the seed's choice
-    #[arg(long)]
-    moves: bool,
     /// Run the seed once and print one line per event
     #[arg(long)]
     trace: bool,
@@ -83,20 +77,23 @@ struct Arguments {
     /// Search for a smaller world that fails in the same way as the seed
     #[arg(long)]
     shrink: bool,
-    /// The time limit for shrinking, or for each search for a planted bug
+    /// The time limit for shrinking
     #[arg(long, value_name = "N", value_parser = number, default_value_t = 120)]
     seconds: u64,
     /// Plant this bug in every node
     #[cfg(feature = "planted")]
     #[arg(long, value_name = "BUG", value_parser = planted)]
     planted: Option<Planted>,
-    /// Print how many seeds it takes to catch these bugs (comma-separated, or "all")
+    /// Search for seeds that catch these planted bugs (comma-separated, or "all"); --aim and
+    /// --seeds replace each bug's kind of world and budget
     #[cfg(feature = "planted")]
-    #[arg(long, value_name = "BUGS", value_parser = planted_list)]
-    planted_table: Option<Box<[Planted]>>,
-    /// The seeds at which the searches of --planted-table start
+    #[arg(long, value_name = "BUGS", value_parser = targets)]
+    #[arg(conflicts_with_all = ["seed", "minutes", "from", "planted", "progress"])]
+    search: Option<Box<[Target]>>,
+    /// The seeds at which the searches start
     #[cfg(feature = "planted")]
     #[arg(long, value_name = "LIST", value_parser = number, value_delimiter = ',')]
+    #[arg(default_value = "1", requires = "search")]
     starts: Vec<u64>,
     #[command(flatten)]
     overrides: OverrideArguments,
@@ -120,16 +117,16 @@ pub struct Invocation {
     pub progress: Option<PathBuf>,
     /// Whether to shrink `seed`.
     pub shrink: bool,
-    /// The time limit for shrinking, or for each search for a planted bug.
+    /// The time limit for shrinking.
     pub seconds: u64,
     /// The overrides for the world of `seed`.
     pub overrides: Overrides,
     /// The options of every run.
     pub options: Options,
-    /// The planted bugs for which a table is printed.
+    /// The planted bugs to search for.
     #[cfg(feature = "planted")]
-    pub planted_table: Option<Box<[Planted]>>,
-    /// The seeds at which the searches for that table start.
+    pub search: Option<Box<[Target]>>,
+    /// The seeds at which the searches start.
     #[cfg(feature = "planted")]
     pub starts: Vec<u64>,
 }
@@ -165,21 +162,18 @@ impl Invocation {
                 with_lines: arguments.trace,
                 with_shiviz: arguments.shiviz,
                 filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
-                weak_percent: arguments.weak.map(|percent| percent.min(100)),
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
-                is_short: arguments.short,
-                has_moves: arguments.moves,
                 aim: arguments.aim,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),
             },
             #[cfg(feature = "planted")]
-            planted_table: arguments.planted_table,
+            search: arguments.search,
             #[cfg(feature = "planted")]
             starts: arguments.starts,
         };
         #[cfg(feature = "planted")]
-        if invocation.planted_table.is_some() {
+        if invocation.search.is_some() {
             return Ok(invocation);
         }
         if [invocation.seeds, invocation.minutes, invocation.seed].iter().flatten().count() != 1 {
@@ -194,7 +188,7 @@ impl Invocation {
 
 impl ValueEnum for Aim {
     fn value_variants<'a>() -> &'a [Aim] {
-        &Aim::ALL
+        Aim::ALL
     }
 
     fn to_possible_value(&self) -> Option<PossibleValue> {
@@ -225,12 +219,14 @@ fn planted(name: &str) -> Result<Planted, String> {
 }
 
 #[cfg(feature = "planted")]
-fn planted_list(text: &str) -> Result<Box<[Planted]>, String> {
+fn targets(text: &str) -> Result<Box<[Target]>, String> {
     if text == "all" {
-        Ok(Planted::ALL.iter().copied().collect())
-    } else {
-        text.split(',').map(planted).collect()
+        return Ok(Target::all().collect());
     }
+    let one = |name| {
+        Target::of(planted(name)?).ok_or_else(|| format!("no world is listed for {name}; use --planted"))
+    };
+    text.split(',').map(one).collect()
 }
 
 #[cfg(test)]
@@ -261,13 +257,13 @@ mod tests {
     #[test]
     fn a_printed_reproduction_command_is_accepted() {
         let overrides = " --only-faults 3,7 --calm 250ms --nodes 3 --no loss,slow-disks --variant 2";
-        let options = " --weak 60 --cores 4 --short --moves --aim stale-leaders";
+        let options = " --cores 4 --aim stale-leaders";
         let invocation = parse(&format!("--seed 5{options}{overrides} --trace")).unwrap();
         assert_eq!(invocation.options.arguments(), options);
         assert_eq!(invocation.overrides.to_string(), overrides);
-        let Options { weak_percent, max_cores, aim, is_short, with_lines, .. } = invocation.options;
-        assert_eq!((weak_percent, max_cores, aim), (Some(60), Some(4), Some(Aim::StaleLeaders)));
-        assert!(is_short && with_lines);
+        let Options { max_cores, aim, with_lines, .. } = invocation.options;
+        assert_eq!((max_cores, aim), (Some(4), Some(Aim::StaleLeaders)));
+        assert!(with_lines);
     }
 
     #[test]
@@ -295,9 +291,9 @@ mod tests {
 
     #[cfg(feature = "planted")]
     #[test]
-    fn a_planted_table_needs_no_seeds() {
-        let invocation = parse("--planted-table all --starts 1,10001 --seconds 60").unwrap();
-        assert_eq!(invocation.planted_table.unwrap().len(), Planted::ALL.len());
+    fn a_search_needs_no_seeds() {
+        let invocation = parse("--search all --starts 1,10001").unwrap();
+        assert_eq!(invocation.search.unwrap().len(), Target::all().count());
         assert_eq!(invocation.starts, [1, 10_001]);
         assert_eq!(parse("--seed 1 --planted Nothing").unwrap().options.planted, Planted::Nothing);
     }

@@ -6,8 +6,10 @@
 
 use crate::coverage::Coverage;
 use crate::drills::DrillCounts;
+use crate::params::aims::Aim;
 use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
 use std::sync::mpsc;
@@ -21,6 +23,11 @@ pub fn run_seeds(
     options: Options,
     mut each: impl FnMut(RunResult) -> bool,
 ) {
+    if threads == 1 {
+        // A second thread would begin another run before `each` can stop it.
+        seeds.map(|seed| run(seed, options)).all(each);
+        return;
+    }
     let next = Mutex::new(Some(seeds.fuse()));
     let (results, inbox) = mpsc::sync_channel(threads);
     thread::scope(|scope| {
@@ -55,9 +62,8 @@ pub struct Summary {
     pub runs: u64,
     /// Operations that clients began.
     pub operations: u64,
-    /// Substantial runs: at least a virtual minute, 2,000 operations with half of them
-    /// acknowledged, and three kinds of faults.
-    pub substantial: u64,
+    /// The runs and their events, by kind of world.
+    aims: BTreeMap<Aim, (u64, u64)>,
     /// Virtual time, in nanoseconds.
     pub virtual_ns: u64,
     acknowledged: u64,
@@ -116,11 +122,9 @@ impl Summary {
         self.healing_ns.push(result.healing_ns);
         self.elections.push(result.coverage.elections);
         self.coverage.merge(&result.coverage);
-        let substantial = result.virtual_ns >= 60 * SECOND
-            && stats.operations >= 2_000
-            && stats.acknowledged * 2 >= stats.operations
-            && result.params.faults.kinds.len() >= 3;
-        self.substantial += u64::from(substantial);
+        let (runs, events) = self.aims.entry(result.params.aim).or_default();
+        *runs += 1;
+        *events += result.events;
     }
 }
 
@@ -134,12 +138,15 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "  {} runs ({} substantial), {} virtual seconds, {} events",
+            "  {} runs, {} virtual seconds, {} events",
             self.runs,
-            self.substantial,
             self.virtual_ns / SECOND,
             self.events
         )?;
+        let share = |events: u64| 100 * events / self.events.max(1);
+        let aims =
+            self.aims.iter().map(|(aim, (runs, events))| format!("{aim} {runs} ({} %)", share(*events)));
+        writeln!(f, "  worlds, with their share of the events: {}", aims.collect::<Vec<_>>().join(", "))?;
         writeln!(
             f,
             "  operations: {} started, {} acknowledged ({} below sequential), {} failed, {} unknown, {} retries",

@@ -3,17 +3,17 @@
 //! The safety phase runs with faults enabled. Then all faults are healed and the liveness phase
 //! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
-//! at every level. Clients then contend for two keys, and their waiting times are checked. Once the
-//! bookkeeping has drained, the nodes' contents and the clients' history are checked. Then
-//! come the `drills` or a disaster (`disasters`), and on slow links a check of the traffic.
+//! at every level. Once the bookkeeping has drained, the nodes' contents and the clients' history
+//! are checked. The parameters may add contention for two keys before these checks, and `drills`, a
+//! disaster (`disasters`) or a check of the traffic after them.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
 //! * `verdict`: classes of failure and their exit codes.
 //! * `batch`: many seeds on several threads. `progress`: resumes such a batch.
 //! * `shrink`: minimizes a failing world.
 //! * `arguments`: the command line of `sim`.
-//! * `planted_table`: how many seeds each planted bug needs. `write_gaps`: write downtime during
-//!   partitions.
+//! * `search`: finds seeds that catch the planted bugs in the table `targets`.
+//! * `write_gaps`: write downtime during partitions.
 //!
 //! Invariant: a run always ends, because virtual time and the number of events per virtual second
 //! are bounded. Any panic in the core is a failure, even one that the core caught.
@@ -21,10 +21,12 @@
 pub mod arguments;
 pub mod batch;
 pub(crate) mod catch_up;
-#[cfg(feature = "planted")]
-pub mod planted_table;
 pub mod progress;
+#[cfg(feature = "planted")]
+pub mod search;
 pub mod shrink;
+#[cfg(feature = "planted")]
+pub mod targets;
 pub mod verdict;
 pub mod write_gaps;
 
@@ -113,14 +115,8 @@ pub struct Options {
     pub with_shiviz: bool,
     /// The part of the run that the trace and the ShiViz log show.
     pub filter: Filter,
-    /// Overrides the percentage of weak operations; 0 disables them.
-    pub weak_percent: Option<u64>,
     /// Overrides the maximum number of cores in a node.
     pub max_cores: Option<u8>,
-    /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
-    pub is_short: bool,
-    /// Whether replicas move in every world.
-    pub has_moves: bool,
     /// Overrides the aim.
     pub aim: Option<Aim>,
     /// The bug that is planted.
@@ -135,21 +131,13 @@ impl Options {
         let is_planted = self.planted != node::planted::Planted::Nothing;
         #[cfg(not(feature = "planted"))]
         let is_planted = false;
-        self.weak_percent.is_none()
-            && self.aim.is_none()
-            && self.max_cores.is_none()
-            && !self.is_short
-            && !self.has_moves
-            && !is_planted
+        self.aim.is_none() && self.max_cores.is_none() && !is_planted
     }
 
     /// The command-line arguments that select these worlds and cores, each after a space.
     pub fn arguments(&self) -> String {
         let arguments = [
-            self.weak_percent.map(|percent| format!(" --weak {percent}")),
             self.max_cores.map(|cores| format!(" --cores {cores}")),
-            self.is_short.then(|| " --short".to_owned()),
-            self.has_moves.then(|| " --moves".to_owned()),
             self.aim.map(|aim| format!(" --aim {aim}")),
             #[cfg(feature = "planted")]
             (self.planted != node::planted::Planted::Nothing)
@@ -166,14 +154,8 @@ pub fn run(seed: u64, options: Options) -> RunResult {
 
 /// Runs a seed with changes to its world.
 pub fn run_with_overrides(seed: u64, overrides: &Overrides, options: Options) -> RunResult {
-    let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
+    let mut params = Params::aimed(seed, options.aim.unwrap_or_else(|| Aim::of(seed)));
     params.max_cores = options.max_cores.unwrap_or(params.max_cores);
-    if options.has_moves {
-        params.move_replicas();
-    }
-    if options.is_short {
-        params.shorten();
-    }
     overrides.apply(&mut params);
     run_with(params, options)
 }
@@ -226,7 +208,7 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
 }
 
 fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
-    if world.params.limits.only_clients.is_none() && world.params.aim != Aim::Offline {
+    if world.params.limits.only_clients.is_none() && world.params.has_transactors {
         world.begin_transacting();
     }
     world.begin_administrators();
@@ -241,12 +223,13 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     }
     run_until_quiescent(world, healed_at);
     let healing_ns = world.now().0.saturating_sub(healed_at.0);
-    if world.failure.is_none() && world.params.workload.weak.is_on() {
+    if world.failure.is_none() && world.params.workload.weak.is_on() && world.workload.clients() > 0 {
         world.settle();
         let settles_at = world.now();
         run_until_quiescent(world, settles_at);
     }
-    check_waiting_times(world);
+    let is_timed = world.params.has_contention || !world.params.drills.is_empty();
+    let is_undisturbed = is_timed && world.params.shards > 1 && check_waiting_times(world);
     world.await_bookkeeping();
     if world.failure.is_none()
         && let Err(failure) = world.check_contents()
@@ -271,7 +254,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     }
     if world.failure.is_none() {
         (world.transacting, world.offline, world.pinned) = (None, None, None);
-        crate::drills::run(world);
+        if is_undisturbed {
+            crate::drills::run(world);
+        }
         let stats = world.workload.stats;
         crate::disasters::run(world);
         if world.failure.is_none() && world.params.checks_traffic {
@@ -285,17 +270,24 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     healing_ns
 }
 
-/// Lets clients contend in a cluster that has converged, unless a fault still has effects.
-fn check_waiting_times(world: &mut World) {
+/// Ends the random delays in a cluster that has converged, and lets clients contend if the world
+/// has that phase. Returns `false` instead if a fault still has effects.
+fn check_waiting_times(world: &mut World) -> bool {
     while world.failure.is_none() && !world.prepare_contention() {
         let stopped_at = world.now();
         run_until_quiescent(world, stopped_at);
     }
-    if world.failure.is_none() && world.contend() {
+    if world.failure.is_some() || !world.is_undisturbed() {
+        return false;
+    }
+    // A write that overtakes its predecessor would wait for a resend. TCP does not reorder.
+    world.network.is_steady = true;
+    if world.params.has_contention && world.contend() {
         world.workload.stats.has_contended = true;
         let ended_at = world.now();
         run_until_quiescent(world, ended_at);
     }
+    true
 }
 
 /// Runs the world until it is quiescent and stays so, or until it fails.
@@ -330,8 +322,6 @@ pub(crate) fn run_until_quiescent(world: &mut World, since: Instant) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disasters::DisasterParams;
-    use crate::faults::membership::MemberParams;
     use crate::params::WorkloadParams;
     use crate::workload::Workload;
     use crate::world::random::Random;
@@ -347,6 +337,7 @@ mod tests {
         let begun = world.now();
         run_until_quiescent(&mut world, begun);
         world.begin_transacting();
+        world.params.has_contention = true;
         world
     }
 
@@ -381,9 +372,10 @@ mod tests {
     /// Runs a world in which one log gets a time far ahead, and checks it. Returns whether its
     /// liveness phase was extended.
     fn waits_for_the_clocks(seed: u64) -> bool {
-        let mut params = Params::draw_aimed(seed, Some(50), Some(Aim::Nowhere));
+        let mut params = Params::usual(seed);
+        params.use_weak_levels(&mut Random::new(seed));
+        params.workload.think_ns = 100 * MILLISECOND;
         (params.nodes, params.replicas, params.shards, params.max_cores) = (2, 1, 2, 1);
-        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
         (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
         (params.workload.clients, params.workload.checks_expiry) = (4, false);
         params.workload.weak.acks_percent = 0;

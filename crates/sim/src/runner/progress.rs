@@ -55,12 +55,12 @@ mod tests {
     #[test]
     fn only_passed_seeds_of_the_same_options_are_skipped() {
         let path = std::env::temp_dir().join(format!("quartet-sim-progress-{}", std::process::id()));
-        let mut progress = Progress::open(&path, " --short").unwrap();
+        let mut progress = Progress::open(&path, " --aim weak").unwrap();
         progress.record(7, true).unwrap();
         progress.record(8, false).unwrap();
         progress.file.write_all(b"1").unwrap();
-        Progress::open(&path, " --short").unwrap().record(9, true).unwrap();
-        assert_eq!(Progress::open(&path, " --short").unwrap().passed, BTreeSet::from([7, 9]));
+        Progress::open(&path, " --aim weak").unwrap().record(9, true).unwrap();
+        assert_eq!(Progress::open(&path, " --aim weak").unwrap().passed, BTreeSet::from([7, 9]));
         assert!(Progress::open(&path, "").is_err());
         std::fs::remove_file(path).unwrap();
     }

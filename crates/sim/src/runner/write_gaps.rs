@@ -9,10 +9,8 @@
 //! Histories are not checked here. The seed still determines latencies, start times, the nodes'
 //! roles in the partition, and the parameters that `calm` does not set.
 
-use crate::faults::upgrade::Protocol;
 use crate::params::Params;
 use crate::trace::TraceParams;
-use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::Shape;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
@@ -107,11 +105,10 @@ impl Writers {
 
 /// A calm world of this size.
 fn calm(seed: u64, nodes: usize, replicas: usize) -> Params {
-    let mut params = Params::draw_with(seed, Some(0));
+    let mut params = Params::usual(seed);
     params.nodes = nodes;
     params.replicas = replicas;
     params.shards = 2;
-    params.protocol = Protocol::Newest;
     params.bootstraps_by_messages = false;
     params.network.latency_ns = MILLISECOND / 2;
     params.network.loss_ppm = 0;
@@ -123,9 +120,7 @@ fn calm(seed: u64, nodes: usize, replicas: usize) -> Params {
     params.batch_ns = 50_000;
     params.drift_ppm = 50;
     params.wall_offset_ms = 5;
-    params.memory_limit_bytes = None;
     params.workload.clients = 0;
-    params.workload.weak = WeakParams::default();
     params
 }
 

@@ -155,7 +155,7 @@ impl Workload {
                 request_ids: RequestIds::default(),
                 final_requests: VecDeque::new(),
                 pipelined: VecDeque::new(),
-                carries_session: number % 4 == 2,
+                carries_session: number % 4 == 2 || params.all_carry_sessions && number % 4 != 3,
                 token: None,
                 joins: Vec::new(),
                 home: None,

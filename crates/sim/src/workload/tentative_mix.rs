@@ -4,9 +4,6 @@
 //! So runs use swarm testing: each has many deletions, many eventual operations, sessions that
 //! often switch nodes, or very few keys. Others isolate nodes while their clients keep writing,
 //! crash origins right after they reply, or make replicas apply late.
-//!
-//! Invariant: these parameters are drawn from a separate random stream, so they do not affect a
-//! world without weak operations.
 
 use crate::faults::Kind;
 use crate::world::random::Random;
@@ -39,7 +36,7 @@ impl WeakParams {
     /// Draws a swarm.
     pub fn draw(random: &mut Random) -> WeakParams {
         WeakParams {
-            percent: *random.pick(&[0, 20, 50, 80, 95]),
+            percent: *random.pick(&[20, 50, 80, 95]),
             eventual_percent: *random.pick(&[0, 20, 50, 90]),
             ladder_percent: *random.pick(&[0, 10, 50]),
             deletes_percent: *random.pick(&[5, 30, 60]),

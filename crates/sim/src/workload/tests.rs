@@ -12,7 +12,7 @@ use proto::reply::Reply;
 
 /// Two clients that only write. The second one numbers its writes and has a connection.
 fn writers() -> Workload {
-    let mut params = Params::draw(1).workload;
+    let mut params = Params::usual(1).workload;
     (params.clients, params.reads_percent, params.sequential_percent) = (2, 0, 0);
     let mut workload = Workload::new(params, 3, Random::new(1));
     workload.connected(1, 0, ConnectionId(1));
@@ -63,7 +63,8 @@ fn an_idempotent_write_is_retried_until_its_outcome_is_known() {
 /// Three clients of three nodes. Every operation that can be weak is causal, or ends there. The
 /// third client carries its session.
 fn weak(ladder_percent: u64) -> Workload {
-    let mut params = Params::draw_with(1, Some(100)).workload;
+    let mut params = Params::usual(1).workload;
+    params.weak = WeakParams { percent: 100, hops_one_in: 100, ..params.weak };
     (params.clients, params.reads_percent, params.pipeline) = (3, 0, 1);
     let (eventual_percent, deletes_percent, joins_one_in) = (0, 30, 1_000_000);
     params.weak =

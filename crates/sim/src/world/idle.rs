@@ -2,10 +2,7 @@
 
 use super::World;
 use super::schedule::{MILLISECOND, SECOND};
-use crate::disasters::DisasterParams;
-use crate::faults::membership::MemberParams;
 use crate::params::Params;
-use crate::params::aims::Aim;
 use crate::trace::TraceParams;
 use std::collections::BTreeSet;
 
@@ -17,9 +14,8 @@ impl World {
 
     /// The same with other parameters.
     pub(crate) fn idle_with(change: impl FnOnce(&mut Params)) -> World {
-        let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
+        let mut params = Params::usual(1);
         (params.nodes, params.max_cores) = (3, 1);
-        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
         (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
         params.limits.only_clients = Some(BTreeSet::new());
         change(&mut params);

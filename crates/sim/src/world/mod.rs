@@ -287,7 +287,7 @@ impl World {
         world.begin_members();
         world.plan_upgrade();
         if world.params.disasters.has_backups {
-            let delay = world.random.fork("first backup", 0).below(10 * SECOND);
+            let delay = world.random.fork("first backup", 0).below(SECOND + world.params.safety_ns / 8);
             world.schedule.after(delay, Event::BacksUp);
         }
         world.plan_next_fault();

@@ -45,6 +45,21 @@ const LATER_FAMILIES: u64 = 65;
 /// How many keys every node is asked for at the end.
 const SETTLED_KEYS: usize = 32;
 
+/// A family of keys on which a world can concentrate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFamily {
+    /// Strings that are set, swapped and deleted.
+    Registers,
+    /// Counters.
+    Counters,
+    /// Numbers that are both set and incremented.
+    Numbers,
+    /// Hashes, sets, sorted sets and lists.
+    Collections,
+    /// Keys that add bulk to the state.
+    Cold,
+}
+
 /// The part of an operation that concerns one key, as the history records it.
 #[derive(Clone, Debug)]
 struct KeyOperation {
@@ -182,30 +197,43 @@ impl Chooser {
         let epoch = self.epoch(now);
         let reads = self.random.below(100) < self.params.reads_percent;
         let hot = self.random.below(self.params.hot_keys);
+        if let Some(family) = self.params.focus.filter(|_| self.random.chance(7, 8)) {
+            return self.on_family(family, &epoch, hot, reads);
+        }
         let family = self.random.below(100);
         if self.params.weak.is_on() && self.random.chance(1, 6) {
             return match self.random.below(12) {
                 which if which < 4 || self.params.starts_after_disaster => {
-                    self.on_mixed(format!("mixed-{epoch}-{hot}"), reads)
+                    self.on_family(KeyFamily::Numbers, &epoch, hot, reads)
                 }
                 4 => self.on_odd(format!("odd-{hot}")),
                 _ => self.on_collection(hot, reads),
             };
         }
         match if self.params.starts_after_disaster { family % LATER_FAMILIES } else { family } {
-            0..40 => self.on_register(format!("register-{epoch}-{hot}"), reads),
-            40..55 => self.on_counter(format!("counter-{epoch}-{hot}"), reads),
+            0..40 => self.on_family(KeyFamily::Registers, &epoch, hot, reads),
+            40..55 => self.on_family(KeyFamily::Counters, &epoch, hot, reads),
             55..65 => self.on_list(format!("list-{epoch}-{hot}"), reads),
-            65..80 => {
-                let cold = self.random.below(self.params.cold_keys);
-                self.on_cold(format!("cold-{cold}"), reads)
-            }
+            65..80 => self.on_family(KeyFamily::Cold, &epoch, hot, reads),
             80..90 => self.on_several(&epoch, reads),
             90..99 => self.on_expiring(format!("expiring-{hot}"), reads),
             _ => {
                 let command =
                     if reads { Command::DbSize } else { Command::Keys { pattern: "counter-*".into() } };
                 unchecked(command)
+            }
+        }
+    }
+
+    fn on_family(&mut self, family: KeyFamily, epoch: &str, hot: u64, reads: bool) -> ClientRequest {
+        match family {
+            KeyFamily::Registers => self.on_register(format!("register-{epoch}-{hot}"), reads),
+            KeyFamily::Counters => self.on_counter(format!("counter-{epoch}-{hot}"), reads),
+            KeyFamily::Numbers => self.on_mixed(format!("mixed-{epoch}-{hot}"), reads),
+            KeyFamily::Collections => self.on_collection(hot, reads),
+            KeyFamily::Cold => {
+                let cold = self.random.below(self.params.cold_keys);
+                self.on_cold(format!("cold-{cold}"), reads)
             }
         }
     }
@@ -252,7 +280,7 @@ impl Chooser {
             let value = self.value(0);
             words.push(set(format!("{name}-{number}"), value));
         }
-        if self.params.weak.is_on() {
+        if self.params.weak.is_on() && clients > 0 {
             // Each client sends these in its own session, at the level that may have to wait for
             // what the session depends on.
             let key = || format!("{name}-counter");
@@ -609,7 +637,7 @@ mod tests {
 
     #[test]
     fn every_written_value_is_unique_and_every_family_appears() {
-        let mut params = Params::draw(1).workload;
+        let mut params = Params::usual(1).workload;
         params.reads_percent = 30;
         let mut chooser = Chooser::new(params, Random::new(1));
         let mut values = BTreeSet::new();
@@ -629,7 +657,7 @@ mod tests {
 
     #[test]
     fn an_impossible_reply_is_an_error() {
-        let mut chooser = Chooser::new(Params::draw(1).workload, Random::new(1));
+        let mut chooser = Chooser::new(Params::usual(1).workload, Random::new(1));
         let asked = get("k".into());
         let mut record = Record::invoked("c", OpName::Get, "k", 1);
         let (reply, certificate, achieved) = (Reply::Int(5), Certificate::default(), &Achieved::default());

@@ -124,25 +124,23 @@ impl World {
         self.machines.iter().flat_map(|machine| &machine.process).filter(|process| process.stopping).count()
     }
 
-    /// Runs the phase, if the cluster has a sequencer and its time agrees with the clocks. Returns
-    /// whether it did.
-    pub(crate) fn contend(&mut self) -> bool {
-        let serving: Vec<usize> =
-            (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
+    /// Whether no fault has effects any more, so that waiting times can be checked.
+    pub(crate) fn is_undisturbed(&self) -> bool {
+        let mut serving = (0..self.nodes()).filter(|node| self.serving_process(*node).is_some());
         // A graceful stop that began in the safety phase is still a fault.
-        let is_possible = self.stopping_nodes() == 0
-            && serving.iter().all(|node| !self.is_ahead_of_clock(*node) && !self.is_behind_clock(*node));
+        self.stopping_nodes() == 0
+            && serving.all(|node| !self.is_ahead_of_clock(node) && !self.is_behind_clock(node))
+    }
+
+    /// Runs the phase, if the world has these clients. Returns whether it did.
+    pub(crate) fn contend(&mut self) -> bool {
         let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
-        let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
-            return false;
-        };
+        let Some(all) = &mut self.transacting else { return false };
         let network = self.params.network;
         let distance_ns = network.regions.map_or(0, |_| 4 * network.wide_round_trip_ns());
         all.contention =
             Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns, distance_ns });
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
-        // A write that overtakes its predecessor would wait for a resend. TCP does not reorder.
-        self.network.is_steady = true;
         (0..CLIENTS - WORKERS).for_each(|client| self.schedule.after(0, Event::TransactorSends { client }));
         // With full memory, batches may reject all requests.
         let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);

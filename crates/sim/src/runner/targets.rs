@@ -1,0 +1,98 @@
+//! The planted bugs that random worlds must catch from any start, which shows that the worlds and
+//! the checkers can find real bugs. Stories or scenarios catch the others.
+//!
+//! A budget is at least twenty times the mean number of seeds that its bug needs. A search then
+//! fails by chance less than once in a thousand, even if a change halves the rate of catches. If a
+//! bug needs many seeds, make its conditions more frequent in its kind of world.
+
+use crate::params::aims::Aim;
+use node::planted::Planted;
+
+/// Each bug, with its kind of world and its budget of seeds.
+const TARGETS: &[(Planted, Aim, u64)] = &[
+    (Planted::ReadBeforeApplied, Aim::Strong, 500),
+    (Planted::SessionNotAwaited, Aim::Strong, 500),
+    (Planted::SafeTimeByClock, Aim::Strong, 500),
+    (Planted::ReadsOutOfOrder, Aim::Strong, 500),
+    (Planted::ReplyBeforeSync, Aim::Crashes, 500),
+    (Planted::DedupNotInSnapshot, Aim::Crashes, 500),
+    (Planted::RepeatAppliedAgain, Aim::Crashes, 500),
+    (Planted::AppliedAtRecovery, Aim::Crashes, 500),
+    (Planted::RebuiltVotesAtOnce, Aim::Disks, 500),
+    (Planted::VoteCountedTwice, Aim::Elections, 500),
+    (Planted::VoteForgotten, Aim::Elections, 500),
+    (Planted::ReadWithoutRound, Aim::StaleLeaders, 500),
+    (Planted::LeaseByAnEarlierClock, Aim::Leases, 500),
+    (Planted::LeaseTooLong, Aim::Leases, 500),
+    (Planted::SessionNotMerged, Aim::SkewedSessions, 500),
+    (Planted::FoldAfterProposal, Aim::SkewedSessions, 500),
+    (Planted::TimeByOwnClock, Aim::WrongClocks, 500),
+    (Planted::ExpiryByReplicaClock, Aim::Weak, 500),
+    (Planted::StrongTimeForgotten, Aim::Conflicts, 500),
+    (Planted::TombstonesDropped, Aim::Conflicts, 500),
+    (Planted::OverlayByOtherRules, Aim::Conflicts, 500),
+    (Planted::RemovalTakesUnseen, Aim::Conflicts, 500),
+    (Planted::AbsentIsVersionZero, Aim::Sessions, 500),
+    (Planted::KeyForgetsDots, Aim::Sessions, 500),
+    (Planted::CausalWriteDoesNotWait, Aim::Sessions, 500),
+    (Planted::WatermarkCoversUnresolved, Aim::Sessions, 500),
+    (Planted::OtherShardsDotsForgotten, Aim::Sessions, 500),
+    (Planted::ReadDoesNotJoinDots, Aim::Sessions, 500),
+    (Planted::CoverageOutsideTheStream, Aim::Sessions, 500),
+    (Planted::OutboxAnsweredBeforeSync, Aim::Origins, 500),
+    (Planted::ClockBackOnRestart, Aim::Origins, 500),
+    (Planted::DurableWhenHandedOver, Aim::Cores, 500),
+    (Planted::WatermarkOfOneCore, Aim::Cores, 500),
+    (Planted::NumbersNotLeftOut, Aim::Cores, 500),
+    (Planted::LossNotRecorded, Aim::Offline, 500),
+    (Planted::StaleCopyCounts, Aim::Transactions, 500),
+    (Planted::WatchMissesItsBatch, Aim::Transactions, 500),
+    (Planted::OldVoteCounts, Aim::Transactions, 500),
+    (Planted::OverwrittenCopyKept, Aim::Transactions, 500),
+    (Planted::TimePerShard, Aim::Transactions, 500),
+    (Planted::MgetLooksOnce, Aim::Transactions, 500),
+    (Planted::HomePartAfterCommit, Aim::Transactions, 500),
+    (Planted::AnswersNotKept, Aim::Transactions, 500),
+    (Planted::LockedKeyExpires, Aim::Transactions, 500),
+    (Planted::WriteThroughLock, Aim::Transactions, 500),
+    (Planted::PreparedKeyRead, Aim::Transactions, 500),
+    (Planted::SafeTimeShowsHalf, Aim::Transactions, 500),
+    (Planted::PipelineOvertakes, Aim::Transactions, 500),
+    (Planted::ReadStarves, Aim::Contention, 500),
+    (Planted::PrepareJumpsQueue, Aim::Contention, 500),
+    (Planted::LostShardAwaited, Aim::Drills, 500),
+    (Planted::WatchSkipsSlowShard, Aim::Watches, 500),
+    (Planted::ChangeAtEntryTime, Aim::Watches, 500),
+    (Planted::ExpiryPrecedesBatch, Aim::Watches, 500),
+    (Planted::WatchReadyEarly, Aim::Watches, 500),
+    (Planted::ListingWithoutReplay, Aim::Watches, 500),
+    (Planted::OnlyBeginnerLeavesJoint, Aim::Members, 500),
+    (Planted::PromotedWithoutCatchUp, Aim::Members, 500),
+    (Planted::CoverageInSnapshot, Aim::Members, 500),
+    (Planted::CutTooLate, Aim::Backups, 500),
+    (Planted::CutByOwnClock, Aim::Backups, 500),
+    (Planted::RecoveredWithoutLog, Aim::Disasters, 500),
+];
+
+/// A planted bug, and where to search for it.
+#[derive(Clone, Copy, Debug)]
+pub struct Target {
+    /// The bug.
+    pub bug: Planted,
+    /// The kind of world that catches it.
+    pub aim: Aim,
+    /// The most seeds that a search may need.
+    pub budget: u64,
+}
+
+impl Target {
+    /// All targets.
+    pub fn all() -> impl Iterator<Item = Target> {
+        TARGETS.iter().map(|&(bug, aim, budget)| Target { bug, aim, budget })
+    }
+
+    /// The target with this bug, if it is listed.
+    pub fn of(bug: Planted) -> Option<Target> {
+        Target::all().find(|target| target.bug == bug)
+    }
+}
