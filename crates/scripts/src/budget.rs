@@ -11,7 +11,6 @@
 use mlua::{Error, Lua, LuaString};
 use proto::limits::MAX_SCRIPT_MEMORY_BYTES;
 use proto::script::{Budget, Exceeded};
-use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,6 +25,10 @@ const CHECK_EVERY_UNITS: u64 = 1024;
 /// The CPU clock needs a system call, so it is read only this often. Most scripts end before that.
 const CPU_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
+/// Reads the CPU time of the calling thread. With `None`, no clock is read and only counted work
+/// ends a script, so the point at which it ends is deterministic.
+pub type CpuClock = Option<fn() -> Duration>;
+
 /// Charges work to the budget of the running script. One thread uses it at a time; the atomics are
 /// there because Lua callbacks must be `Send`.
 #[derive(Debug)]
@@ -38,25 +41,28 @@ pub(crate) struct Meter {
     reserved_bytes: AtomicUsize,
     /// Calls of string functions in this run.
     string_calls: AtomicUsize,
+    cpu_clock: CpuClock,
     limits: Mutex<Limits>,
 }
 
 #[derive(Debug)]
 struct Limits {
     budget: Budget,
-    next_cpu_check: Instant,
+    /// `None` if a check is due.
+    next_cpu_check: Option<Instant>,
 }
 
 impl Meter {
     /// A meter without a limit on work, for setting the interpreter up.
-    pub(crate) fn new() -> Meter {
-        let limits = Limits { budget: Budget::new(u64::MAX), next_cpu_check: Instant::now() };
+    pub(crate) fn new(cpu_clock: CpuClock) -> Meter {
+        let limits = Limits { budget: Budget::new(u64::MAX), next_cpu_check: None };
         Meter {
             used: 0.into(),
             is_charging: true.into(),
             next_check: 0.into(),
             reserved_bytes: 0.into(),
             string_calls: 0.into(),
+            cpu_clock,
             limits: Mutex::new(limits),
         }
     }
@@ -69,7 +75,7 @@ impl Meter {
     pub(crate) fn begin(&self, budget: Budget) {
         // Many short scripts in one MULTI must not escape the CPU limit.
         let delay = if budget.used == 0 { CPU_CHECK_INTERVAL } else { Duration::ZERO };
-        self.limits().next_cpu_check = Instant::now() + delay;
+        self.limits().next_cpu_check = self.cpu_clock.map(|_| Instant::now() + delay);
         self.string_calls.store(0, Relaxed);
         self.set(budget);
     }
@@ -124,11 +130,12 @@ impl Meter {
             budget.used = 0;
             budget.spend(self.used.load(Relaxed));
         }
-        let now = Instant::now();
-        if now >= *next_cpu_check {
-            *next_cpu_check = now + CPU_CHECK_INTERVAL;
-            let cpu = clock_gettime(ClockId::ThreadCPUTime);
-            let cpu_ns = cpu.tv_sec as u64 * 1_000_000_000 + cpu.tv_nsec as u64;
+        if let Some(cpu_time) = self.cpu_clock
+            && let now = Instant::now()
+            && next_cpu_check.is_none_or(|next| now >= next)
+        {
+            *next_cpu_check = Some(now + CPU_CHECK_INTERVAL);
+            let cpu_ns = cpu_time().as_nanos() as u64;
             let start_ns = *budget.cpu_start_ns.get_or_insert(cpu_ns);
             if cpu_ns.saturating_sub(start_ns) / 1_000_000 > budget.cpu_limit_ms() {
                 budget.exceed(Exceeded::CpuTime);

@@ -4,8 +4,8 @@
 //! once for each function, with a header that names the function, and `FCALL` runs that like a
 //! script. So a library's variables do not persist between calls.
 
-use crate::LuaScripts;
 use crate::machine::COMPILE_ERROR;
+use crate::{BudgetSetting, CpuClock, LuaScripts};
 use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::LIBRARY_LOAD_BUDGET;
@@ -78,7 +78,7 @@ fn is_name(name: &str) -> bool {
 ///
 /// # Errors
 /// The error reply of FUNCTION LOAD.
-pub fn load_library(source: &Bytes) -> Result<Library, Reply> {
+pub fn load_library(source: &Bytes, cpu_clock: CpuClock) -> Result<Library, Reply> {
     let reject = |why: &str| Err(Reply::error(format!("ERR {why}")));
     let Some(header) = Header::of(source) else { return reject("Missing library metadata") };
     if !header.engine.eq_ignore_ascii_case("lua") {
@@ -107,7 +107,7 @@ pub fn load_library(source: &Bytes) -> Result<Library, Reply> {
         seed: 0,
     };
     let mut data = NoData(Budget::new(LIBRARY_LOAD_BUDGET));
-    let functions = match LuaScripts::default().run(&script, &mut data) {
+    let functions = match LuaScripts::new(BudgetSetting::default(), cpu_clock).run(&script, &mut data) {
         Ok(Reply::Array(functions)) => functions.into_iter().filter_map(of_reply).collect::<Vec<_>>(),
         Ok(Reply::Error(text)) => return reject(&load_error(&text)),
         Err(_) if matches!(data.0.exceeded, Some(Exceeded::Work | Exceeded::CpuTime)) => {
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn load(source: &str) -> Result<Library, Reply> {
-        load_library(&Bytes::copy_from_slice(source.as_bytes()))
+        load_library(&Bytes::copy_from_slice(source.as_bytes()), None)
     }
 
     const LIBRARY: &str = "#!lua name=orders

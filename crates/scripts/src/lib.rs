@@ -40,6 +40,7 @@ use sha1::{Digest, Sha1};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub use budget::CpuClock;
 pub use functions::{FunctionInfo, Library, load_library};
 
 /// The SHA-1 that identifies a script, in lower-case hexadecimal.
@@ -75,17 +76,17 @@ impl Default for BudgetSetting {
     }
 }
 
-/// The interpreter of one core.
-#[derive(Default)]
+/// The interpreter of one core. Its first script creates the Lua state.
 pub struct LuaScripts {
     machine: Option<Machine>,
     budget: BudgetSetting,
+    cpu_clock: CpuClock,
 }
 
 impl LuaScripts {
     /// An interpreter that follows this setting.
-    pub fn new(budget: BudgetSetting) -> LuaScripts {
-        LuaScripts { machine: None, budget }
+    pub fn new(budget: BudgetSetting, cpu_clock: CpuClock) -> LuaScripts {
+        LuaScripts { machine: None, budget, cpu_clock }
     }
 
     /// Compiles a script without running it.
@@ -100,7 +101,10 @@ impl LuaScripts {
     }
 
     fn take_machine(&mut self) -> Result<Machine, Reply> {
-        self.machine.take().map_or_else(Machine::new, Ok).map_err(|error| internal_error(&error))
+        self.machine
+            .take()
+            .map_or_else(|| Machine::new(self.cpu_clock), Ok)
+            .map_err(|error| internal_error(&error))
     }
 }
 

@@ -1,6 +1,6 @@
 //! One Lua state: setting it up, compiling scripts, and running them under a budget.
 
-use crate::budget::Meter;
+use crate::budget::{CpuClock, Meter};
 use crate::calls::Exports;
 use crate::heap::{ALLOCATOR_LIMIT_BYTES, Heap};
 use crate::redis::Session;
@@ -40,9 +40,9 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new() -> mlua::Result<Machine> {
+    pub(crate) fn new(cpu_clock: CpuClock) -> mlua::Result<Machine> {
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new())?;
-        let meter = Arc::new(Meter::new());
+        let meter = Arc::new(Meter::new(cpu_clock));
         let heap = Arc::new(Heap::new(meter.clone()));
         let (session, json) = (Arc::<Session>::default(), json::Settings::default());
         let own = helpers(&lua, &meter, &heap, &session)?;

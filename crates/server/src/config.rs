@@ -1,13 +1,14 @@
 //! The options of `quartet start` and their validation.
 
 use crate::error::ServerError;
-use crate::links::ClientPorts;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
     DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
     MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
+use resp::ClientPorts;
+pub use resp::security::ClientAuth;
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -122,18 +123,6 @@ pub enum TlsMode {
     Required,
     /// Those with and without TLS.
     Optional,
-}
-
-/// What clients must present to a node that has a CA for their certificates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ClientAuth {
-    /// A certificate is one way to log in.
-    #[default]
-    Optional,
-    /// Every client needs a certificate, and must log in with it or with a password.
-    Certificate,
-    /// Every client needs a certificate, and must log in with a password.
-    CertificateAndPassword,
 }
 
 impl Config {

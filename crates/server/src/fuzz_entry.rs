@@ -7,6 +7,8 @@ use crate::frontends::http;
 use crate::links::handshake as peer_handshake;
 use bytes::{Bytes, BytesMut};
 
+pub use crate::os::clock::thread_cpu_time;
+
 /// An HTTP request as the handlers receive it: path and query, headers, body.
 pub fn http_request(bytes: &[u8]) {
     http::read_all(bytes);

@@ -7,8 +7,8 @@
 //! * `conflicts` writes and reads the conflict file, and has a thread of its own.
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.
-//! * `security` has TLS, the users and the audit log. `process_status` adds the figures of the
-//!   process to the status.
+//! * `security` has TLS and the audit log. `process_status` adds the figures of the process to the
+//!   status. `host` provides both, and the operating system, to the crate `resp`.
 //!
 //! Further threads serve HTTP, perform TLS handshakes, reload certificates, write the audit log,
 //! resolve host names and watch for slow turns.
@@ -33,12 +33,12 @@ mod faults;
 mod frontends;
 #[doc(hidden)]
 pub mod fuzz_entry;
+mod host;
 mod links;
 mod os;
 mod process_status;
 mod security;
 mod startup;
-mod trace;
 mod workers;
 
 pub use disk::lock::{Holder, holder};

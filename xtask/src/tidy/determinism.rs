@@ -9,7 +9,7 @@ use super::{Finding, Tree, modules};
 use crate::source;
 
 /// The deterministic crates (`ARCHITECTURE.md`).
-pub(super) const CRATES: &[&str] = &["proto", "storage", "metadata", "checker", "datatypes", "node"];
+pub(super) const CRATES: &[&str] = &["proto", "storage", "metadata", "checker", "datatypes", "node", "resp"];
 
 const BANS: &str = "deterministic.clippy.toml";
 
@@ -20,7 +20,7 @@ const PATHS: &[(&str, &str)] = &[
     ("Instant::now", "time enters only as `now`"),
     ("SystemTime::now", "time enters only as `now`"),
     ("std::thread", "the driver owns threads; waiting is an output now and an input later"),
-    ("std::net", "addresses are text here; the driver owns sockets"),
+    ("std::net", "the driver owns sockets; `core::net` has the addresses"),
     ("std::fs", "read and write through `storage::disk::Disk`"),
     ("std::env", "settings are passed in at startup"),
     ("std::process", "the driver owns the process"),
@@ -40,6 +40,7 @@ const PACKAGES: &[&str] = &[
     "mio",
     "socket2",
     "libc",
+    "rustix",
     "axum",
     "chrono",
     "time",

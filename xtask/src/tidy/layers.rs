@@ -18,16 +18,19 @@ const LAYERS: &[(&str, u8)] = &[
     ("scripts", 3),
     ("observe", 4),
     ("quartet-client", 4),
-    ("server", 5),
-    ("sim", 5),
+    ("resp", 5),
     ("client", 5),
-    ("quartet", 6),
+    ("server", 6),
+    ("sim", 6),
+    ("quartet", 7),
 ];
 
 /// Pairs that the layers allow and that are forbidden all the same: importer, imported crate,
 /// reason.
-const NEVER: &[(&str, &str, &str)] =
-    &[("quartet-client", "node", "a client knows the protocol, never the core behind it")];
+const NEVER: &[(&str, &str, &str)] = &[
+    ("quartet-client", "node", "a client knows the protocol, never the core behind it"),
+    ("resp", "tls", "the driver owns sockets"),
+];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -104,6 +107,7 @@ mod tests {
         assert_eq!(findings("server", &["sim"]), 1);
         assert_eq!(findings("sim", &["server"]), 1);
         assert_eq!(findings("node", &["observe"]), 1);
+        assert_eq!(findings("resp", &["observe", "server", "tls"]), 2);
         assert_eq!(findings("storage", &["metadata", "node"]), 2);
         assert_eq!(findings("quartet", &["xtask"]), 1);
     }

@@ -9,6 +9,18 @@ use super::*;
 use bytes::Bytes;
 use proto::database::Database;
 use proto::script::{Budget, Exceeded};
+use std::time::Duration;
+
+fn thread_cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+impl Default for LuaScripts {
+    fn default() -> LuaScripts {
+        LuaScripts::new(BudgetSetting::default(), Some(thread_cpu_time))
+    }
+}
 
 /// The budget of the tests: far too small for the CPU limit to be reached first.
 const UNITS: u64 = 10_000_000;

@@ -4,13 +4,13 @@
 //! one such command, which bounds the queue.
 
 use super::{Client, Host};
-use crate::frontends::resp::Gathered;
 use bytes::Bytes;
 use proto::admin::AdminMessage;
 use proto::ids::NodeId;
 use proto::limits::MAX_FAN_OUTS;
 use proto::reply::Reply;
 use proto::time::Mono;
+use resp::Gathered;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

@@ -20,10 +20,9 @@ mod fan_out;
 mod policy;
 mod turn;
 
-pub(crate) use policy::check_size;
+pub(crate) use resp::AdminRequest as Request;
 
 use crate::doctor::{CATCH_UP, Survey};
-use crate::frontends::resp::Gathered;
 use bytes::Bytes;
 use fan_out::FanOuts;
 use policy::{Caller, authorize};
@@ -41,17 +40,6 @@ use tokio::sync::oneshot;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const RELAY_TIMEOUT: Duration = Duration::from_millis(MAX_RELAY_WAIT_MS);
 static STATUS: [Bytes; 2] = [Bytes::from_static(b"QUARTET"), Bytes::from_static(b"STATUS")];
-
-/// A request of an authenticated client.
-#[derive(Debug)]
-pub(crate) enum Request {
-    /// Run a command on a member.
-    Relay { to: NodeId, client: String, words: Vec<Bytes> },
-    /// Run a command on all other members, and add their replies.
-    Everywhere { words: Vec<Bytes>, gathered: Gathered },
-    /// Check the health of the cluster.
-    Doctor,
-}
 
 /// Where the reply to a request goes.
 #[derive(Debug)]

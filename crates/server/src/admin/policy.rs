@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use proto::commands::{Row, resolve};
 use proto::ids::NodeId;
-use proto::limits::MAX_RELAYED_COMMAND_BYTES;
 use proto::reply::Reply;
+use resp::support::check_relayed_size;
 
 /// These commands reply immediately, do not depend on the client's connection, and relay nothing
 /// themselves.
@@ -46,19 +46,9 @@ pub(super) struct Caller<'a> {
     pub client: &'a str,
 }
 
-/// Rejects a command that is too long to be relayed.
-pub(crate) fn check_size(words: &[Bytes]) -> Result<(), Reply> {
-    if words.iter().map(|word| word.len() + 1).sum::<usize>() > MAX_RELAYED_COMMAND_BYTES {
-        return Err(Reply::error(format!(
-            "ERR cannot relay the command: it exceeds {MAX_RELAYED_COMMAND_BYTES} bytes"
-        )));
-    }
-    Ok(())
-}
-
 /// The command's row in the table, or the error for the client.
 pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
-    check_size(words)?;
+    check_relayed_size(words)?;
     let row = if words.is_empty() { None } else { Some(resolve(words)?) };
     let Some(row) = row.filter(|row| {
         RELAYED.contains(&row.name) || caller.client.is_empty() && FANNED_OUT.contains(&row.name)

@@ -24,7 +24,8 @@ impl Admin {
         mut requests: Vec<(Client, Request)>,
         now: Now,
     ) {
-        requests.extend(workers.iter_mut().flat_map(|worker| worker.resp.admin_requests()));
+        let asked = workers.iter_mut().flat_map(|worker| worker.resp.admin_requests());
+        requests.extend(asked.map(|(connection, id, request)| (Client::Resp(connection, id), request)));
         self.work(requests, &mut NodeHost { workers, now }, now.mono);
     }
 }

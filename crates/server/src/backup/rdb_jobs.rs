@@ -14,8 +14,9 @@ use proto::limits::MAX_RDB_TRANSFERS;
 use proto::reply::Reply;
 use rdb::BackLength;
 use rdb::file::{FileVersion, Server};
+use resp::RdbFile;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read, Seek, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -53,14 +54,24 @@ impl Drop for Permit {
 #[derive(Debug)]
 pub(crate) struct RdbJob {
     thread: Option<JoinHandle<Result<File, String>>>,
+    /// Once it is written.
+    file: Option<File>,
     _permit: Arc<Permit>,
 }
 
-impl RdbJob {
-    /// The file, or why there is none. It is returned once, when the thread has ended.
-    pub(crate) fn take_file(&mut self) -> Option<Result<File, String>> {
-        let ended = self.thread.take_if(|thread| thread.is_finished())?.join();
-        Some(ended.unwrap_or_else(|_| Err("its thread has panicked".to_owned())))
+impl RdbFile for RdbJob {
+    fn poll_length(&mut self) -> io::Result<Option<u64>> {
+        let Some(thread) = self.thread.take_if(|thread| thread.is_finished()) else { return Ok(None) };
+        let written = thread.join().unwrap_or_else(|_| Err("its thread has panicked".to_owned()));
+        let file = self.file.insert(written.map_err(io::Error::other)?);
+        file.rewind()?;
+        Ok(Some(file.metadata()?.len()))
+    }
+}
+
+impl Read for RdbJob {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.as_mut().ok_or(io::ErrorKind::WouldBlock)?.read(buffer)
     }
 }
 
@@ -83,7 +94,7 @@ impl RdbJobs {
         }
         let (builder, shared) = (std::thread::Builder::new().name("quartet-rdb".to_owned()), permit.clone());
         match builder.spawn(move || write(&shared, &members, &selection)) {
-            Ok(thread) => Ok(RdbJob { thread: Some(thread), _permit: permit }),
+            Ok(thread) => Ok(RdbJob { thread: Some(thread), file: None, _permit: permit }),
             Err(error) => Err(Reply::error(format!("TRYAGAIN cannot start a thread: {error}"))),
         }
     }

@@ -7,9 +7,10 @@
 
 use super::{Files, Manifest};
 use crate::error::ServerError;
+use metadata::Change;
 use metadata::state::PROTOCOL_SETTING;
-use metadata::{Change, MetadataState};
 use proto::versions::Versions;
+use resp::support::backups::protocol;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
@@ -17,21 +18,6 @@ const FIRST_FORMAT: u32 = 1;
 /// Releases without users reject it, so they cannot restore an open cluster.
 const FORMAT_WITH_USERS: u32 = 2;
 const FORMAT_WITH_PROTOCOL: u32 = 3;
-/// The first peer protocol version that backups record.
-const FIRST_RECORDED_PROTOCOL: u8 = 15;
-
-/// The settings for a backup of this cluster.
-pub(crate) fn settings(metadata: &MetadataState) -> BTreeMap<String, String> {
-    let mut settings = metadata.settings.clone();
-    if protocol(&settings).is_none() {
-        settings.remove(PROTOCOL_SETTING);
-    }
-    settings
-}
-
-fn protocol(settings: &BTreeMap<String, String>) -> Option<u8> {
-    settings.get(PROTOCOL_SETTING)?.parse().ok().filter(|version| *version >= FIRST_RECORDED_PROTOCOL)
-}
 
 /// The lowest format that a manifest with this content can have.
 pub(super) fn format(settings: &BTreeMap<String, String>, has_users: bool) -> u32 {

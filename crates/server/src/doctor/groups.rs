@@ -1,10 +1,10 @@
 //! Checks of shards and of the metadata group: quorum, leaders, voters, zones, replicas that are
 //! behind.
 
+use super::Voters;
 use super::finding::{Finding, Kind, node_list};
 use super::status::{GroupId, Member};
 use super::survey::{Group, Survey};
-use super::voters::Voters;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {

@@ -7,7 +7,7 @@
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`,
 //!   `versions`: the checks.
-//! * `finding`: their results. `voters`: which voters can vote.
+//! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
 //! quorum when any one node or zone fails.
@@ -24,12 +24,11 @@ mod stable_reads;
 mod status;
 mod survey;
 mod versions;
-mod voters;
 mod weak_writes;
 
 pub use finding::{Finding, Report, Severity};
+pub use resp::support::Voters;
 pub use survey::{CATCH_UP, Survey};
-pub use voters::Voters;
 
 use finding::Kind;
 use observe::metrics::Metrics;

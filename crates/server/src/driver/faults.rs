@@ -14,9 +14,10 @@ impl Driver {
     pub(super) fn faults(&mut self, now: Mono) {
         let mut asked = self.worker.resp.fault_commands();
         asked.append(&mut self.asked_elsewhere);
-        let asked = asked
-            .into_iter()
-            .map(|(connection, request, command)| (FaultClient::Resp(connection, request), command));
+        let asked = asked.into_iter().map(|(connection, request, words)| {
+            let command = FaultCommand::from_words(&words).expect("the host has validated it");
+            (FaultClient::Resp(connection, request), command)
+        });
         let asked: Vec<(FaultClient, FaultCommand)> =
             asked.chain(self.runtime.calls.fault_commands()).collect();
         let links = &mut self.runtime.links;
@@ -47,19 +48,22 @@ impl Driver {
                 self.pending_faults.on_reply(node, number, answer, now);
             }
         }
-        if let Some(view) = links.faults().take_changes().map(std::sync::Arc::new) {
-            self.with_all(|workers, _| {
-                workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone()))
-            });
-            self.runtime.calls.show_faults(view);
+        if let Some(view) = links.faults().take_changes() {
+            self.runtime.host.show_faults(view);
         }
         for ended in self.pending_faults.ended() {
             ended.silent.iter().for_each(|node| self.runtime.links.drop_fault_requests(*node));
             match ended.client {
                 FaultClient::Resp(connection, request) => {
+                    let reply = match ended.result {
+                        Ok(report) => Reply::bulk(
+                            serde_json::to_vec(&report).expect("texts and numbers are valid JSON"),
+                        ),
+                        Err(error) => error.reply(),
+                    };
                     let core = self.worker.resp.core_of(connection).index();
                     self.with_all(|workers, _| {
-                        workers[core].resp.complete_fault(connection, request, ended.result, now);
+                        workers[core].resp.complete_admin(connection, request, reply, now);
                         workers[core].flush();
                     });
                 }

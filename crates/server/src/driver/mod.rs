@@ -26,9 +26,7 @@ use crate::admin::Admin;
 use crate::disk::threads::DiskThreads;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, HeldFaults, PendingFaults, Playground};
-use crate::frontends::resp::{FaultRequest, MasterWatch, is_foreign};
 use crate::links::LinkEvent;
-use crate::security::users::UsersPhase;
 use crate::workers::{Worker, WorkerThreads};
 use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
@@ -37,9 +35,9 @@ use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::{Busy, Input, Output};
 use not_ready::Unready;
-use proto::admin::AdminMessage;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
+use resp::{FaultRequest, FirstWorker};
 use runtime::{LINKS, RESP, Runtime, SIGNALS};
 use std::time::Duration;
 
@@ -54,10 +52,6 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this long, the driver logs which disk writes are unfinished.
 const DISK_WARNING_DELAY: Duration = Duration::from_secs(1);
-/// How long a node that has just started may hold back clients while the cluster upgrades to the
-/// newest protocol version that all members support. A new cluster upgrades almost immediately, and
-/// would reject the commands of that version until then.
-const MAX_SETTLING: Duration = Duration::from_secs(2);
 /// How often a stopping node checks whether the disk threads have finished.
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How often a stopping node checks whether its clients have their last replies.
@@ -97,22 +91,18 @@ pub(crate) struct Driver {
     stop_delay: Duration,
     /// Whether a peer has accepted this process as a member.
     was_member: bool,
-    /// The revision of the users when clients were last read.
-    users_revision: u64,
     next_bootstrap_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
     held_faults: HeldFaults<FaultClient>,
     pending_faults: PendingFaults,
     playground: Playground,
-    master_watch: MasterWatch,
+    first: FirstWorker,
     /// New fault commands from clients of other workers.
     asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
-    /// Clients may be held back until this time; `None` once the node has been ready.
-    settles_until: Option<Mono>,
 }
 
 impl Driver {
@@ -129,6 +119,7 @@ impl Driver {
         let now = runtime.clock.mono();
         runtime.links.follow(worker.core.metadata(), now);
         Driver {
+            first: FirstWorker::new(&worker.resp, now),
             runtime,
             worker,
             others,
@@ -139,17 +130,14 @@ impl Driver {
             phase: Phase::Serving,
             stop_delay,
             was_member: false,
-            users_revision: 0,
             next_bootstrap_tick: now,
             link_events: Vec::new(),
             held_faults: HeldFaults::new(),
             pending_faults: PendingFaults::new(me),
-            master_watch: MasterWatch::default(),
             playground: Playground::new(crate::os::random::number()),
             asked_elsewhere: Vec::new(),
             admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
-            settles_until: Some(now + MAX_SETTLING),
         }
     }
 
@@ -159,10 +147,8 @@ impl Driver {
         let mut ready = Some(ready);
         self.runtime.signals.end_at_once(false);
         self.worker.watched.attach();
-        // Apply the committed changes in the log first, so that no client sees earlier users.
         self.drain()?;
-        self.runtime.security.users.await_metadata();
-        self.settle_users(self.runtime.clock.mono());
+        self.first.await_users(&self.worker.core, self.runtime.clock.mono());
         loop {
             self.runtime.wait(self.poll_timeout())?;
             self.worker.watched.begin_turn();
@@ -176,7 +162,7 @@ impl Driver {
             }
             self.read(now)?;
             self.drain()?;
-            self.settle_users(now.mono);
+            self.first.settle_users(&self.worker.core, now.mono);
             self.run_node_commands()?;
             if self.worker.mailbox.is_any_full() {
                 // A thread lends its worker only after emptying its queue, so this waits for that.
@@ -188,9 +174,7 @@ impl Driver {
             self.runtime.links.flush(now.mono);
             self.worker.flush();
             let now = self.runtime.clock.now();
-            if let Some(ready) = ready.take_if(|_| self.worker.core.is_ready() && !self.is_settling(now.mono))
-            {
-                self.settles_until = None;
+            if let Some(ready) = ready.take_if(|_| self.first.poll_ready(&self.worker.core, now.mono)) {
                 ready();
             }
             if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
@@ -221,7 +205,7 @@ impl Driver {
     /// How long the loop may sleep.
     fn poll_timeout(&self) -> Duration {
         let now = self.runtime.clock.mono();
-        let has_clients = self.worker.resp.has_pending_work() && !self.is_settling(now);
+        let has_clients = self.worker.has_pending_work() && !self.first.is_settling(&self.worker.core, now);
         if has_clients || self.runtime.links.wants_a_turn() {
             return Duration::ZERO;
         }
@@ -247,36 +231,15 @@ impl Driver {
         first.into_iter().fold(now + MAX_SLEEP, Mono::min) - now
     }
 
-    /// Whether clients are held back until the node has the current users, or the cluster has
-    /// upgraded its protocol version.
-    fn is_settling(&self, now: Mono) -> bool {
-        self.runtime.security.users.phase() == UsersPhase::Awaited
-            || self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_raise_version()
-    }
-
-    /// Lets clients in once the users are known to be current. They may have changed while this
-    /// node was down. A node that reaches no majority uses its stored ones after a short time.
-    fn settle_users(&self, now: Mono) {
-        let (security, core) = (&self.runtime.security, &self.worker.core);
-        let uses_stored = match security.users.phase() {
-            UsersPhase::Loaded => return,
-            UsersPhase::Locked => false,
-            _ => core.metadata().members.len() == 1 || self.settles_until.is_none_or(|until| now >= until),
-        };
-        if uses_stored || core.is_metadata_current() {
-            security.load_users(&core.metadata().users);
-        }
-    }
-
     /// Dispatches the poll events. Returns the number of stop signals received.
     fn take_events(&mut self) -> usize {
         let mut signals = 0;
         for event in &self.runtime.events {
             let Token(token) = event.token();
             if token >= RESP {
-                self.worker.resp.ready(token, event.into());
+                self.worker.sockets.ready(event, &mut self.worker.resp);
             } else if token >= LINKS {
-                self.runtime.links.ready(token, event.into());
+                self.runtime.links.ready(token, crate::os::readiness::of(event));
             } else if token == SIGNALS {
                 signals += self.runtime.signals.take();
             }
@@ -286,7 +249,7 @@ impl Driver {
 
     /// Steps the core with everything that has arrived.
     fn read(&mut self, now: Now) -> Result<(), ServerError> {
-        let is_settling = self.is_settling(now.mono);
+        let is_settling = self.first.is_settling(&self.worker.core, now.mono);
         let Runtime { links, poll, scratch, calls, security, sentinel, .. } = &mut self.runtime;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
         // After the sockets, so that a sibling's earlier actions are handled before these bytes.
@@ -305,7 +268,7 @@ impl Driver {
                 LinkEvent::Busy(node) => self.worker.core.step(now, Input::Busy(Busy::Peer(node))),
                 LinkEvent::Receiving(node) => self.worker.core.step(now, Input::Busy(Busy::Receiving(node))),
                 LinkEvent::Frame { from, bytes } => {
-                    self.worker.resp.trace().received(&bytes);
+                    self.worker.resp.trace_received(&bytes);
                     self.worker.core.step(now, Input::Frame { from, bytes });
                 }
                 LinkEvent::Bootstrap { message, .. } => match (&message.stage, &mut self.bootstrap) {
@@ -349,10 +312,7 @@ impl Driver {
         if let Some(free_bytes) = self.lanes.free_bytes() {
             self.worker.core.step(now, Input::DiskSpace { free_bytes });
         }
-        let users = &self.worker.core.metadata().users;
-        if std::mem::replace(&mut self.users_revision, users.revision) != users.revision {
-            security.follow_users(users, self.worker.core.has_missed_revocation());
-        }
+        self.first.follow_users(&self.worker.core);
         calls.update_readiness(|| self.worker.core.has_caught_up() && !links.is_shut_out());
         calls.turn(&mut self.worker.core, &mut self.worker.resp, now);
         if !is_settling {
@@ -361,9 +321,7 @@ impl Driver {
         self.worker.receive_messages(now);
         if now.mono >= self.worker.core.next_deadline() {
             self.worker.core.step(now, Input::Tick);
-            for message in self.master_watch.poll(sentinel, &self.worker.core, now.mono) {
-                self.worker.core.step(now, Input::PublishHere(message));
-            }
+            self.first.announce_master(&mut self.worker.core, now);
         }
         Ok(())
     }
@@ -372,7 +330,7 @@ impl Driver {
     /// clock reading.
     fn drain(&mut self) -> Result<(), ServerError> {
         self.flush_core()?;
-        while self.worker.core.needs_lease_recheck() {
+        while self.worker.finish_delivery() {
             self.flush_core()?;
         }
         Ok(())
@@ -383,21 +341,14 @@ impl Driver {
     fn flush_core(&mut self) -> Result<(), ServerError> {
         let clock = self.runtime.clock;
         let now = clock.now();
-        self.worker.resp.follow_users(&mut self.worker.core, now);
-        self.worker.report_busy_cores(now);
-        let outputs = self.worker.core.flush(now);
-        // Another worker acknowledges a change of users as soon as it receives the new metadata, so
-        // the change must be in force before any output is delivered.
-        if outputs.iter().any(|output| matches!(output, Output::MembersChanged)) {
-            let core = &self.worker.core;
-            self.runtime.security.follow_users(&core.metadata().users, core.has_missed_revocation());
-        }
+        let outputs = self.worker.flush_core(now);
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.
         let sent = clock.mono();
         for output in outputs {
+            let Some(output) = self.worker.deliver(output, sent) else { continue };
             match output {
-                Output::Answer { connection, outcome, achieved, .. } if is_foreign(connection) => {
+                Output::Answer { connection, outcome, achieved, .. } => {
                     self.runtime.calls.complete(
                         &mut self.worker.core,
                         connection,
@@ -405,26 +356,15 @@ impl Driver {
                         clock.now(),
                     );
                 }
-                Output::Answer { .. }
-                | Output::Changed { .. }
-                | Output::Push { .. }
-                | Output::WorkerBatch { .. } => self.worker.deliver(output, sent),
-                Output::Send { to, frame } => {
-                    self.worker.resp.trace().sent(&frame);
-                    self.runtime.links.send(to, frame, sent);
+                Output::Changed { .. } | Output::Push { .. } | Output::WorkerBatch { .. } => {
+                    unreachable!("the worker has delivered it")
                 }
+                Output::Send { to, frame } => self.runtime.links.send(to, frame, sent),
                 Output::Relay { to, frame } => self.runtime.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
                 Output::Conflicts { records } => self.runtime.conflicts.push(records),
-                Output::Admin { message: AdminMessage::Script(source), .. } => {
-                    self.worker.resp.keep_script(&source);
-                }
-                Output::Admin { message: AdminMessage::ForgetScripts, .. } => {
-                    self.worker.resp.forget_scripts()
-                }
                 Output::Admin { from, message } => self.admin.receive(from, message),
                 Output::Event(event) => {
-                    self.worker.resp.trace().record_event(&event);
                     self.runtime.metrics.observe(&event);
                     observe::event_text::log(&event);
                 }
@@ -457,7 +397,6 @@ impl Driver {
         self.exchange_mail(&mut lent)?;
         let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
         let now = self.runtime.clock.now();
-        workers.iter_mut().for_each(|worker| worker.resp.add_to_metrics());
         self.runtime.calls.add_to_metrics();
         Worker::run_parked(&mut workers, now);
         self.admin.turn(&mut workers, self.runtime.calls.admin_requests(), now);
@@ -550,7 +489,7 @@ impl Driver {
     fn hand_over(&mut self, now: Now) {
         tracing::info!("stopping: transferring leadership and finishing requests in flight");
         self.phase = Phase::Stopping { until: now.mono + STOP_TIMEOUT };
-        self.worker.resp.stop_accepting(self.runtime.poll.registry());
+        self.worker.sockets.stop_accepting();
         self.runtime.http.stop_accepting();
         self.worker.core.step(now, Input::Stop);
     }

@@ -11,19 +11,21 @@ use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
-use crate::frontends::resp::{Listener, Mode, Negotiator, Port, Sentinel};
+use crate::frontends::redis::{Listener, Negotiator};
+use crate::host::ProcessHost;
 use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
 use crate::os::descriptors;
 use crate::os::poller::Poller;
 use crate::os::signals::Signals;
-use crate::security::Security;
 use crate::security::tls::handshakes::Handshakes;
 use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;
 use proto::commands::consistency::Consistency;
+use resp::security::Security;
+use resp::{Mode, Port, Sentinel};
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -71,8 +73,8 @@ pub(crate) struct Runtime {
     pub security: Arc<Security>,
     /// The state of SENTINEL.
     pub sentinel: Arc<Sentinel>,
-    pub rdb_jobs: Arc<RdbJobs>,
-    /// The TLS handshakes of Redis clients, until the first frontend takes them over.
+    pub host: Arc<ProcessHost>,
+    /// The TLS handshakes of Redis clients, until the first worker takes them over.
     pub negotiator: Negotiator,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
     pub scratch: Vec<u8>,
@@ -107,7 +109,7 @@ impl Runtime {
         let metrics = Arc::new(Metrics::new());
         metrics.node.started(env!("CARGO_PKG_VERSION"), crate::os::clock::wall_us() / 1_000_000);
         let is_exposed = address(&resp_std).is_ok_and(|address| !is_loopback(&address));
-        let security = Security::start(config, is_exposed, &metrics)?;
+        let (host, security) = ProcessHost::start(config, is_exposed, &metrics)?;
         if metadata_copy::is_damaged(&mut DataDirDisk::new(&config.data)).unwrap_or(true) {
             security.users.lock();
         }
@@ -128,15 +130,16 @@ impl Runtime {
                     "--allow-faults is set: any client can partition or pause this node (`quartet fault`); do not use it in production"
                 );
             }
-            let link_security = LinkSecurity::new(config, security.certificates.clone());
-            let handshakes = Handshakes::start(&security.certificates)?;
+            let link_security = LinkSecurity::new(config, host.certificates.clone());
+            let handshakes = Handshakes::start(&host.certificates)?;
             let negotiator = Negotiator::new(handshakes.clone(), &waker);
             let open = Arc::new(AtomicUsize::new(0));
             let peers = mio_listener(peer_std)?;
             let faults = Faults::new(config.allow_faults);
             let links = Links::new(peers, link_security, poll.registry(), LINKS, &waker, &metrics, faults)?;
-            let (handoff, calls) = channel(waker.clone(), metrics.clone(), security.clone());
+            let (handoff, calls) = channel(waker.clone(), metrics.clone(), host.clone(), security.clone());
             let rdb_jobs = RdbJobs::new(config.data.clone(), handoff.clone().into_relay(), metrics.clone());
+            host.rdb_jobs.get_or_init(|| rdb_jobs);
             let watchdog = Watchdog::start(links.busy_notices())?;
             let conflicts = ConflictQueue::new(&config.data, metrics.clone());
             let http_settings = HttpSettings {
@@ -156,8 +159,8 @@ impl Runtime {
                 metrics.clone(),
             )?;
             Ok(Runtime {
-                sentinel: Arc::new(Sentinel::new(config)),
-                rdb_jobs,
+                sentinel: Arc::new(Sentinel::new(config.sentinel_names.clone(), config.client_ports())),
+                host,
                 poll,
                 events: Events::with_capacity(EVENTS_PER_POLL),
                 poller: Poller::default(),
@@ -191,7 +194,7 @@ impl Runtime {
     /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), ServerError> {
         let waited = self.poller.wait(&mut self.poll, &mut self.events, at_most);
-        self.signals.log_ignored(|| self.security.reload());
+        self.signals.log_ignored(|| self.host.reload());
         waited.map_err(|error| ServerError::new(format!("cannot poll for network events: {error}")))
     }
 }

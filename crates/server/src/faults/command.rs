@@ -12,6 +12,7 @@ use metadata::geography::Geography;
 use metadata::regions;
 use proto::ids::NodeId;
 use proto::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
+use proto::reply::Reply;
 use proto::span::DurationFormat;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -69,6 +70,17 @@ impl FaultError {
     /// Creates an error.
     pub(crate) fn new(kind: FaultErrorKind, message: impl Into<String>) -> FaultError {
         FaultError { kind, message: message.into() }
+    }
+
+    /// The error for a Redis client.
+    pub(crate) fn reply(&self) -> Reply {
+        let word = match self.kind {
+            FaultErrorKind::Invalid | FaultErrorKind::NotAllowed | FaultErrorKind::Partly => "ERR",
+            FaultErrorKind::NotReady => "TRYAGAIN",
+            // As with writes, it may have taken effect or may still do so.
+            FaultErrorKind::NoReply => "UNKNOWN",
+        };
+        Reply::error(format!("{word} {}", self.message))
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> FaultError {

@@ -32,7 +32,7 @@ pub(crate) struct StatusWithFaults<'a> {
     #[serde(flatten)]
     pub status: &'a node::resources::status::Status,
     /// From the driver.
-    pub faults: &'a FaultView,
+    pub faults: FaultView,
     /// From the driver.
     pub conflict_file: crate::conflicts::ConflictFileStatus,
     /// From the driver.

@@ -1,8 +1,5 @@
-//! The client-facing frontends: Redis protocol (`resp`) and HTTP (`http`). They parse requests,
-//! pass them to the core and write its replies. `node::state_machine` computes a command's effect.
+//! The ports for clients: the HTTP API (`http`), and the sockets of Redis clients (`redis`), whose
+//! commands the crate `resp` handles.
 
-mod age;
-mod cluster_changes;
 pub(crate) mod http;
-pub(crate) mod resp;
-pub(crate) mod text;
+pub(crate) mod redis;

@@ -10,7 +10,7 @@
 //!   direction.
 //! * `admission`: which peers may link. `members`: each member's address. `resolver`: host names.
 //!   `probe`: identifies the node at an address.
-//! * `write_queue`: unwritten bytes. `throttle`: limits log lines. `busy`: the watchdog's notices.
+//! * `reminders`: limits log lines. `busy`: the watchdog's notices.
 //! * `faults`, `delay_queue`: injected cuts and delays.
 //!
 //! Invariants:
@@ -36,18 +36,13 @@ mod opening;
 mod outbound;
 mod probe;
 mod proof;
+mod reminders;
 mod resolver;
-mod throttle;
-mod write_queue;
 
 pub(crate) use busy::BusyNotices;
-pub(crate) use handshake::ClientPorts;
 pub(crate) use opening::LinkSecurity;
-pub(crate) use throttle::Throttle;
-pub(crate) use write_queue::WriteQueue;
 
 use crate::faults::{FaultReply, Faults};
-use crate::os::readiness::Readiness;
 use accepted::Accepted;
 use admission::Admission;
 use bytes::Bytes;
@@ -65,6 +60,8 @@ use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
 use proto::time::Mono;
 use proto::versions::Versions;
 use resolver::Resolver;
+use resp::support::Throttle;
+use resp::{ClientPorts, Readiness};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -199,7 +196,7 @@ pub(crate) struct Links {
     metrics: Arc<Metrics>,
     throttle: Throttle,
     /// The members that peers still dial at this node's address.
-    former_members: throttle::Reminders,
+    former_members: reminders::Reminders,
     events: Vec<LinkEvent>,
     random: u64,
 }
@@ -232,7 +229,7 @@ impl Links {
             resolver: Resolver::start(waker.clone())?,
             metrics: metrics.clone(),
             throttle: Throttle::default(),
-            former_members: throttle::Reminders::default(),
+            former_members: reminders::Reminders::default(),
             events: Vec::new(),
             random: crate::os::random::number(),
         })

@@ -72,7 +72,7 @@ impl Node {
         self.poll.poll(&mut self.events, Some(Duration::from_millis(5))).expect("polled");
         for event in &self.events {
             if event.token() != WAKER {
-                self.links.ready(event.token().0, event.into());
+                self.links.ready(event.token().0, crate::os::readiness::of(event));
             }
         }
         let now = self.clock.mono();

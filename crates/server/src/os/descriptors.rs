@@ -9,8 +9,6 @@ use crate::links::Links;
 use proto::limits::{MAX_CONNECTIONS, MAX_OVERFLOW_CONNECTIONS};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Connections beyond the limit that the Redis frontend accepts briefly, to send them an error.
-pub(crate) const MAX_REJECTING: usize = 64;
 /// Ports, clocks, pipes, name lookups, `/proc`.
 const MISC_DESCRIPTORS: usize = 64;
 /// Descriptors of each additional worker: a poll, its duplicate and a waker.
@@ -18,7 +16,7 @@ const PER_EXTRA_WORKER: usize = 3;
 /// Descriptors that the node reserves: links, the files of both disk threads, and clients beyond
 /// the limits.
 const RESERVED: usize =
-    Links::TOKENS + 2 * MAX_OPEN_FILES + MAX_REJECTING + MAX_OVERFLOW_CONNECTIONS + MISC_DESCRIPTORS;
+    Links::TOKENS + 2 * MAX_OPEN_FILES + resp::MAX_LINGERING + MAX_OVERFLOW_CONNECTIONS + MISC_DESCRIPTORS;
 
 /// Raises the limit as far as this process may, and returns how many clients may be connected at
 /// once.

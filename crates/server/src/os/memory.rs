@@ -1,13 +1,6 @@
 //! How much memory the process occupies, as the operating system counts it, and its huge pages.
 
-/// Resident memory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Resident {
-    /// At this moment, in bytes.
-    pub now_bytes: u64,
-    /// The most since the process started, in bytes.
-    pub peak_bytes: u64,
-}
+use resp::Resident;
 
 /// Read from `/proc`, which only Linux has; zeros elsewhere.
 pub(crate) fn resident() -> Resident {

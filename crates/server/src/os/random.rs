@@ -5,9 +5,14 @@
 ///
 /// # Panics
 /// If the operating system has none, which no supported system does after it has started.
+pub(crate) fn fill(bytes: &mut [u8]) {
+    getrandom::fill(bytes).expect("cannot get random bytes from the operating system");
+}
+
+/// The same as an array.
 pub(crate) fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).expect("cannot get random bytes from the operating system");
+    fill(&mut bytes);
     bytes
 }
 

@@ -10,32 +10,17 @@
 //!   reports it to sockets that are registered with `Interest::PRIORITY`.
 
 use mio::event::Event;
+use resp::Readiness;
 
-/// Whether a socket may have bytes for us, or room for ours.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Readiness {
-    /// There may be bytes, an end, or an error to read.
-    pub is_readable: bool,
-    /// The other side has closed, the socket is broken, or there is urgent data. Reading must
-    /// continue until the socket has no more.
-    pub is_hung_up: bool,
-    /// The other side has closed its sending direction, or the socket is broken. Data that it sent
-    /// before may still be unread.
-    pub is_read_closed: bool,
-    /// There may be room again.
-    pub is_writable: bool,
-}
-
-impl From<&Event> for Readiness {
-    fn from(event: &Event) -> Readiness {
-        let is_read_closed = event.is_read_closed() || event.is_error();
-        let is_hung_up = is_read_closed || event.is_priority();
-        Readiness {
-            is_readable: event.is_readable() || is_hung_up,
-            is_hung_up,
-            is_read_closed,
-            is_writable: event.is_writable(),
-        }
+/// The meaning of an event.
+pub(crate) fn of(event: &Event) -> Readiness {
+    let is_read_closed = event.is_read_closed() || event.is_error();
+    let is_hung_up = is_read_closed || event.is_priority();
+    Readiness {
+        is_readable: event.is_readable() || is_hung_up,
+        is_hung_up,
+        is_read_closed,
+        is_writable: event.is_writable(),
     }
 }
 
@@ -62,7 +47,7 @@ mod tests {
         poll.registry().register(&mut stream, Token(0), interest).expect("registered");
         let mut events = Events::with_capacity(1);
         poll.poll(&mut events, None).expect("an event");
-        events.iter().next().expect("an event").into()
+        of(events.iter().next().expect("an event"))
     }
 
     #[test]

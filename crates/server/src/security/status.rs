@@ -1,8 +1,9 @@
-//! Reports how well this node is protected: in its status, and in its log when it is open.
+//! Reports how well this node is protected, for its status.
 
-use super::{Security, locked};
 use crate::config::TlsMode;
+use crate::host::ProcessHost;
 use proto::ids::NodeId;
+use resp::security::Security;
 use serde::Serialize;
 
 /// The fields that the status gets.
@@ -32,16 +33,16 @@ pub(crate) struct SecurityStatus {
     audit_log_failing: bool,
 }
 
-impl Security {
-    pub(crate) fn status(&self) -> SecurityStatus {
+impl ProcessHost {
+    pub(crate) fn security_status(&self, security: &Security) -> SecurityStatus {
         let (certificates, certificate_errors) = self.certificates.status();
         SecurityStatus {
-            has_password: !self.users.table().is_open(),
-            exposed: self.is_exposed,
-            protected_peers: self.better_protected_peers(),
+            has_password: !security.users.table().is_open(),
+            exposed: security.options.is_exposed,
+            protected_peers: security.better_protected_peers(),
             has_client_ca: self.certificates.has_client_ca(),
-            ignores_password_file: self.users.ignores_password_file(),
-            blocked_users: self.users.blocked(),
+            ignores_password_file: security.users.ignores_password_file(),
+            blocked_users: security.users.blocked(),
             tls: match self.certificates.client_mode() {
                 None => "off",
                 Some(TlsMode::Optional) => "optional",
@@ -51,35 +52,6 @@ impl Security {
             certificate_errors,
             certificate_warnings: self.certificates.warnings(),
             audit_log_failing: self.audit.is_failing(),
-        }
-    }
-
-    /// Once the cluster stores the default user, the options of the nodes no longer matter.
-    pub(crate) fn better_protected_peers(&self) -> Vec<NodeId> {
-        let table = self.users.table();
-        if table.is_open() && !table.stores_default() {
-            locked(&self.protected_peers).clone()
-        } else {
-            Vec::new()
-        }
-    }
-
-    /// Records which linked members were started with a password.
-    pub(crate) fn set_protected_peers(&self, peers: Vec<NodeId>) {
-        let had_none = std::mem::replace(&mut *locked(&self.protected_peers), peers).is_empty();
-        if let (true, Some(peer)) = (had_none, self.better_protected_peers().first()) {
-            tracing::warn!(
-                "this node has no password, but node {peer} has one: any client can read and write all keys through this node; restart it with the same --requirepass-file"
-            );
-        }
-    }
-
-    /// Logs a warning if any client on the network can log in.
-    pub(crate) fn warn_if_open(&self) {
-        if self.is_exposed && self.users.table().is_open() {
-            tracing::warn!(
-                "listening beyond loopback without a password: any client that reaches this node can read and delete all data and use /admin; set one with --requirepass-file or QUARTET_REQUIREPASS"
-            );
         }
     }
 }

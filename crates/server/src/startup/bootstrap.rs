@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::disk::DataDirDisk;
 use crate::driver::runtime::{LINKS, RESP, Runtime};
 use crate::error::ServerError;
-use crate::frontends::resp::EarlyClients;
+use crate::frontends::redis::EarlyClients;
 use crate::links::{LinkEvent, Links};
 use metadata::Address;
 use metadata::bootstrap::{
@@ -261,7 +261,7 @@ pub(crate) fn before_serving<T>(
         for event in &runtime.events {
             let Token(token) = event.token();
             if (LINKS..RESP).contains(&token) {
-                runtime.links.ready(token, event.into());
+                runtime.links.ready(token, crate::os::readiness::of(event));
             }
         }
         // The other ports are not registered with the poll yet. A client that connects to one gets

@@ -14,13 +14,9 @@ use crate::disk::rebuild;
 use crate::disk::threads::DiskThreads;
 use crate::driver::Driver;
 use crate::driver::discovery::Discovery;
-use crate::driver::runtime::{RESP, Runtime};
+use crate::driver::runtime::Runtime;
 use crate::error::ServerError;
-use crate::frontends::resp::{
-    Buffers, Common, Listener, Port, RespFrontend, Settings, Shared, SlowLog, WithDiagnostics,
-};
 use crate::links::LocalIdentity;
-use crate::security::scripts::Audited;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
@@ -28,6 +24,7 @@ use metadata::{Address, Member};
 use node::core::Core;
 use proto::ids::{Incarnation, NodeId};
 use proto::level::Level;
+use resp::{NodeSetup, RespFrontend};
 use std::mem::ManuallyDrop;
 use storage::identity::{self, Identity};
 use storage::metadata_copy;
@@ -97,21 +94,20 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     };
     let me = member.node;
     runtime.conflicts.owner.get_or_init(|| (identity.cluster, me));
-    let security = runtime.security.clone();
-    security.audit.set_node(me);
+    let host = runtime.host.clone();
+    host.audit.set_node(me);
     let mut hosts = vec![member.resp.host.as_str(), member.http.host.as_str()];
     hosts.dedup();
-    security.certificates.check_hosts(&hosts);
+    host.certificates.check_hosts(&hosts);
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata(), has_served);
     let lanes = DiskThreads::start(runtime.conflicts.clone(), &runtime.waker).map_err(cannot_start)?;
-    let cores = with_frontends(cores, &config, &mut runtime)
-        .and_then(|cores| WorkerThreads::start(cores, &runtime))
-        .map_err(cannot_start)?;
+    let cores =
+        WorkerThreads::start(with_frontends(cores, &config, &runtime), &mut runtime).map_err(cannot_start)?;
     let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay)
         .run(|| tracing::info!("{served}"));
-    security.audit.finish();
+    host.audit.finish();
     if let Err(error) = &ended
         && let Some(was_member) = error.removal()
     {
@@ -242,54 +238,21 @@ fn start_cores(
     Ok(cores)
 }
 
-/// Gives each core its Redis frontend and script interpreter. The first frontend owns the ports.
-fn with_frontends(
-    mut cores: Vec<Core>,
-    config: &Config,
-    runtime: &mut Runtime,
-) -> std::io::Result<Vec<(Core, RespFrontend)>> {
-    let listener = runtime.resp_listener.take().expect("the frontends are created once");
-    let run_id: [u8; 20] = crate::os::random::bytes();
-    let settings = Settings::new(
-        config.listen.clone(),
-        config.resp_port,
-        config.password.is_some(),
-        runtime.max_clients,
-    );
-    let budget = settings.script_budget();
-    budget.set(config.script_budget);
-    let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
-    for core in &mut cores {
-        let interpreter = WithDiagnostics(scripts::LuaScripts::new(budget.clone()), slow_log.clone());
-        core.run_scripts_with(Box::new(Audited { interpreter, security: runtime.security.clone() }));
-    }
-    let mut negotiator = std::mem::take(&mut runtime.negotiator);
-    let common = Common {
+/// Gives each core its Redis frontend and script interpreter.
+fn with_frontends(mut cores: Vec<Core>, config: &Config, runtime: &Runtime) -> Vec<(Core, RespFrontend)> {
+    let setup = NodeSetup {
+        host: runtime.host.clone(),
         security: runtime.security.clone(),
         sentinel: runtime.sentinel.clone(),
-        rdb_jobs: runtime.rdb_jobs.clone(),
         metrics: runtime.metrics.clone(),
-        slow_log,
-        buffers,
-        settings,
+        open: runtime.open.clone(),
         max_clients: runtime.max_clients,
-        started: runtime.clock.mono(),
-        run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
+        bind: (config.listen.clone(), config.resp_port),
         listening: runtime.resp_address,
+        has_password: config.password.is_some(),
+        allows_debug: config.allow_faults,
+        script_budget: config.script_budget,
     };
-    let mut listeners = vec![Listener { listener, port: Port::default() }];
-    listeners.append(&mut runtime.more_listeners);
-    let with_frontend = |core| {
-        let listeners = std::mem::take(&mut listeners);
-        let front = RespFrontend::new(
-            (listeners, std::mem::take(&mut negotiator)),
-            RESP,
-            runtime.poll.registry(),
-            &core,
-            runtime.open.clone(),
-            Shared::new(common.clone()),
-        )?;
-        Ok((core, front))
-    };
-    cores.into_iter().map(with_frontend).collect()
+    let frontends = setup.start(&mut cores, runtime.clock.mono());
+    cores.into_iter().zip(frontends).collect()
 }

@@ -5,12 +5,13 @@
 //! is then served. The files have no names, so they disappear with the backup or the process.
 
 use crate::disk::{free_bytes, private};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use node::core::Core;
 use node::group::point_in_time::StoredFile;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::time::Mono;
+use resp::support::backups::next_bytes;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
@@ -18,7 +19,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::disk::DiskOp;
 use storage::snapshot::SnapshotWriter;
 
 /// How often the worker checks its memory and the thread while a backup's state is in memory.
@@ -30,17 +30,6 @@ const OVERHEAD_BYTES: u64 = 48 * 1024 * 1024;
 /// The free disk space that a file must leave, beyond that for the snapshot of its shard.
 const RESERVED_BYTES: u64 = 512 * 1024 * 1024;
 const WRITE_BYTES: usize = 1024 * 1024;
-
-/// The next bytes of a snapshot file, about `max_bytes`; none at its end.
-pub(crate) fn next_bytes(writer: &mut SnapshotWriter, max_bytes: usize) -> Bytes {
-    let mut bytes = BytesMut::new();
-    for op in writer.next(max_bytes).into_iter().flatten() {
-        if let DiskOp::Write { data, .. } = op {
-            bytes.extend_from_slice(&data);
-        }
-    }
-    bytes.freeze()
-}
 
 #[derive(Debug)]
 struct UnnamedFile {

@@ -3,11 +3,12 @@
 //! The queues are unbounded. For backpressure, all workers stop accepting new work while any queue
 //! is over its limit.
 
-use crate::frontends::resp::SiblingMessage;
+use crate::frontends::redis::AcceptedClient;
 use mio::Waker;
 use node::siblings::messages::WorkerBatch;
 use proto::ids::CoreId;
 use proto::limits::MAX_CORE_QUEUE_BYTES;
+use resp::FrontendMessage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -17,7 +18,9 @@ pub(crate) enum ThreadMessage {
     /// From core to core.
     Mail(WorkerBatch),
     /// From frontend to frontend.
-    Note(SiblingMessage),
+    Note(FrontendMessage),
+    /// A new client for the receiver.
+    Client(Box<AcceptedClient>),
     /// From the first thread: lend it this worker. To the first thread: borrow all workers.
     Lend,
 }
@@ -61,6 +64,7 @@ impl Mailbox {
         let bytes = match &thread_message {
             ThreadMessage::Mail(mail) => mail.weight_bytes(),
             ThreadMessage::Note(note) => note.weight_bytes(),
+            ThreadMessage::Client(_) => size_of::<AcceptedClient>(),
             ThreadMessage::Lend => 0,
         };
         address.bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -11,7 +11,7 @@
 //! Between turns, a worker keeps the memory of the process near that of its data (`compactor`,
 //! `backup_files`).
 
-pub(crate) mod backup_files;
+mod backup_files;
 pub(crate) mod compactor;
 mod mailbox;
 mod worker;
@@ -19,12 +19,13 @@ mod worker;
 pub(crate) use worker::Worker;
 
 use crate::driver::runtime::{EVENTS_PER_POLL, RESP, Runtime, SCRATCH_BYTES, WAKER};
-use crate::frontends::resp::RespFrontend;
+use crate::frontends::redis::{ClientSockets, Listener};
 use crate::os::poller::Poller;
 use mailbox::{Mailbox, ThreadMessage};
 use mio::{Events, Poll, Token, Waker};
 use node::core::Core;
 use proto::ids::CoreId;
+use resp::{Port, RespFrontend};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -50,11 +51,15 @@ pub(crate) struct WorkerThreads {
 }
 
 impl WorkerThreads {
-    /// Starts the threads and returns the first worker.
+    /// Starts the threads and returns the first worker, which takes over the ports.
     pub(crate) fn start(
         cores: Vec<(Core, RespFrontend)>,
-        runtime: &Runtime,
+        runtime: &mut Runtime,
     ) -> io::Result<(Worker, WorkerThreads)> {
+        let listener = runtime.resp_listener.take().expect("the workers are started once");
+        let mut listeners = vec![Listener { listener, port: Port::default() }];
+        listeners.append(&mut runtime.more_listeners);
+        let mut ports = (listeners, std::mem::take(&mut runtime.negotiator));
         let polls = cores[1..].iter().map(|_| Poll::new()).collect::<io::Result<Vec<Poll>>>()?;
         let mut wakers = vec![runtime.waker.clone()];
         for poll in &polls {
@@ -63,7 +68,8 @@ impl WorkerThreads {
         let mut parts = cores.into_iter().zip(Mailbox::all(wakers));
         let mut worker = |poll: &Poll| -> io::Result<Worker> {
             let ((core, resp), mailbox) = parts.next().expect("there is a core for each poll");
-            Ok(Worker::new(core, resp, mailbox, poll.registry().try_clone()?, runtime))
+            let sockets = ClientSockets::new(std::mem::take(&mut ports), poll.registry().try_clone()?)?;
+            Ok(Worker::new(core, resp, mailbox, sockets, runtime))
         };
         let (first, mut loans) = (worker(&runtime.poll)?, Vec::new());
         for poll in polls {
@@ -104,7 +110,7 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
     let mut scratch = vec![0; SCRATCH_BYTES];
     worker.watched.attach();
     loop {
-        let rest = if worker.resp.has_pending_work() {
+        let rest = if worker.has_pending_work() {
             Duration::ZERO
         } else {
             worker.next_deadline() - worker.clock.mono()
@@ -112,7 +118,7 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
         poller.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
         worker.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
-            worker.resp.ready(event.token().0, event.into());
+            worker.sockets.ready(event, &mut worker.resp);
         }
         let now = worker.clock.now();
         worker.receive_messages(now);

@@ -5,15 +5,15 @@ use super::compactor::Compactor;
 use super::mailbox::{Mailbox, ThreadMessage};
 use crate::driver::runtime::Runtime;
 use crate::driver::watchdog::Watched;
-use crate::frontends::resp::{RespFrontend, Sibling};
+use crate::frontends::redis::ClientSockets;
 use crate::os::clock::Clock;
 use bytes::Bytes;
-use mio::Registry;
 use node::core::Core;
 use node::io::{Busy, Input, Output};
 use proto::commands::Row;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use resp::{RespFrontend, Sibling};
 use std::mem::ManuallyDrop;
 
 /// The state that one worker thread owns.
@@ -26,7 +26,7 @@ pub(crate) struct Worker {
     pub mailbox: Mailbox,
     pub watched: Watched,
     pub(super) clock: Clock,
-    registry: Registry,
+    pub sockets: ClientSockets,
     compactor: Compactor,
     backup_files: BackupFiles,
 }
@@ -36,7 +36,7 @@ impl Worker {
         core: Core,
         resp: RespFrontend,
         mailbox: Mailbox,
-        registry: Registry,
+        sockets: ClientSockets,
         runtime: &Runtime,
     ) -> Worker {
         let (watched, clock) = (Watched::new(runtime.watchdog.clone(), core.layout().me), runtime.clock);
@@ -48,7 +48,7 @@ impl Worker {
             mailbox,
             watched,
             clock,
-            registry,
+            sockets,
             compactor,
             backup_files,
         }
@@ -64,18 +64,20 @@ impl Worker {
         all.into_iter().flatten().fold(self.core.next_deadline(), Mono::min)
     }
 
-    /// Handles messages from other threads. Client disconnects come first, so that no message
-    /// starts a pop for a client that is known to be gone.
+    /// Whether there is work that no event will trigger.
+    pub(crate) fn has_pending_work(&self) -> bool {
+        self.resp.has_pending_work() || self.sockets.has_pending_work()
+    }
+
+    /// Handles client disconnects, and then messages from other threads.
     pub(crate) fn receive_messages(&mut self, now: Now) {
-        self.resp.trace().set_now(now);
-        self.step_orders(now);
+        self.resp.begin_turn(&mut self.core, now);
         self.report_busy_cores(now);
         for thread_message in self.mailbox.take() {
             match thread_message {
                 ThreadMessage::Mail(mail) => self.core.step(now, Input::WorkerBatch(mail)),
-                ThreadMessage::Note(note) => {
-                    self.resp.receive_message(note, &self.registry, &mut self.core, now)
-                }
+                ThreadMessage::Note(note) => self.resp.receive_message(note, &mut self.core, now),
+                ThreadMessage::Client(client) => self.sockets.open(*client, &mut self.resp, now.mono),
                 ThreadMessage::Lend => self.is_wanted = true,
             }
         }
@@ -83,77 +85,66 @@ impl Worker {
 
     /// Reports to the core which workers the watchdog has found busy. This must precede each flush
     /// of the core, whose timeouts would otherwise count its own long turn.
-    pub(crate) fn report_busy_cores(&mut self, now: Now) {
+    fn report_busy_cores(&mut self, now: Now) {
         for core in self.watched.take_busy_cores() {
             self.core.step(now, Input::Busy(Busy::Core(core)));
         }
     }
 
-    /// Reads client requests and steps the core with them.
+    /// Accepts clients, reads their requests and steps the core with them.
     pub(crate) fn read_clients(&mut self, now: Now, scratch: &mut [u8]) {
-        self.resp.turn(&self.registry, &mut self.core, now, scratch);
-        self.step_orders(now);
+        self.sockets.accept(&mut self.resp, now.mono);
+        self.resp.turn(&mut self.core, now, scratch);
     }
 
-    fn step_orders(&mut self, now: Now) {
-        self.resp.take_core_inputs().into_iter().for_each(|order| self.core.step(now, order));
+    fn siblings<'a>(workers: &'a mut [&mut Worker]) -> Vec<Sibling<'a>> {
+        workers.iter_mut().map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect()
     }
 
     /// Runs these workers' parked commands, which need the whole node.
     pub(crate) fn run_parked(workers: &mut [&mut Worker], now: Now) {
-        for at in 0..workers.len() {
-            let (before, [worker, after @ ..]) = workers.split_at_mut(at) else { return };
-            let others = before.iter_mut().chain(after);
-            let mut others: Vec<_> =
-                others.map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
-            worker.resp.run_parked(&mut worker.core, &mut others, now);
-            worker.step_orders(now);
-        }
+        resp::run_parked(&mut Worker::siblings(workers), now);
     }
 
     /// Runs a command that another node has relayed, on the first of these workers.
     pub(crate) fn run_relayed(workers: &mut [&mut Worker], row: &Row, argv: &[Bytes], now: Now) -> Reply {
-        let (worker, others) = workers.split_first_mut().expect("a node has a core");
-        let mut others: Vec<_> =
-            others.iter_mut().map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
-        let reply = worker.resp.run_relayed(row, argv, &mut worker.core, &mut others, now);
-        worker.step_orders(now);
-        reply
+        resp::run_relayed(&mut Worker::siblings(workers), row, argv, now)
     }
 
-    /// Flushes the core of a worker other than the first.
+    /// Flushes the core of a worker other than the first, and delivers its outputs.
     pub(crate) fn drain(&mut self) {
         loop {
-            let now = self.clock.now();
-            self.report_busy_cores(now);
-            self.resp.follow_users(&mut self.core, now);
-            let outputs = self.core.flush(now);
+            let outputs = self.flush_core(self.clock.now());
             let now = self.clock.mono();
-            outputs.into_iter().for_each(|output| self.deliver(output, now));
-            // The first worker must get restored subscriptions before the client gets its reply.
-            if self.resp.has_rollbacks() {
-                self.resp.finish_rollbacks(&mut self.core, self.clock.now());
-            } else if !self.core.needs_lease_recheck() {
+            for output in outputs {
+                if let Some(other) = self.deliver(output, now) {
+                    unreachable!("{other:?} is for the driver");
+                }
+            }
+            if !self.finish_delivery() {
                 return;
             }
         }
     }
 
-    /// Delivers an output to a client or a sibling.
-    pub(crate) fn deliver(&mut self, output: Output, now: Mono) {
-        match output {
-            Output::Answer { connection, request, outcome, achieved } => {
-                self.resp.complete(connection, request, outcome, achieved, now);
-            }
-            Output::Changed { changes } => self.resp.changed(&changes),
-            Output::Push { to, message, is_local } => {
-                let now = self.clock.now();
-                self.resp.follow_users(&mut self.core, now);
-                self.resp.push_to_subscribers(to, &message, is_local, &mut self.core, now);
-            }
-            Output::WorkerBatch { to, batch: mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
-            other => unreachable!("{other:?} is for the driver"),
+    pub(crate) fn flush_core(&mut self, now: Now) -> Vec<Output> {
+        self.report_busy_cores(now);
+        self.resp.flush_core(&mut self.core, now)
+    }
+
+    /// Delivers an output to a client or a sibling, or returns it if it is for the driver.
+    #[inline]
+    pub(crate) fn deliver(&mut self, output: Output, now: Mono) -> Option<Output> {
+        if let Output::WorkerBatch { to, batch } = output {
+            self.mailbox.send(to, ThreadMessage::Mail(batch));
+            return None;
         }
+        self.resp.deliver(output, &mut self.core, now, || self.clock.now())
+    }
+
+    /// Returns whether the core needs another flush.
+    pub(crate) fn finish_delivery(&mut self) -> bool {
+        self.resp.finish_delivery(&mut self.core, || self.clock.now())
     }
 
     /// Writes the replies. Messages to other frontends are sent first, so they arrive before the
@@ -161,6 +152,9 @@ impl Worker {
     pub(crate) fn flush(&mut self) {
         for (to, note) in self.resp.take_messages() {
             self.mailbox.send(to, ThreadMessage::Note(note));
+        }
+        for (to, client) in self.sockets.take_outgoing() {
+            self.mailbox.send(to, ThreadMessage::Client(Box::new(client)));
         }
         let now = self.clock.now();
         self.resp.flush(&mut self.core, now);

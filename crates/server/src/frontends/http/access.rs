@@ -9,12 +9,7 @@ use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
 use super::{AppState, commands, dashboard, inspection, listing, logout, query};
-use crate::frontends::cluster_changes::{Accepted, Rejected};
-use crate::security::audit::{Event, Record};
-use crate::security::tls::ClientCertificate;
-use crate::security::users::log::Context;
-use crate::security::users::{Account, LOCKED, LoginError, UsersPhase};
-use crate::security::{Security, locked};
+use crate::security::locked;
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
@@ -26,6 +21,10 @@ use proto::acl::{DEFAULT_USER, Denial, User, WatchRights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use proto::watch::WatchTarget;
+use resp::security::{
+    Account, ClientCertificate, Context, Event, LOCKED, LoginError, Record, Security, UsersPhase,
+};
+use resp::support::cluster_changes::{Accepted, Rejected};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -162,7 +161,7 @@ fn is_metrics_login(app: &AppState, client: &Client, request: &Request) -> bool 
     };
     credentials(request.headers()).is_some_and(|(name, password)| {
         name == METRICS_LOGIN.as_bytes()
-            && app.security.users.login_delay(&name, &password, client.remote, Duration::ZERO).is_zero()
+            && app.security.login_delay(&name, &password, client.remote, Duration::ZERO).is_zero()
             && login.accepts(&password)
     })
 }
@@ -185,7 +184,7 @@ async fn log_in(
     let (account, login, method) = match credentials.filter(is_needed) {
         Some((name, password)) => {
             let started = Instant::now();
-            while let delay = security.users.login_delay(&name, &password, client.remote, started.elapsed())
+            while let delay = security.login_delay(&name, &password, client.remote, started.elapsed())
                 && !delay.is_zero()
             {
                 tokio::time::sleep(delay).await;

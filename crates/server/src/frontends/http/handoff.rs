@@ -2,17 +2,8 @@
 //! calls, and a one-shot channel for each reply.
 
 use crate::admin;
-use crate::conflicts::ConflictFileStatus;
-use crate::faults::{
-    FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults,
-};
-use crate::frontends::cluster_changes::{self, Accepted, Rejected};
-use crate::frontends::resp::{
-    ExchangeRequest, ExchangeResult, RespFrontend, class_of, cluster_name, foreign_connection, members,
-};
-use crate::process_status::ProcessStatus;
-use crate::security::Security;
-use crate::security::users::{LOCKED, UsersPhase};
+use crate::faults::{FaultClient, FaultCommand, FaultError, FaultErrorKind, Report};
+use crate::host::ProcessHost;
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
@@ -28,6 +19,11 @@ use proto::limits::{MAX_CONNECTIONS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use resp::security::Security;
+use resp::security::{LOCKED, UsersPhase};
+use resp::support::cluster_changes::{self, Accepted, Rejected};
+use resp::support::{class_of, cluster_name, members};
+use resp::{ExchangeRequest, ExchangeResult, RespFrontend, Responder, foreign_connection};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -126,7 +122,7 @@ pub(crate) struct Calls {
     fault_commands: Vec<(FaultClient, FaultCommand)>,
     admin_requests: Vec<(admin::Client, admin::Request)>,
     playground_requests: Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)>,
-    faults: Arc<FaultView>,
+    host: Arc<ProcessHost>,
     has_been_ready: bool,
     is_stopping: bool,
 }
@@ -141,7 +137,12 @@ struct InFlight {
 }
 
 /// Both ends.
-pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Security>) -> (Handoff, Calls) {
+pub(crate) fn channel(
+    waker: Arc<Waker>,
+    metrics: Arc<Metrics>,
+    host: Arc<ProcessHost>,
+    security: Arc<Security>,
+) -> (Handoff, Calls) {
     let (sender, receiver) = sync_channel(MAX_CALLS);
     let calls = Calls {
         calls: receiver,
@@ -154,7 +155,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         tally: Tally::default(),
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
-        faults: Arc::default(),
+        host,
         has_been_ready: false,
         is_stopping: false,
     };
@@ -286,10 +287,12 @@ impl Calls {
                 Call::Commands { .. } if users.has_missed_revocation_since(login.generation) => {
                     self.reject(call, USERS_CHANGED)
                 }
-                Call::Commands { request, responder } => resp.begin_exchange(request, responder, core, now),
+                Call::Commands { request, responder } => {
+                    resp.begin_exchange(request, Box::new(Waiting(responder)), core, now)
+                }
                 Call::MemberIds { responder } => {
                     let ids = core.metadata().members.keys().copied().collect();
-                    drop(responder.send(Members { ids, allows_faults: self.faults.allowed }));
+                    drop(responder.send(Members { ids, allows_faults: self.host.allows_faults() }));
                 }
                 Call::Identity { responder } => drop(responder.send(Identity {
                     node: core.node(),
@@ -389,13 +392,8 @@ impl Calls {
         for call in std::mem::take(&mut self.reports) {
             match call {
                 Call::Status { responder } => {
-                    let status = StatusWithFaults {
-                        status: &node.status(now),
-                        faults: &self.faults,
-                        conflict_file: ConflictFileStatus::of(&self.metrics),
-                        process: ProcessStatus::of(&self.metrics, node.first().migration()),
-                        security: self.security.status(),
-                    };
+                    let status = node.status(now);
+                    let status = self.host.full_status(&status, &self.security);
                     drop(responder.send(serde_json::to_string(&status).ok()));
                 }
                 Call::Metrics { responder } => drop(responder.send(self.text(node, now))),
@@ -476,11 +474,6 @@ impl Calls {
         std::mem::take(&mut self.admin_requests)
     }
 
-    /// Sets the faults that the status shows from now on.
-    pub(crate) fn show_faults(&mut self, view: Arc<FaultView>) {
-        self.faults = view;
-    }
-
     /// Whether no data request waits for the core.
     pub(crate) fn is_empty(&self) -> bool {
         self.in_flight.is_empty()
@@ -501,16 +494,21 @@ impl Calls {
         );
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
-        crate::doctor::update_metrics(
-            &StatusWithFaults {
-                status: &status,
-                faults: &self.faults,
-                conflict_file: ConflictFileStatus::of(&self.metrics),
-                process: ProcessStatus::of(&self.metrics, status.migration),
-                security: self.security.status(),
-            },
-            &self.metrics,
-        );
+        crate::doctor::update_metrics(&self.host.full_status(&status, &self.security), &self.metrics);
         self.metrics.text()
+    }
+}
+
+/// The handler that waits for the result of an exchange.
+#[derive(Debug)]
+struct Waiting(oneshot::Sender<ExchangeResult>);
+
+impl Responder for Waiting {
+    fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    fn send(self: Box<Self>, result: ExchangeResult) {
+        drop(self.0.send(result));
     }
 }

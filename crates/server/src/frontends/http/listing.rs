@@ -7,7 +7,6 @@ use super::options::Options;
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::problem::Problem;
 use super::query;
-use crate::frontends::text::Text;
 use axum::Json;
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
@@ -18,6 +17,7 @@ use proto::glob::pattern_of_prefix;
 use proto::level::Level;
 use proto::limits::{MAX_KEY_BYTES, MAX_LISTED_KEYS, MAX_SHOWN_VALUE_BYTES};
 use proto::reply::Reply;
+use resp::support::Text;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -4,12 +4,12 @@
 use super::access::Caller;
 use super::faults::{parse, read};
 use super::problem::Problem;
-use crate::frontends::cluster_changes::Rejected;
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use resp::support::cluster_changes::Rejected;
 use serde::Deserialize;
 use utoipa::ToSchema;
 

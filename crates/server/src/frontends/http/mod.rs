@@ -56,7 +56,6 @@ pub(crate) use listener::HttpThread;
 
 use crate::conflicts::ConflictQueue;
 use crate::driver::watchdog::Watchdog;
-use crate::security::Security;
 use crate::security::tls::handshakes::Handshakes;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
@@ -68,6 +67,7 @@ use event_stream::EventStreams;
 use problem::Problem;
 use proto::acl::User;
 use proto::level::Ladder;
+use resp::security::Security;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 

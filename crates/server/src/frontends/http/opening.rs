@@ -5,8 +5,8 @@
 
 use super::access::Client;
 use crate::config::TlsMode;
-use crate::security::tls::ClientCertificate;
 use crate::security::tls::handshakes::{Handshakes, Negotiated, begins_handshake};
+use resp::security::ClientCertificate;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -3,10 +3,10 @@
 //!
 //! Other errors have none of them, so the client's session does not change.
 
-use crate::frontends::age::known_age_ms;
 use axum::http::HeaderValue;
 use axum::response::Response;
 use proto::outcome::{Achieved, Certificate};
+use resp::support::known_age_ms;
 
 /// Their names and descriptions.
 pub(super) const HEADERS: [(&str, &str); 10] = [

@@ -32,6 +32,7 @@ use bytes::{Buf, BytesMut};
 use metadata::Address;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use proto::versions::Versions;
+use resp::ClientPorts;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -88,13 +89,6 @@ pub(crate) struct Hello {
     /// cluster may have switched already.
     #[serde(skip)]
     pub holds_upgrade: bool,
-}
-
-/// The advertised addresses of a node's optional ports.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClientPorts {
-    pub standalone: Option<Address>,
-    pub sentinel: Option<Address>,
 }
 
 impl Hello {

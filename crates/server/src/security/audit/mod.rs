@@ -1,5 +1,5 @@
 //! The audit log: one JSON line for each login, denial, administrative command and flush
-//! (`record`).
+//! ([`Record`]).
 //!
 //! A thread writes the file, so a slow disk delays no request. If the queue is full or a write
 //! fails, records are dropped, and a later line has their number. A record that repeats within ten
@@ -7,9 +7,6 @@
 //! user's logins and denials beyond a limit, even if they differ. `file` bounds the space on disk.
 
 mod file;
-mod record;
-
-pub(crate) use record::{Event, Record};
 
 use crate::error::ServerError;
 use crate::os::clock;
@@ -17,6 +14,7 @@ use file::AuditFile;
 use observe::metrics::Metrics;
 use proto::ids::NodeId;
 use proto::limits::{MAX_AUDIT_LINES_PER_USER, MAX_AUDIT_QUEUE, MAX_AUDIT_REPEATED};
+use resp::security::Record;
 use serde::Serialize;
 use std::collections::HashMap;
 use std::path::Path;
@@ -58,7 +56,7 @@ enum Message {
 
 impl AuditLog {
     /// Opens the file and starts its thread. Without a path, nothing is recorded.
-    pub(super) fn start(
+    pub(crate) fn start(
         path: Option<&Path>,
         max_bytes: u64,
         metrics: &Arc<Metrics>,
@@ -265,6 +263,7 @@ impl Writer {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use resp::security::Event;
     use serde_json::Value;
 
     fn command(line: &str) -> Record {

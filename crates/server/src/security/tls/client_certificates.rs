@@ -8,18 +8,16 @@
 //! time, so the limits on connections bound it.
 
 use super::{configs, inspect};
+use resp::security::Certificate;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tls::files::PemFile;
 
-/// The verified certificate of a connection. The default is for a client without one.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ClientCertificate(Option<Arc<Presented>>);
-
+/// The verified certificate of a connection.
 #[derive(Debug)]
-struct Presented {
+pub(super) struct Presented {
     names: Vec<String>,
     chain: Vec<CertificateDer<'static>>,
     /// The time of the handshake. A certificate that expires later keeps its connection.
@@ -27,15 +25,13 @@ struct Presented {
     is_revoked: AtomicBool,
 }
 
-impl ClientCertificate {
-    /// The user names in it.
-    pub(crate) fn names(&self) -> &[String] {
-        self.0.as_ref().map_or(&[], |presented| &presented.names)
+impl Certificate for Presented {
+    fn names(&self) -> &[String] {
+        &self.names
     }
 
-    /// Whether its CA has been removed since the handshake.
-    pub(crate) fn is_revoked(&self) -> bool {
-        self.0.as_ref().is_some_and(|presented| presented.is_revoked.load(Ordering::Acquire))
+    fn is_revoked(&self) -> bool {
+        self.is_revoked.load(Ordering::Acquire)
     }
 }
 
@@ -45,8 +41,8 @@ pub(super) struct OpenCertificates(Vec<Weak<Presented>>);
 
 impl OpenCertificates {
     /// Records the chain of a completed handshake.
-    pub(super) fn add(&mut self, chain: &[CertificateDer<'static>]) -> ClientCertificate {
-        let Some(own) = chain.first() else { return ClientCertificate::default() };
+    pub(super) fn add(&mut self, chain: &[CertificateDer<'static>]) -> Option<Arc<Presented>> {
+        let own = chain.first()?;
         let presented = Arc::new(Presented {
             names: inspect::user_names(own),
             chain: chain.to_vec(),
@@ -58,20 +54,20 @@ impl OpenCertificates {
             self.0.reserve_exact(self.0.len() + 1);
         }
         self.0.push(Arc::downgrade(&presented));
-        ClientCertificate(Some(presented))
+        Some(presented)
     }
 
-    pub(super) fn all(&self) -> Vec<ClientCertificate> {
-        self.0.iter().filter_map(Weak::upgrade).map(|presented| ClientCertificate(Some(presented))).collect()
+    pub(super) fn all(&self) -> Vec<Arc<Presented>> {
+        self.0.iter().filter_map(Weak::upgrade).collect()
     }
 }
 
 /// Revokes the certificates that none of these CAs has issued. Returns their number.
-pub(super) fn revoke_untrusted(certificates: &[ClientCertificate], cas: &PemFile) -> usize {
+pub(super) fn revoke_untrusted(certificates: &[Arc<Presented>], cas: &PemFile) -> usize {
     let Ok(verifier) = configs::client_verifier(Some(cas), false) else { return 0 };
     let (mut verdicts, mut count) = (BTreeMap::<Vec<&[u8]>, bool>::new(), 0);
-    for presented in certificates.iter().filter_map(|certificate| certificate.0.as_deref()) {
-        let Presented { chain, verified_at, is_revoked, .. } = presented;
+    for presented in certificates {
+        let Presented { chain, verified_at, is_revoked, .. } = &**presented;
         let verify = || verifier.verify_client_cert(&chain[0], &chain[1..], *verified_at).is_ok();
         let is_trusted = *verdicts.entry(chain.iter().map(AsRef::as_ref).collect()).or_insert_with(verify);
         count += usize::from(!is_trusted && !is_revoked.swap(true, Ordering::AcqRel));

@@ -9,10 +9,10 @@
 
 use super::{Certificates, ClientCertificate, configs, inspect};
 use crate::config::TlsMode;
-use crate::links::Throttle;
 use crate::os::clock::Clock;
 use crate::security::locked;
 use proto::limits::MAX_TLS_HANDSHAKE_MS;
+use resp::support::Throttle;
 use rustls::ServerConfig;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;

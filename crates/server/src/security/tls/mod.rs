@@ -13,14 +13,14 @@ mod configs;
 pub(crate) mod handshakes;
 mod inspect;
 
-pub(crate) use client_certificates::ClientCertificate;
 pub(crate) use configs::PeerTls;
 
 use super::locked;
 use crate::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use crate::error::ServerError;
-use client_certificates::{OpenCertificates, revoke_untrusted};
+use client_certificates::{OpenCertificates, Presented, revoke_untrusted};
 use observe::metrics::Metrics;
+use resp::security::ClientCertificate;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use serde::Serialize;
@@ -298,12 +298,12 @@ impl Certificates {
         let certificate = locked(&self.open).add(chain);
         // A reload during the handshake has not seen it.
         if self.for_clients().is_some_and(|current| !Arc::ptr_eq(&current, config)) {
-            self.revoke_untrusted(std::slice::from_ref(&certificate));
+            self.revoke_untrusted(certificate.as_slice());
         }
-        certificate
+        ClientCertificate(certificate.map(|presented| presented as _))
     }
 
-    fn revoke_untrusted(&self, certificates: &[ClientCertificate]) -> usize {
+    fn revoke_untrusted(&self, certificates: &[Arc<Presented>]) -> usize {
         self.client_cas().map_or(0, |cas| revoke_untrusted(certificates, &cas))
     }
 

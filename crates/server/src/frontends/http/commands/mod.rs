@@ -12,7 +12,6 @@ use super::kvs::read_body;
 use super::options::Options;
 use super::problem::Problem;
 use super::response_headers::ResponseMeta;
-use crate::frontends::resp::ExchangeRequest;
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -24,6 +23,7 @@ use proto::commands::consistency::Consistency;
 use proto::database::Database;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_UNCOUNTED_RESPONSE_BYTES};
 use proto::session::BadToken;
+use resp::ExchangeRequest;
 use results::Encoding;
 use tokio::sync::OwnedSemaphorePermit;
 

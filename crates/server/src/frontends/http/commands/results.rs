@@ -2,11 +2,11 @@
 
 use super::Shape;
 use crate::frontends::http::problem::Problem;
-use crate::frontends::resp::Replies;
 use axum::http::StatusCode;
 use base64::Engine;
 use proto::reply::Reply;
 use proto::resp::ReplyDecoder;
+use resp::Replies;
 
 const NOT_TEXT: &str =
     "ERR the command has run, but its reply is not UTF-8; send the header Upstash-Encoding: base64";

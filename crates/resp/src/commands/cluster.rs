@@ -1,0 +1,143 @@
+//! CLUSTER: the slot map as Redis's cluster clients read it.
+//!
+//! Each node is listed only as the primary of the slots that it leads: clients that find one
+//! address in two roles silently skip data. All slots are covered at all times. While a shard
+//! elects, its last leader stays listed (`metadata::routing`), and any node forwards anyway.
+
+use crate::state::context::Context;
+use bytes::Bytes;
+use metadata::Member;
+use metadata::routing::SlotRange;
+use node::core::Core;
+use proto::commands::{ClusterCommand, help};
+use proto::ids::{ClusterId, NodeId};
+use proto::limits::SLOT_COUNT;
+use proto::reply::Reply;
+use proto::slots::slot_of;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+/// Runs a command of [`proto::commands::Family::Cluster`].
+pub(crate) fn run(command: ClusterCommand, argv: &[Bytes], context: &Context<'_>, me: NodeId) -> Reply {
+    let core = context.core;
+    match command {
+        ClusterCommand::Slots => slots(core),
+        ClusterCommand::Shards => shards(core),
+        ClusterCommand::Nodes => Reply::Verbatim("txt", nodes(core, me)),
+        ClusterCommand::Info => Reply::Verbatim("txt", info(context)),
+        ClusterCommand::MyId => Reply::bulk(id_of(core.metadata().cluster, me)),
+        ClusterCommand::KeySlot => Reply::Int(i64::from(slot_of(&argv[2]).0)),
+        ClusterCommand::Help => help("cluster"),
+    }
+}
+
+/// 40 hexadecimal digits, as in Redis: 32 for the cluster, 8 for the node.
+pub(super) fn id_of(cluster: ClusterId, node: NodeId) -> String {
+    format!("{cluster}{:08x}", node.0)
+}
+
+fn int(number: impl Into<i64>) -> Reply {
+    Reply::Int(number.into())
+}
+
+fn slots(core: &Core) -> Reply {
+    let cluster = core.metadata().cluster;
+    let entry = |range: SlotRange| {
+        let Member { node, resp, .. } = range.leader;
+        let primary = Reply::Array(vec![
+            Reply::bulk(resp.host),
+            int(resp.port),
+            Reply::bulk(id_of(cluster, node)),
+            Reply::Map(Vec::new()),
+        ]);
+        Reply::Array(vec![int(range.first_slot.0), int(range.last_slot.0), primary])
+    };
+    Reply::Array(core.routing().cluster_slots().into_iter().map(entry).collect())
+}
+
+/// The slot ranges of each node. A node that leads no shard has no entry.
+fn by_leader(core: &Core) -> BTreeMap<NodeId, Vec<(u16, u16)>> {
+    let mut runs: BTreeMap<NodeId, Vec<(u16, u16)>> = BTreeMap::new();
+    for range in core.routing().cluster_slots() {
+        runs.entry(range.leader.node).or_default().push((range.first_slot.0, range.last_slot.0));
+    }
+    runs
+}
+
+fn shards(core: &Core) -> Reply {
+    let metadata = core.metadata();
+    let pair = |name: &'static str, value| (Reply::bulk(name), value);
+    let entry = |(node, runs): (NodeId, Vec<(u16, u16)>)| {
+        let member = metadata.members.get(&node)?;
+        let description = Reply::Map(vec![
+            pair("id", Reply::bulk(id_of(metadata.cluster, node))),
+            pair("port", int(member.resp.port)),
+            pair("ip", Reply::bulk(member.resp.host.clone())),
+            pair("endpoint", Reply::bulk(member.resp.host.clone())),
+            pair("role", Reply::bulk("master")),
+            pair("replication-offset", int(0)),
+            pair("health", Reply::bulk("online")),
+        ]);
+        let slots = runs.into_iter().flat_map(|(first, last)| [int(first), int(last)]).collect();
+        Some(Reply::Map(vec![
+            pair("slots", Reply::Array(slots)),
+            pair("nodes", Reply::Array(vec![description])),
+        ]))
+    };
+    Reply::Array(by_leader(core).into_iter().filter_map(entry).collect())
+}
+
+fn nodes(core: &Core, me: NodeId) -> String {
+    let metadata = core.metadata();
+    let mut runs = by_leader(core);
+    let mut out = String::new();
+    for (node, member) in
+        metadata.members.iter().filter(|(node, _)| **node == me || !metadata.is_replaced(**node))
+    {
+        let (flags, link) = match *node {
+            node if node == me => ("myself,master", "connected"),
+            node if core.answers(node) => ("master", "connected"),
+            // Clients drop a failed node, and reject a map with uncovered slots.
+            node if runs.contains_key(&node) => ("master", "disconnected"),
+            _ => ("master,fail", "disconnected"),
+        };
+        let _ = write!(
+            out,
+            "{} {}:{}@{} {flags} - 0 0 {} {link}",
+            id_of(metadata.cluster, *node),
+            member.resp.host,
+            member.resp.port,
+            member.peer.port,
+            metadata.map.epoch,
+        );
+        for (first, last) in runs.remove(node).unwrap_or_default() {
+            let _ = if first == last { write!(out, " {first}") } else { write!(out, " {first}-{last}") };
+        }
+        out.push('\n');
+    }
+    out
+}
+
+fn info(context: &Context<'_>) -> String {
+    let (core, figures) = (context.core, context.node().info_stats(context.now));
+    let metadata = core.metadata();
+    let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
+    let state = if metadata.map.shards.iter().all(is_led) { "ok" } else { "fail" };
+    let epoch = metadata.map.epoch;
+    let leading = by_leader(core).len();
+    [
+        format!("cluster_state:{state}"),
+        format!("cluster_slots_assigned:{SLOT_COUNT}"),
+        format!("cluster_slots_ok:{SLOT_COUNT}"),
+        "cluster_slots_pfail:0".to_owned(),
+        "cluster_slots_fail:0".to_owned(),
+        format!("cluster_known_nodes:{}", metadata.active_members()),
+        format!("cluster_size:{leading}"),
+        format!("cluster_current_epoch:{epoch}"),
+        format!("cluster_my_epoch:{epoch}"),
+        format!("cluster_stats_messages_sent:{}", figures.messages_sent),
+        format!("cluster_stats_messages_received:{}", figures.messages_received),
+    ]
+    .map(|line| line + "\r\n")
+    .concat()
+}

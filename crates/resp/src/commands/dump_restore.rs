@@ -1,0 +1,85 @@
+//! DUMP and RESTORE: values in Redis's serialization format.
+//!
+//! `node::state_machine::dump` encodes values, and `node::restore` decodes them. RESTORE becomes a
+//! transaction that requires an absent key. Inside MULTI that condition must not affect the other
+//! commands, so it becomes a script.
+
+use crate::RespFrontend;
+use crate::connection::Connection;
+use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::pipeline::ReplyTransform;
+use bytes::Bytes;
+use node::core::Core;
+use node::restore::{self, BUSY, Restore};
+use node::state_machine::dump;
+use proto::command::Command;
+use proto::commands::{PayloadCommand, SizeLimit, parse_in};
+use proto::hlc::Timestamp;
+use proto::ops::Watch;
+use proto::reply::Reply;
+use proto::time::Now;
+
+const AS_SCRIPT: [&str; 3] = ["EVAL", "return redis.pcall('restore', KEYS[1], unpack(ARGV))", "1"];
+
+/// The reply to RESTORE with an invalid payload, given the reply to EXISTS.
+pub(crate) fn invalid_payload_reply(rejection: Reply, found: &Reply) -> Reply {
+    if *found == Reply::Int(0) { rejection } else { Reply::error(BUSY) }
+}
+
+/// The reply to RESTORE, given that of its transaction.
+pub(crate) fn restored(reply: Reply) -> Reply {
+    match reply {
+        Reply::Nil | Reply::NilArray => Reply::error(BUSY),
+        Reply::Array(replies) => replies.into_iter().find(Reply::is_error).unwrap_or(Reply::OK),
+        reply => reply,
+    }
+}
+
+fn as_transaction(Restore { absent, commands }: Restore) -> Result<(Command, ReplyTransform), Reply> {
+    match (commands, absent) {
+        (Ok(commands), absent) => {
+            // The key must be absent now; its history does not matter.
+            let watches =
+                Vec::from_iter(absent.map(|key| Watch { key, version: None, as_of: Timestamp(u64::MAX) }));
+            Ok((Command::Transaction { watches, commands }, ReplyTransform::Restored))
+        }
+        (Err(invalid), Some(key)) => {
+            Ok((Command::Exists { keys: vec![key] }, ReplyTransform::ErrorUnlessExists(invalid)))
+        }
+        (Err(invalid), None) => Err(invalid),
+    }
+}
+
+impl RespFrontend {
+    /// DUMP and RESTORE.
+    pub(crate) fn payload_command(
+        &mut self,
+        connection: &mut Connection,
+        command: PayloadCommand,
+        argv: &[Bytes],
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let transaction = &connection.session().transaction;
+        let database =
+            if transaction.is_open() { transaction.database() } else { connection.session().database };
+        let planned = if command == PayloadCommand::Dump {
+            dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
+        } else if !transaction.is_open() {
+            let is_alone = core.metadata().members.len() == 1;
+            let max_bytes =
+                if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
+            restore::parse(database, argv, max_bytes).and_then(as_transaction)
+        } else if let Ok(Restore { commands: Err(error), .. }) =
+            restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
+            && SizeLimit::of(&error).is_some()
+        {
+            Err(error)
+        } else {
+            let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
+            parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
+        };
+        self.submit_planned(connection, argv, planned, meta, core, now)
+    }
+}

@@ -1,0 +1,112 @@
+//! CLIENT PAUSE and CLIENT UNPAUSE, for the Redis connections of one node.
+//!
+//! A paused command stays at the head of its connection, so the pause does not count against its
+//! deadline. Commands that have already started complete. Every worker has a copy of the pause.
+
+use crate::connection::{Connection, ParsedCommand};
+use crate::{RespFrontend, index_of};
+use bytes::Bytes;
+use node::core::Core;
+use proto::commands::number::parse_i64;
+use proto::commands::{Family, Row, inner_command, resolve};
+use proto::limits::MAX_CLIENT_PAUSE_MS;
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use std::time::Duration;
+
+/// The pause of a node's clients. The default has ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Pause {
+    until: Mono,
+    includes_reads: bool,
+}
+
+impl Pause {
+    /// Whether it has not ended yet.
+    #[inline]
+    pub(crate) fn is_active(self, now: Mono) -> bool {
+        now < self.until
+    }
+
+    /// CLIENT PAUSE. It never shortens or weakens an active pause.
+    pub(crate) fn extend(&mut self, argv: &[Bytes], now: Mono) -> Reply {
+        let includes_reads = match &argv[3..] {
+            [] => true,
+            [mode] if mode.eq_ignore_ascii_case(b"all") => true,
+            [mode] if mode.eq_ignore_ascii_case(b"write") => false,
+            _ => return Reply::error("ERR CLIENT PAUSE mode must be WRITE or ALL"),
+        };
+        let ms = match parse_i64(&argv[2]).map(u64::try_from) {
+            None => return Reply::error("ERR timeout is not an integer or out of range"),
+            Some(Err(_)) => return Reply::error("ERR timeout is negative"),
+            Some(Ok(ms @ ..=MAX_CLIENT_PAUSE_MS)) => ms,
+            Some(Ok(_)) => {
+                return Reply::error(format!("ERR timeout is longer than {MAX_CLIENT_PAUSE_MS} ms"));
+            }
+        };
+        self.includes_reads = includes_reads || self.includes_reads && self.is_active(now);
+        self.until = self.until.max(now + Duration::from_millis(ms));
+        Reply::OK
+    }
+
+    /// How many of these connections have a command that waits for its end.
+    pub(crate) fn count<'a>(self, connections: impl Iterator<Item = &'a Connection>, now: Mono) -> usize {
+        let is_delayed = |connection: &&Connection| {
+            let head = connection.head().filter(|_| self.is_active(now));
+            head.is_some_and(|head| {
+                resolve(&head.argv).is_ok_and(|row| self.delays(connection, row, &head.argv))
+            })
+        };
+        connections.filter(is_delayed).count()
+    }
+
+    /// Whether an active pause delays this command. Operators can still log in and end the pause.
+    pub(crate) fn delays(self, connection: &Connection, row: &Row, argv: &[Bytes]) -> bool {
+        let is_exempt = connection.session().account.is_none()
+            || row.flags.contains(&"no_auth")
+            || row.name == "client|unpause"
+            || matches!(row.container(), Some("quartet" | "sentinel"));
+        let writes = || match row.family {
+            Family::Wrapper if let Some(words) = super::with_multi::queued_words(argv) => {
+                let commands = super::with_multi::split(words).unwrap_or_default();
+                commands.into_iter().any(|command| resolve(command).is_ok_and(may_write))
+            }
+            Family::Wrapper => inner_command(argv).is_some_and(|inner| resolve(inner).is_ok_and(may_write)),
+            _ if row.name == "exec" => {
+                connection.session().transaction.lines().iter().any(|line| may_write(line.row))
+            }
+            _ => may_write(row),
+        };
+        !is_exempt && (self.includes_reads || writes())
+    }
+}
+
+fn may_write(row: &Row) -> bool {
+    row.is_write() || matches!(row.name, "eval" | "evalsha" | "fcall" | "publish" | "spublish")
+}
+
+impl RespFrontend {
+    /// Puts a command back until the pause ends. Drops it if its client has disconnected.
+    pub(crate) fn hold_paused(&mut self, connection: &mut Connection, head: ParsedCommand) {
+        if connection.is_disconnected() {
+            connection.close();
+        } else {
+            connection.put_back(head);
+            connection.park();
+            self.paused.push((index_of(connection.id()), connection.id()));
+        }
+    }
+
+    /// Lets the paused connections try their commands again, unless their clients have left.
+    pub(crate) fn retry_paused(&mut self, core: &mut Core, now: Now) {
+        for ticket in std::mem::take(&mut self.paused) {
+            if let Some(mut connection) = self.take(ticket) {
+                connection.unpark();
+                if connection.is_disconnected() {
+                    connection.discard_commands();
+                }
+                self.settle(ticket.0, connection, Ok(()), core, now);
+            }
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Pub/Sub: the subscription commands, and the delivery of messages to subscribers.
+//!
+//! The core tracks subscribers and routes messages. The frontend keeps each client's subscriptions
+//! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
+//! replies could not be distinguished from messages.
+
+use super::node_scope;
+use crate::connection::{Connection, Queue};
+use crate::{RespFrontend, index_of};
+use bytes::Bytes;
+use node::core::Core;
+use node::io::Input;
+use proto::commands::{ConnectionCommand, Family, Row, SubscriptionCommand};
+use proto::ids::ConnectionId;
+use proto::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
+use proto::reply::Reply;
+use proto::resp::Version;
+use proto::subscribers::Subscription;
+use proto::time::{Mono, Now};
+use std::time::Duration;
+
+/// How long a message is held behind a blocking command. If that command caused the message, its
+/// reply is imminent and must be sent first.
+const MESSAGE_HOLD_TIMEOUT: Duration = Duration::from_millis(100);
+
+impl RespFrontend {
+    /// The subscribe and unsubscribe commands. Returns a reply for each channel.
+    pub(crate) fn subscribe(
+        &mut self,
+        connection: &mut Connection,
+        command: SubscriptionCommand,
+        row: &Row,
+        argv: &[Bytes],
+        core: &mut Core,
+        now: Now,
+    ) -> Result<Vec<Reply>, Reply> {
+        let (kind, is_on): (fn(Bytes) -> Subscription, bool) = match command {
+            SubscriptionCommand::Subscribe => (Subscription::Channel, true),
+            SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
+            SubscriptionCommand::PSubscribe => (Subscription::Pattern, true),
+            SubscriptionCommand::PUnsubscribe => (Subscription::Pattern, false),
+            SubscriptionCommand::SSubscribe => (Subscription::ShardChannel, true),
+            SubscriptionCommand::SUnsubscribe => (Subscription::ShardChannel, false),
+        };
+        // A copy: a slice would keep the whole read buffer in memory.
+        let mut named: Vec<Subscription> =
+            argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
+        if named.is_empty() {
+            let all = connection.session().subscriptions.iter();
+            let is_kind = |subscription: &&Subscription| {
+                std::mem::discriminant(*subscription) == std::mem::discriminant(&kind(Bytes::new()))
+            };
+            named = all.filter(is_kind).cloned().collect();
+        }
+        if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
+            return Err(Reply::error(format!(
+                "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
+            )));
+        }
+        let mut replies = Vec::new();
+        for subscription in named {
+            let own = &mut connection.session_mut().subscriptions;
+            let has_changed =
+                if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
+            if has_changed {
+                let id = connection.id();
+                let subscription = subscription.clone();
+                core.step(now, Input::Subscribe { connection: id, subscription, is_on });
+            }
+            replies.push(confirmation(connection, row, Reply::Bulk(subscription.name().clone())));
+        }
+        if replies.is_empty() {
+            replies.push(confirmation(connection, row, Reply::Nil));
+        }
+        Ok(replies)
+    }
+
+    /// Lets held messages overtake a blocking command, which may never complete.
+    pub(crate) fn release_messages(&mut self, now: Mono) {
+        self.held_messages.retain(|at, until| {
+            let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
+            let Some(request) = connection.awaited_request().filter(|_| connection.is_blocked()) else {
+                return false;
+            };
+            if now < *until {
+                return true;
+            }
+            let Some(messages) = connection.pipeline_mut().take_behind(request) else { return true };
+            for message in messages {
+                connection.deliver_now(&message, connection.session().version);
+            }
+            if connection.enter(Queue::Flush) {
+                self.dirty.push(*at);
+            }
+            false
+        });
+    }
+
+    /// Sends a published message, except to clients that have unsubscribed since the core routed
+    /// it. They would take it for the reply to their next command.
+    pub(crate) fn push_to_subscribers(
+        &mut self,
+        mut to: Vec<ConnectionId>,
+        message: &Reply,
+        is_local: bool,
+        core: &mut Core,
+        now: Now,
+    ) {
+        if let Some(subscription) = subscription_of(message) {
+            let is_of_other_node = !is_local && node_scope::is_notification(message);
+            to.retain(|id| {
+                let connection = self
+                    .connections
+                    .get(index_of(*id))
+                    .and_then(Option::as_deref)
+                    .filter(|it| !(is_of_other_node && node_scope::applies(it, core)));
+                connection
+                    .is_some_and(|connection| connection.session().subscriptions.contains(&subscription))
+            });
+        }
+        self.push(&to, message, core, now);
+    }
+
+    /// Sends a message to clients, and disconnects those that read too slowly.
+    pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
+        let mut broadcast = self.broadcasts.begin(message, to.len());
+        for id in to {
+            let at = index_of(*id);
+            let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
+            // The message may have been routed before a RESET.
+            let has_left = connection.is_between_sessions() || connection.session().account.is_none();
+            if connection.id() != *id
+                || has_left
+                || connection.restrictions().is_some_and(|rights| !rights.may_receive(message))
+            {
+                continue;
+            }
+            connection.deliver(message, broadcast.as_mut(), now.mono);
+            let shares = connection.recount();
+            if connection.is_blocked() {
+                self.held_messages.entry(at).or_insert(now.mono + MESSAGE_HOLD_TIMEOUT);
+            }
+            if connection.enter(Queue::Flush) {
+                self.dirty.push(at);
+            }
+            let unread_bytes = connection.reply_bytes();
+            self.account(shares);
+            if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
+                let why = format!(
+                    "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
+                );
+                self.disconnect(at, core, now, &why);
+            } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
+                && let Some(mut connection) = self.connections[at].take()
+            {
+                // One turn can deliver any number of messages, so memory must be freed before it
+                // ends.
+                self.write(&mut connection, now);
+                self.settle(at, connection, Ok(()), core, now);
+            }
+        }
+        drop(broadcast);
+        self.count_broadcasts();
+        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+            self.close_slowest_readers(core, &mut [], now);
+        }
+    }
+
+    /// Brings the shared messages up to date in the node's reply account.
+    pub(crate) fn count_broadcasts(&mut self) {
+        let (bytes, before_bytes) = self.broadcasts.recount();
+        self.shared.buffers.replies.count(bytes, before_bytes);
+    }
+}
+
+/// Ends all subscriptions of a client, without confirmations.
+pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now: Now) {
+    for subscription in std::mem::take(&mut connection.session_mut().subscriptions) {
+        core.step(now, Input::Subscribe { connection: connection.id(), subscription, is_on: false });
+    }
+}
+
+/// The subscription that a published message has matched.
+pub(super) fn subscription_of(message: &Reply) -> Option<Subscription> {
+    let Reply::Push(words) = message else { return None };
+    let [Reply::Bulk(kind), Reply::Bulk(name), ..] = &words[..] else { return None };
+    Some(match &kind[..] {
+        b"pmessage" => Subscription::Pattern(name.clone()),
+        b"smessage" => Subscription::ShardChannel(name.clone()),
+        _ => Subscription::Channel(name.clone()),
+    })
+}
+
+/// `[kind, channel, subscriptions]`
+fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
+    let is_shard = |subscription: &Subscription| matches!(subscription, Subscription::ShardChannel(_));
+    let counts_shards = matches!(
+        row.family,
+        Family::Subscription(SubscriptionCommand::SSubscribe | SubscriptionCommand::SUnsubscribe)
+    );
+    let own = connection.session().subscriptions.iter();
+    let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
+    Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
+}
+
+/// The error for a command that a RESP2 subscriber may not send.
+pub(crate) fn restriction_error(connection: &Connection, row: &Row) -> Option<Reply> {
+    let is_allowed = matches!(
+        row.family,
+        Family::Subscription(_)
+            | Family::Connection(
+                ConnectionCommand::Ping | ConnectionCommand::Quit | ConnectionCommand::Reset
+            )
+    );
+    let is_bound =
+        connection.session().version == Version::Resp2 && !connection.session().subscriptions.is_empty();
+    (is_bound && !is_allowed).then(|| {
+        Reply::error(format!(
+            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            row.name.split('|').next().unwrap_or_default()
+        ))
+    })
+}
+
+/// PING of a subscriber in RESP2.
+pub(crate) fn ping(connection: &Connection, argv: &[Bytes]) -> Option<Reply> {
+    let is_bound =
+        connection.session().version == Version::Resp2 && !connection.session().subscriptions.is_empty();
+    let message = argv.get(1).map_or(Reply::bulk(""), |message| Reply::Bulk(Bytes::copy_from_slice(message)));
+    is_bound.then(|| Reply::Array(vec![Reply::bulk("pong"), message]))
+}

@@ -1,0 +1,130 @@
+//! REPLCONF and SYNC, as far as `redis-cli --rdb` needs them.
+//!
+//! The host writes the file in the background. Meanwhile the client gets a newline each second,
+//! as from Redis. The file follows at the client's pace, and then the connection ends.
+
+use crate::connection::dispatch::Dispatch;
+use crate::connection::{Connection, Queue};
+use crate::security::users::log::Context;
+use crate::{RdbContent, RdbFile, RespFrontend, index_of};
+use bytes::Bytes;
+use node::core::Core;
+use proto::commands::resolve;
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use std::io::{self, Read};
+
+/// The bytes that one connection gets before the others have their turn.
+const CHUNK_BYTES: u64 = 256 * 1024;
+const NO_STREAM: &str =
+    "ERR not supported yet: a replication stream; use `redis-cli --rdb` or `quartet export --rdb`";
+
+/// What a client has set with REPLCONF.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SyncOptions {
+    is_file_only: bool,
+    omits_keys: bool,
+    omits_libraries: bool,
+}
+
+impl SyncOptions {
+    /// REPLCONF.
+    pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
+        let (pairs, []) = pairs.as_chunks::<2>() else { return Reply::error("ERR syntax error") };
+        for [name, value] in pairs {
+            match (&name.to_ascii_lowercase()[..], &value.to_ascii_lowercase()[..]) {
+                (b"capa" | b"rdb-no-compress" | b"rdb-no-checksum" | b"version", _) => {}
+                (b"rdb-only", b"0" | b"1") => self.is_file_only = value == "1",
+                (b"rdb-filter-only", b"" | b"functions") => {
+                    (self.omits_keys, self.omits_libraries) = (true, value.is_empty())
+                }
+                _ => return Reply::error(NO_STREAM),
+            }
+        }
+        Reply::OK
+    }
+}
+
+/// The file of one connection.
+#[derive(Debug)]
+pub(crate) struct RdbTransfer {
+    file: Box<dyn RdbFile>,
+    is_written: bool,
+}
+
+impl RdbTransfer {
+    /// What the client gets until the file begins: a newline, and at last its length.
+    fn preamble(&mut self) -> io::Result<Bytes> {
+        let Some(length) = self.file.poll_length()? else { return Ok(Bytes::from_static(b"\n")) };
+        self.is_written = true;
+        Ok(format!("${length}\r\n").into())
+    }
+}
+
+impl RespFrontend {
+    /// SYNC.
+    pub(crate) fn begin_rdb_transfer(
+        &mut self,
+        connection: &mut Connection,
+        core: &Core,
+        now: Now,
+    ) -> Dispatch {
+        let (options, backup) = (connection.session().sync, ["QUARTET", "BACKUP", "KEEP"].map(Bytes::from));
+        let command =
+            (resolve(&backup).expect("the table has it"), &backup[..], connection.session().database);
+        let started = if !options.is_file_only {
+            Err(Reply::error(NO_STREAM))
+        } else if !connection.pipeline().is_empty()
+            || !connection.session().subscriptions.is_empty()
+            || connection.session().is_monitor
+        {
+            Err(Reply::error("ERR SYNC and PSYNC are invalid with pending output"))
+        } else {
+            let (has_keys, has_libraries) = (!options.omits_keys, !options.omits_libraries);
+            let members = core.metadata().members.keys().copied().collect();
+            self.check(connection, command, Context::TopLevel, now).and_then(|()| {
+                self.shared.host.start_rdb_file(RdbContent { members, has_keys, has_libraries })
+            })
+        };
+        started.map_or_else(Dispatch::Reply, |file| {
+            self.rdb_transfers.insert(connection.id(), RdbTransfer { file, is_written: false });
+            connection.await_file();
+            Dispatch::NoReply
+        })
+    }
+
+    /// Tells the clients whose files have not begun about their progress.
+    pub(crate) fn announce_rdb_files(&mut self, now: Mono) {
+        for (id, transfer) in self.rdb_transfers.iter_mut().filter(|(_, transfer)| !transfer.is_written) {
+            let Some(connection) = self.connections[index_of(*id)].as_mut().filter(|it| !it.is_closing())
+            else {
+                continue;
+            };
+            match transfer.preamble() {
+                Ok(bytes) => connection.send_file_part(bytes, now),
+                Err(error) => {
+                    connection.reply(Reply::error(format!("ERR cannot create the RDB file: {error}")), now);
+                    connection.close();
+                }
+            }
+            self.dirty.extend(connection.enter(Queue::Flush).then_some(index_of(*id)));
+        }
+    }
+
+    /// Gives a connection the next part of its file, if it has one and has written the last.
+    pub(crate) fn continue_rdb_transfer(&mut self, connection: &mut Connection, now: Mono) {
+        let transfer = self.rdb_transfers.get_mut(&connection.id()).filter(|transfer| transfer.is_written);
+        let Some(RdbTransfer { file, .. }) =
+            transfer.filter(|_| !connection.has_output() && !connection.is_closing())
+        else {
+            return;
+        };
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
+        match file.take(CHUNK_BYTES).read_to_end(&mut chunk) {
+            Ok(1..) => connection.send_file_part(chunk.into(), now),
+            // After an error, the client has less than the announced length.
+            Ok(0) | Err(_) => return connection.close(),
+        }
+        self.dirty.extend(connection.enter(Queue::Flush).then_some(index_of(connection.id())));
+    }
+}

@@ -1,0 +1,368 @@
+//! Stored scripts: EVALSHA and SCRIPT, and the part of FCALL that is the same as EVALSHA.
+//!
+//! A node caches the scripts that its clients send. SCRIPT LOAD also stores a script as a string in
+//! a database that clients cannot select, so it is available on every node and survives restarts.
+//!
+//! The script of an EVAL is sent to the caches of the other nodes once, without acknowledgement.
+//! Storing it would let generated scripts grow the data without bound.
+//!
+//! A stored script is always read at the linearizable level, whatever the level of its call: a
+//! script that was just loaded through another node must be found.
+
+use super::functions;
+use super::transactions::Queued;
+use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::pipeline::ReplyTransform;
+use crate::connection::replies;
+use crate::connection::{Awaited, Connection, ParsedCommand, Progress};
+use crate::{RespFrontend, SiblingMessage, row_number};
+use bytes::Bytes;
+use node::core::Core;
+use node::io::Input;
+use proto::admin::AdminMessage;
+use proto::command::{Command, Request};
+use proto::commands::{Meta, ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
+use proto::database::Database;
+use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SHARED_SCRIPT_BYTES};
+use proto::ops::{Condition, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write};
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::time::Now;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// Deletes the stored scripts and keeps the function libraries.
+const FORGET: &str = r"
+for _, name in ipairs(redis.call('keys', '*')) do
+  if #name == 40 then
+    redis.call('del', name)
+  end
+end
+return redis.status_reply('OK')
+";
+/// Returns the names of the stored scripts as one string.
+const NAMES: &str = "return table.concat(redis.call('keys', string.rep('?', 40)))";
+const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
+/// The length of a script's name.
+const SHA1_DIGITS: usize = 40;
+
+/// The node's script cache. When it is full, the oldest scripts are evicted.
+#[derive(Debug)]
+pub(crate) struct ScriptCache {
+    /// Checks the syntax for SCRIPT LOAD.
+    compiler: scripts::LuaScripts,
+    by_name: BTreeMap<Bytes, Bytes>,
+    sources: BTreeSet<Bytes>,
+    order: VecDeque<Bytes>,
+    bytes: usize,
+}
+
+impl ScriptCache {
+    pub(crate) fn new(host: &dyn crate::Host) -> ScriptCache {
+        let compiler = scripts::LuaScripts::new(Default::default(), host.cpu_clock());
+        let (by_name, sources, order) = Default::default();
+        ScriptCache { compiler, by_name, sources, order, bytes: 0 }
+    }
+
+    /// Caches a script under its SHA-1.
+    pub(crate) fn keep_as(&mut self, name: Bytes, source: Bytes) {
+        // Two clients may have read the same stored script.
+        if self.by_name.contains_key(&name) {
+            return;
+        }
+        self.bytes += source.len();
+        self.sources.insert(source.clone());
+        self.order.push_back(name.clone());
+        self.by_name.insert(name, source);
+        while self.bytes > MAX_KNOWN_SCRIPT_BYTES
+            && let Some(oldest) = self.order.pop_front()
+        {
+            if let Some(source) = self.by_name.remove(&oldest) {
+                self.bytes -= source.len();
+                self.sources.remove(&source);
+            }
+        }
+    }
+
+    /// The number of cached scripts.
+    pub(crate) fn count(&self) -> usize {
+        self.by_name.len()
+    }
+
+    fn find(&self, name: &[u8]) -> Option<&Bytes> {
+        self.by_name.get(name)
+    }
+}
+
+fn stored(name: &[u8]) -> Bytes {
+    Database::SCRIPTS.stored(&Bytes::from(name.to_ascii_lowercase()))
+}
+
+fn on_scripts(write: Write) -> Command {
+    Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
+}
+
+/// The read of the script or function that a call names.
+fn read_of(call: StoredCall, name: &Bytes) -> (Command, Awaited) {
+    if call.is_function {
+        return (functions::read(name), Awaited::Function { is_exact: true });
+    }
+    let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+    let read = Read::String(StringRead::Get { key: stored(name) });
+    (Command::Read { slot, read }, Awaited::Script { name: name.to_ascii_lowercase().into() })
+}
+
+impl RespFrontend {
+    /// Caches a script for the clients of all workers. Returns whether it is new.
+    pub(crate) fn keep_script(&mut self, source: &Bytes) -> bool {
+        let is_new = !self.shared.scripts.sources.contains(source);
+        if is_new {
+            // Copied, because the source is a slice of the connection's read buffer.
+            let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
+            self.send_to_siblings(|| SiblingMessage::Script(name.clone(), source.clone()));
+            self.shared.scripts.keep_as(name, source);
+        }
+        is_new
+    }
+
+    /// Empties the script caches of all workers.
+    pub(crate) fn forget_scripts(&mut self) {
+        self.shared.scripts = ScriptCache::new(&*self.shared.host);
+        self.send_to_siblings(|| SiblingMessage::ForgetScripts);
+    }
+
+    /// Empties the script caches of all nodes.
+    pub(crate) fn forget_scripts_everywhere(&mut self, core: &mut Core, now: Now) {
+        self.forget_scripts();
+        self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
+    }
+
+    /// Caches a script, and sends it to the other nodes if it is new.
+    pub(crate) fn cache_everywhere(&mut self, source: &Bytes, core: &mut Core, now: Now) {
+        if self.keep_script(source) {
+            self.share_script(source, core, now);
+        }
+    }
+
+    /// Sends a script to the caches of the other nodes.
+    pub(crate) fn share_script(&self, source: &Bytes, core: &mut Core, now: Now) {
+        if source.len() <= MAX_SHARED_SCRIPT_BYTES {
+            self.send_to_nodes(&AdminMessage::Script(source.clone()), core, now);
+        }
+    }
+
+    fn send_to_nodes(&self, message: &AdminMessage, core: &mut Core, now: Now) {
+        let others: Vec<_> =
+            core.metadata().members.keys().copied().filter(|node| *node != self.me).collect();
+        for to in others {
+            core.step(now, Input::Admin { to, message: message.clone() });
+        }
+    }
+
+    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
+    pub(crate) fn call_stored(
+        &mut self,
+        connection: &mut Connection,
+        mut head: ParsedCommand,
+        call: StoredCall,
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let (read, name) = (head.take_script(), call.name(&head.argv));
+        let found = if call.is_function {
+            // A function is read when its call is queued, which is before a queued change applies.
+            let changes = connection.session().transaction.library_changes();
+            if read.as_ref().map_or(!changes.is_empty(), |read| read.as_ref().is_ok_and(Bytes::is_empty)) {
+                let search = (functions::search(name, changes), Awaited::Function { is_exact: false });
+                return self.read_stored(connection, head, search, meta, core, now);
+            }
+            read.map(|function| functions::as_eval(call, &head.argv, &function?))
+        } else if name.len() == SHA1_DIGITS {
+            let source =
+                read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
+            source.map(|source| match source? {
+                source if connection.session().transaction.flushes_script(&source) => {
+                    Err(Reply::error(UNKNOWN))
+                }
+                source => Ok(call.as_eval(&head.argv, source)),
+            })
+        } else {
+            Some(Err(Reply::error(UNKNOWN)))
+        };
+        let is_in_multi = connection.session().transaction.is_open();
+        match found {
+            None => {
+                let read = read_of(call, name);
+                self.read_stored(connection, head, read, meta, core, now)
+            }
+            Some(Err(rejection)) if is_in_multi => Dispatch::Reply(connection.queue_known(rejection)),
+            Some(Err(rejection)) => Dispatch::Reply(rejection),
+            Some(Ok(eval)) if is_in_multi => {
+                Dispatch::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
+            }
+            Some(Ok(eval)) => {
+                let dispatch = self.data_command(connection, &eval, meta, core, now);
+                connection.keep_arguments(head.argv, &dispatch);
+                dispatch
+            }
+        }
+    }
+
+    /// Reads from the stored scripts. The command is executed again when the reply has arrived.
+    fn read_stored(
+        &mut self,
+        connection: &mut Connection,
+        head: ParsedCommand,
+        (command, awaited): (Command, Awaited),
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let counted_as = if matches!(awaited, Awaited::Function { .. }) { "function" } else { "script" };
+        let (deadline_ms, level_chosen) = connection.deadline_and_choice(&head.argv);
+        let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
+        // The metrics count the call itself once, when it runs.
+        let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
+        let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
+        match self.submit(
+            connection,
+            ParsedRequest { request, meta: Meta::Off },
+            silent,
+            ReplyTransform::Unchanged,
+            core,
+            now,
+        ) {
+            Ok(request) => {
+                connection.put_back(head);
+                connection.await_reply(request, awaited);
+                Dispatch::NoReply
+            }
+            Err(rejection) => Dispatch::Reply(rejection),
+        }
+    }
+
+    /// SCRIPT FLUSH. A cross-shard transaction cannot list the stored scripts, so inside MULTI
+    /// their names are read when the command is queued.
+    pub(crate) fn flush_scripts(
+        &mut self,
+        connection: &mut Connection,
+        mut head: ParsedCommand,
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let (names, argv, transaction) =
+            (head.take_script(), &head.argv, &mut connection.session_mut().transaction);
+        let is_mode =
+            |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
+        let planned = match names {
+            _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {
+                Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"))
+            }
+            _ if !transaction.is_open() => {
+                self.forget_scripts_everywhere(core, now);
+                Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
+            }
+            None => {
+                let read = (functions::on_scripts(NAMES, Vec::new()), Awaited::ScriptNames);
+                return self.read_stored(connection, head, read, meta, core, now);
+            }
+            Some(Err(error)) => Err(error),
+            Some(Ok(names)) => {
+                let loads = transaction.lines().iter().filter(|line| line.row.name == "script|load");
+                // The empty script is added because a deletion needs at least one key.
+                let sources = loads.map(|line| &line.argv[2][..]).chain([&b""[..]]);
+                let queued = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
+                let keys = names.chunks(SHA1_DIGITS).map(stored).chain(queued).collect();
+                let delete = on_scripts(Write::Key(KeyWrite::Del { keys }));
+                return Dispatch::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
+            }
+        };
+        self.submit_planned(connection, argv, planned, meta, core, now)
+    }
+
+    /// SCRIPT and FUNCTION.
+    pub(crate) fn script_command(
+        &mut self,
+        connection: &mut Connection,
+        command: ScriptCommand,
+        argv: &[Bytes],
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let planned = match command {
+            ScriptCommand::Load if let Err(error) = self.shared.scripts.compiler.check(&argv[2]) => {
+                Err(error)
+            }
+            ScriptCommand::Load => {
+                let name = scripts::sha1_hex(&argv[2]);
+                self.keep_script(&argv[2]);
+                let set = StringWrite::Set {
+                    key: stored(name.as_bytes()),
+                    value: argv[2].clone(),
+                    expiry: SetExpiry::Never,
+                    condition: Condition::Always,
+                    get: false,
+                    integer_reply: false,
+                };
+                Ok((on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name))))
+            }
+            ScriptCommand::Exists => {
+                let names = &argv[2..];
+                let cached = names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()));
+                let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
+                let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
+                let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+                let keys = names.iter().map(|name| stored(name)).collect();
+                let read = Read::String(StringRead::MGet { keys });
+                Ok((Command::Read { slot, read }, ReplyTransform::ScriptExists(known)))
+            }
+            ScriptCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+            ScriptCommand::Function(command) => {
+                return self.function_command(connection, command, argv, meta, core, now);
+            }
+            // `call_stored` and `flush_scripts` handle the last two.
+            ScriptCommand::Help | ScriptCommand::Flush | ScriptCommand::Call => Err(help("script")),
+        };
+        self.submit_planned(connection, argv, planned, meta, core, now)
+    }
+}
+
+impl Connection {
+    /// The deadline of a call of a stored script, and whether the client chose a level for it.
+    fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
+        let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
+        let consistency = &self.session().consistency;
+        match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {
+            Some(ParsedRequest { mut request, .. }) => {
+                consistency.fill(&mut request);
+                (request.deadline_ms, request.level_chosen)
+            }
+            // The client gets the error about its arguments once the script is found.
+            None => (consistency.deadline_ms, consistency.ladder.is_some()),
+        }
+    }
+
+    /// Handles the result of reading the script for the next command, an EVALSHA.
+    pub(crate) fn found_script(&self, name: Bytes, outcome: &Outcome, scripts: &mut ScriptCache) -> Progress {
+        let found = self.found_stored(outcome, UNKNOWN);
+        if let Progress::Script(Ok(source)) = &found {
+            scripts.keep_as(name, Bytes::copy_from_slice(source));
+        }
+        found
+    }
+
+    /// The script that was read for the next command, or the error for that command. A read that
+    /// failed does not show that the script is missing, so the client gets that failure.
+    pub(crate) fn found_stored(&self, outcome: &Outcome, missing: &'static str) -> Progress {
+        match outcome {
+            Outcome::Done { reply: Reply::Bulk(script), .. } => Progress::Script(Ok(script.clone())),
+            Outcome::Done { .. } => Progress::Script(Err(Reply::error(missing))),
+            Outcome::Failed(failure) => {
+                let level_chosen = self.head().is_some_and(|head| self.deadline_and_choice(&head.argv).1);
+                Progress::Rejected(replies::error_reply(failure, level_chosen))
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Commands about the server: COMMAND, CONFIG, SLOWLOG, TIME, QUARTET. INFO is in `info`,
+//! QUARTET FAULT in `faults`.
+
+use super::{backup, cluster_settings, info, members, recovery, standalone};
+use crate::connection::dispatch::misrouted;
+use crate::lock::locked;
+use crate::state::context::Context;
+use bytes::Bytes;
+use observe::level_metrics::{FAILURES, LevelMetrics};
+use proto::commands::{
+    Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
+    command_info, command_list, help,
+};
+use proto::glob;
+use proto::level::Level;
+use proto::reply::Reply;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const ALREADY_SAVED: Reply =
+    Reply::Simple("No save needed: acknowledged writes are on disk; use `quartet backup` for a copy");
+
+/// Runs a command of [`proto::commands::Family::Server`].
+pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+    let rest = argv.get(2..).unwrap_or_default();
+    // WITH is the only other command that a transaction queues for the frontend.
+    let Family::Server(command) = row.family else { return help(row.name) };
+    match command {
+        ServerCommand::Command => command_info(&[]),
+        ServerCommand::CommandInfo => command_info(rest),
+        ServerCommand::CommandCount => command_count(),
+        ServerCommand::CommandDocs => command_docs(rest),
+        ServerCommand::CommandList => command_list(rest, glob::matches),
+        ServerCommand::CommandGetKeys => command_getkeys(rest),
+        ServerCommand::CommandGetKeysAndFlags => command_getkeysandflags(rest),
+        ServerCommand::ConfigGet => {
+            context.shared.settings.show_cluster_settings(cluster_settings::current(context.core));
+            standalone::settings(context.port, context.shared.settings.get(rest))
+        }
+        ServerCommand::ConfigSet => context.shared.set(rest),
+        ServerCommand::ConfigResetStat => {
+            context.shared.figures_before = context.node().info_stats(context.now);
+            context.shared.counts_before = context.counts();
+            context.shared.command_stats = Default::default();
+            locked(&context.shared.security.users.log).totals.clear();
+            Reply::OK
+        }
+        ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),
+        ServerCommand::Monitor => Reply::error("ERR MONITOR inside MULTI is not allowed"),
+        ServerCommand::LatencyDoctor => context.shared.latency.doctor(),
+        ServerCommand::LatencyHistogram => context.shared.command_stats.histogram(rest),
+        ServerCommand::LatencyHistory => context.shared.latency.history(&argv[2]),
+        ServerCommand::LatencyLatest => context.shared.latency.latest(),
+        ServerCommand::LatencyReset => context.shared.latency.reset(rest),
+        ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
+        ServerCommand::SlowlogLen => context.shared.slow_log.len(),
+        ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
+        ServerCommand::Role if context.port.is_sentinel() => context.shared.sentinel.role(),
+        ServerCommand::Role => {
+            Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())])
+        }
+        // The reply follows those of the connection's earlier writes, which are then on disk.
+        ServerCommand::Save => Reply::OK,
+        ServerCommand::BgSave => match &argv[1..] {
+            [] => ALREADY_SAVED,
+            [word] if word.eq_ignore_ascii_case(b"schedule") => ALREADY_SAVED,
+            _ => Reply::error("ERR syntax error"),
+        },
+        ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),
+        ServerCommand::LastSave => Reply::Int((context.shared.host.wall_us() / 1_000_000) as i64),
+        ServerCommand::MemoryStats => info::memory_stats(context),
+        ServerCommand::ModuleList => Reply::Array(Vec::new()),
+        ServerCommand::Time => time(context.shared.host.wall_us()),
+        ServerCommand::QuartetStatus => {
+            encoded(context.shared.host.status(&context.node().status(context.now), &context.shared.security))
+        }
+        ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
+        ServerCommand::QuartetBackup => backup::run(argv, context),
+        ServerCommand::QuartetFeed => super::migration::record_lag(argv, context),
+        ServerCommand::QuartetTrace => trace(argv, context),
+        ServerCommand::QuartetSettings if argv.len() == 2 => json(&members::settings(context.node().first())),
+        ServerCommand::QuartetMember | ServerCommand::QuartetPlan | ServerCommand::QuartetSettings => {
+            members::change(argv, context)
+        }
+        ServerCommand::QuartetRecover => match recovery::parse_and_check(argv, context) {
+            Ok(input) => {
+                context.shared.core_inputs.push(input);
+                Reply::OK
+            }
+            Err(rejection) => rejection,
+        },
+        ServerCommand::QuartetWhere => match argv.get(2) {
+            Some(key) => json(&context.node().locate_key(key)),
+            None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
+        },
+        ServerCommand::Sentinel(command) => {
+            context.shared.sentinel.run(command, argv, context.port, context.node().first())
+        }
+        ServerCommand::QuartetActivity => {
+            json(&activity(&context.shared.metrics.levels, context.shared.host.wall_ms()))
+        }
+        ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
+        ServerCommand::Help => help(row.container().unwrap_or(row.name)),
+        ServerCommand::Debug
+        | ServerCommand::HotKeys
+        | ServerCommand::QuartetMigration
+        | ServerCommand::ReplConf
+        | ServerCommand::Sync
+        | ServerCommand::QuartetDoctor
+        | ServerCommand::QuartetFault
+        | ServerCommand::QuartetRelay => misrouted(row),
+    }
+}
+
+/// QUARTET ACTIVITY: the counts since the start.
+fn activity(metrics: &LevelMetrics, time_ms: u64) -> serde_json::Value {
+    let failures =
+        |level: Level| FAILURES.map(|(_, error)| metrics.failures(level, error)).iter().sum::<u64>();
+    let level = |level: Level| {
+        let (buckets, failures) = (metrics.buckets(level), failures(level));
+        let requests = buckets.iter().sum::<u64>() + failures;
+        (level.name(), serde_json::json!({ "requests": requests, "failures": failures, "buckets": buckets }))
+    };
+    let error =
+        |(_, error)| (error, Level::ALL.map(|level| metrics.failures(level, error)).iter().sum::<u64>());
+    serde_json::json!({
+        "time_ms": time_ms,
+        "levels": BTreeMap::from(Level::ALL.map(level)),
+        "errors": BTreeMap::from(FAILURES.map(error)),
+    })
+}
+
+/// QUARTET TRACE: starts a trace of the given duration, or ends it and returns the recording.
+fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+    const LONGEST_S: u64 = 600;
+    let word = argv.get(2).map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).unwrap_or_default();
+    match word.parse() {
+        _ if word == "end" => json(&context.shared.trace.end()),
+        Ok(seconds @ 1..=LONGEST_S) => {
+            let span = Duration::from_secs(seconds);
+            context.shared.trace.begin(context.core.node(), context.now, span);
+            Reply::OK
+        }
+        _ => Reply::error(format!("ERR use QUARTET TRACE seconds (1 to {LONGEST_S}) or QUARTET TRACE END")),
+    }
+}
+
+/// Seconds since the Unix epoch, and microseconds within the current second.
+fn time(wall_us: u64) -> Reply {
+    let part = |number: u64| Reply::bulk(number.to_string());
+    Reply::Array(vec![part(wall_us / 1_000_000), part(wall_us % 1_000_000)])
+}
+
+fn json(value: &impl serde::Serialize) -> Reply {
+    encoded(serde_json::to_vec(value))
+}
+
+fn encoded(json: serde_json::Result<Vec<u8>>) -> Reply {
+    match json {
+        Ok(text) => Reply::bulk(text),
+        Err(error) => Reply::error(format!("ERR cannot encode the reply as JSON: {error}")),
+    }
+}

@@ -1,0 +1,647 @@
+//! MULTI, EXEC, DISCARD, WATCH and UNWATCH. The frontend queues commands until EXEC, then submits
+//! them to the core as one request.
+//!
+//! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
+//! command with invalid options is queued, and its error is one of the replies. One that
+//! exceeds a `SizeLimit` cannot be queued.
+
+use super::deferred::{DeferredCommand, DeferredExec, Risk, is_deferred};
+use super::functions;
+use super::rollback::Uncommitted;
+use crate::access::exec_aborted;
+use crate::calls::InnerCalls;
+use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
+use crate::connection::{Awaited, Connection};
+use crate::security::users::log::Context;
+use crate::{RespFrontend, Sibling};
+use bytes::Bytes;
+use node::core::Core;
+use proto::command::{Command, Request};
+use proto::commands::resolve;
+use proto::commands::{
+    ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, SizeLimit, TransactionCommand,
+};
+use proto::database::{Database, plain};
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::ops::Watch;
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::subscribers::ToSubscribers;
+use proto::time::Now;
+use std::collections::VecDeque;
+
+const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
+
+/// A command between MULTI and EXEC.
+#[derive(Debug)]
+pub(crate) enum Queued {
+    /// Runs in the core.
+    Data(Command),
+    /// Runs in the core, as the translation of a frontend command.
+    Translated(Command, ReplyTransform),
+    /// SCRIPT FLUSH: deletes the stored scripts in the core, and empties the caches after the
+    /// commit.
+    ScriptFlush(Command),
+    /// Runs in the frontend, at EXEC.
+    Own(&'static Row, Vec<Bytes>),
+    /// Runs in the frontend, after the commit.
+    Deferred(&'static Row, Vec<Bytes>),
+    /// Its reply is already known.
+    Known(Reply),
+}
+
+/// A queued command as the client sent it. EXEC checks it again, because permissions may change.
+#[derive(Debug)]
+pub(crate) struct QueuedLine {
+    pub position: usize,
+    pub row: &'static Row,
+    pub argv: Vec<Bytes>,
+    pub database: Database,
+    /// Whether it runs a script.
+    pub is_script: bool,
+    /// Whether it has become a request of its own, which the statistics have counted.
+    pub is_counted: bool,
+}
+
+impl QueuedLine {
+    pub(crate) fn new(position: usize, row: &'static Row, argv: &[Bytes], database: Database) -> QueuedLine {
+        QueuedLine { position, row, argv: argv.to_vec(), database, is_script: false, is_counted: false }
+    }
+}
+
+/// The transaction of a connection, and the keys that it watches.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    queue: Option<Queue>,
+    watches: Vec<Watch>,
+    /// The versions of a watched key could not be read.
+    is_watch_lost: bool,
+    /// The EXEC in progress, if it has deferred commands.
+    pub(crate) deferred: Option<Box<DeferredExec>>,
+    /// How to undo the EXEC in progress, if it has changed the connection.
+    pub(super) uncommitted: Option<Box<Uncommitted>>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    commands: Vec<Queued>,
+    lines: Vec<QueuedLine>,
+    bytes: usize,
+    is_broken: bool,
+    library_changes: Vec<Vec<Bytes>>,
+    /// The number of lines before the last SCRIPT FLUSH.
+    script_flush: Option<usize>,
+    has_deferred: bool,
+    /// Whether a command for the core is queued.
+    has_data: bool,
+    /// The database for the next queued command; a queued SELECT changes it.
+    database: Database,
+}
+
+impl Queue {
+    /// Marks the commands from this position on that must run after the commit.
+    fn defer_from(&mut self, position: usize, risk: Risk) {
+        let mut follows_deferred = self.has_deferred && position > 0;
+        for queued in &mut self.commands[position..] {
+            if let Queued::Own(row, argv) = queued
+                && is_deferred(row, argv, risk, follows_deferred)
+            {
+                *queued = Queued::Deferred(row, std::mem::take(argv));
+            }
+            follows_deferred |= matches!(queued, Queued::Deferred(..));
+        }
+        self.has_deferred = follows_deferred;
+    }
+}
+
+impl Transaction {
+    /// Whether a frontend command that matches the predicate is queued.
+    pub(crate) fn has_own(&self, is_such: fn(&Row) -> bool) -> bool {
+        self.queue
+            .iter()
+            .flat_map(|queue| &queue.commands)
+            .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
+    }
+
+    /// The queued commands as the client sent them.
+    pub(crate) fn lines(&self) -> &[QueuedLine] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.lines)
+    }
+
+    /// Those that run before or with the commit.
+    pub(crate) fn undeferred_lines(&self) -> impl Iterator<Item = &QueuedLine> {
+        self.queue.iter().flat_map(|queue| {
+            queue.lines.iter().filter(|line| !matches!(queue.commands[line.position], Queued::Deferred(..)))
+        })
+    }
+
+    /// The line that a command would have if it were queued next.
+    #[inline]
+    pub(crate) fn next_line(&self, row: &'static Row, argv: &[Bytes]) -> Option<QueuedLine> {
+        let queue = self.queue.as_ref()?;
+        Some(QueuedLine::new(queue.commands.len(), row, argv, queue.database))
+    }
+
+    /// Keeps that line, if its command was queued. Returns whether it was.
+    pub(crate) fn keep_line(&mut self, line: QueuedLine) -> bool {
+        let Some(queue) = self.queue.as_mut().filter(|queue| queue.commands.len() > line.position) else {
+            return false;
+        };
+        let is_script = matches!(
+            queue.commands[line.position],
+            Queued::Data(Command::Script(_)) | Queued::Translated(Command::Script(_), _)
+        );
+        queue.lines.push(QueuedLine { is_script, ..line });
+        true
+    }
+
+    /// Whether this command must be queued for EXEC.
+    pub(crate) fn must_queue(&self, row: &Row) -> bool {
+        let is_kept = match row.family {
+            Family::Transaction(_)
+            | Family::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset) => false,
+            Family::Data(_) => row.name != "watch",
+            // Their handlers translate them, and queue the result.
+            Family::Payload(_) | Family::Scripts(_) | Family::Server(ServerCommand::QuartetFeed) => false,
+            _ => true,
+        };
+        self.queue.is_some() && is_kept
+    }
+
+    /// The arguments of each queued change of the function libraries.
+    pub(crate) fn library_changes(&self) -> &[Vec<Bytes>] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.library_changes)
+    }
+
+    /// Whether a SCRIPT FLUSH is queued, and no later command loads this script.
+    pub(crate) fn flushes_script(&self, source: &Bytes) -> bool {
+        let loads = |line: &QueuedLine| match line.row.name {
+            "script|load" => line.argv[2] == source,
+            "eval" | "eval_ro" => line.argv[1] == source,
+            _ => false,
+        };
+        let flush = self.queue.as_ref().and_then(|queue| queue.script_flush);
+        flush.is_some_and(|at| !self.lines()[at..].iter().any(loads))
+    }
+
+    /// Whether the connection is between MULTI and EXEC.
+    pub(crate) fn is_open(&self) -> bool {
+        self.queue.is_some()
+    }
+
+    /// The number of queued commands; `None` outside a transaction.
+    pub(crate) fn waiting(&self) -> Option<usize> {
+        self.queue.as_ref().map(|queue| queue.commands.len())
+    }
+
+    /// The number of watched keys.
+    pub(crate) fn watched(&self) -> usize {
+        self.watches.len()
+    }
+
+    /// Bytes of the queued commands.
+    pub(crate) fn bytes(&self) -> usize {
+        self.queue.as_ref().map_or(0, |queue| queue.bytes)
+    }
+
+    /// Opens a transaction if `is_multi` and none is open.
+    pub(crate) fn begin(&mut self, database: Database, is_multi: bool) {
+        if is_multi && self.queue.is_none() {
+            self.queue = Some(Queue { database, ..Queue::default() });
+        }
+    }
+
+    /// Makes EXEC fail, because a command could not be queued.
+    pub(crate) fn abort(&mut self) {
+        if let Some(queue) = &mut self.queue {
+            queue.is_broken = true;
+        }
+    }
+
+    /// The database of the commands that come next.
+    pub(crate) fn database(&self) -> Database {
+        self.queue.as_ref().map_or(Database::MAIN, |queue| queue.database)
+    }
+
+    /// Queues a command and returns its immediate reply.
+    pub(crate) fn queue(&mut self, queued: Queued, argv: &[Bytes]) -> Reply {
+        let Some(queue) = &mut self.queue else {
+            return Reply::error("ERR cannot queue a command without MULTI");
+        };
+        queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
+        if let Queued::Translated(Command::Script(script), _) = &queued
+            && script.database == Database::SCRIPTS
+        {
+            queue.bytes += script.weight_bytes();
+        }
+        if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
+            queue.bytes += write.weight_bytes();
+            queue.script_flush = Some(queue.lines.len());
+        }
+        let rejection = match &queued {
+            _ if queue.bytes > MAX_COMMAND_BYTES => {
+                Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
+            }
+            _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
+                Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
+            }
+            Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
+                Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
+            }
+            Queued::Known(error @ Reply::Error(text)) if SizeLimit::of(error).is_some() => Some(text.clone()),
+            Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
+            Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,
+            Queued::Data(command) if command.clone().into_step().is_none() => Some(NOT_ALLOWED.to_owned()),
+            _ => None,
+        };
+        if let Some(rejection) = rejection {
+            queue.is_broken = true;
+            return Reply::error(rejection);
+        }
+        if let Queued::Own(Row { family: Family::Connection(ConnectionCommand::Select), .. }, argv) = &queued
+        {
+            let number = proto::commands::number::parse_i64(&argv[1]);
+            queue.database = number.and_then(Database::selected).unwrap_or(queue.database);
+        }
+        if let Queued::Translated(Command::Script(script), _) = &queued
+            && functions::is_change(script)
+        {
+            queue.library_changes.push(script.arguments.clone());
+        }
+        let is_data = matches!(queued, Queued::Data(_) | Queued::Translated(..) | Queued::ScriptFlush(_));
+        // The first such command puts the earlier ones at risk too.
+        let first_affected = if is_data && !queue.has_data { 0 } else { queue.commands.len() };
+        queue.has_data |= is_data;
+        queue.commands.push(queued);
+        let risk = match (self.watches.is_empty(), queue.has_data) {
+            (false, _) => Risk::Conflict,
+            (true, true) => Risk::Failure,
+            (true, false) => Risk::None,
+        };
+        queue.defer_from(first_affected, risk);
+        Reply::Simple("QUEUED")
+    }
+
+    /// Stores the versions that WATCH read. Returns the outcome for the client.
+    pub(crate) fn watch(&mut self, keys: Vec<Bytes>, outcome: Outcome) -> Outcome {
+        let Outcome::Done { reply: Reply::Array(seen), certificate } = outcome else {
+            self.lose_watch();
+            return outcome;
+        };
+        let time = |reply: &Reply| match reply {
+            Reply::Int(time) => Some(Timestamp(*time as u64)),
+            _ => None,
+        };
+        for (key, seen) in keys.into_iter().zip(seen) {
+            if let Reply::Array(seen) = seen
+                && let [version, as_of] = &seen[..]
+                && !self.watches.iter().any(|watch| watch.key == key)
+            {
+                self.watches.push(Watch {
+                    key,
+                    version: time(version),
+                    as_of: time(as_of).unwrap_or_default(),
+                });
+            }
+        }
+        Outcome::Done { reply: Reply::OK, certificate }
+    }
+
+    /// Makes the next EXEC fail, because the keys of a WATCH are not watched.
+    pub(crate) fn lose_watch(&mut self) {
+        self.is_watch_lost = true;
+    }
+
+    fn unwatch(&mut self) {
+        (self.watches, self.is_watch_lost) = (Vec::new(), false);
+    }
+}
+
+/// Whether the frontend can run a command as part of EXEC.
+fn is_allowed(row: &Row) -> bool {
+    use ServerCommand::{BgRewriteAof, BgSave, Monitor};
+    matches!(
+        row.family,
+        Family::Acl(_) | Family::Connection(_) | Family::Server(BgSave | BgRewriteAof | Monitor)
+    ) || matches!(row.container(), Some("config" | "latency" | "module" | "slowlog"))
+        || !row.flags.contains(&"admin")
+}
+
+/// What remains of a transaction after the frontend has done its part. The numbers are positions in
+/// the reply of EXEC.
+#[derive(Default)]
+struct Prepared {
+    commands: Vec<Command>,
+    known: Vec<(usize, Reply)>,
+    transforms: Vec<(usize, ReplyTransform)>,
+    /// Of a subscription command's confirmations, all but the first follow the reply of EXEC.
+    confirmations: Vec<Reply>,
+    deferred: VecDeque<DeferredCommand>,
+    scripts_after_flush: Option<Vec<Bytes>>,
+}
+
+impl RespFrontend {
+    /// MULTI, EXEC, DISCARD, UNWATCH.
+    pub(crate) fn transaction(
+        &mut self,
+        connection: &mut Connection,
+        command: TransactionCommand,
+        meta: CommandMeta,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let database = connection.session().database;
+        let transaction = &mut connection.session_mut().transaction;
+        Dispatch::Reply(match (command, transaction.is_open()) {
+            (TransactionCommand::Multi, true) => Reply::error("ERR MULTI calls can not be nested"),
+            (TransactionCommand::Multi, false) => {
+                transaction.begin(database, true);
+                Reply::OK
+            }
+            (TransactionCommand::Unwatch, true) => transaction.queue(Queued::Known(Reply::OK), &[]),
+            (TransactionCommand::Unwatch, false) => {
+                transaction.unwatch();
+                Reply::OK
+            }
+            (TransactionCommand::Discard, true) => {
+                *transaction = Transaction::default();
+                Reply::OK
+            }
+            (TransactionCommand::Exec, true) => return self.exec(connection, meta, core, others, now),
+            (TransactionCommand::Discard, false) => Reply::error("ERR DISCARD without MULTI"),
+            (TransactionCommand::Exec, false) => Reply::error("ERR EXEC without MULTI"),
+        })
+    }
+
+    fn exec(
+        &mut self,
+        connection: &mut Connection,
+        meta: CommandMeta,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let Transaction { queue, watches, is_watch_lost, .. } =
+            std::mem::take(&mut connection.session_mut().transaction);
+        let queue = queue.unwrap_or_default();
+        if queue.is_broken || is_watch_lost {
+            let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
+            return Dispatch::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
+        }
+        for QueuedLine { row, argv, database, .. } in &queue.lines {
+            if let Err(denied) = self.check(connection, (row, argv, *database), Context::Transaction, now) {
+                return Dispatch::Reply(exec_aborted(denied));
+            }
+        }
+        for watch in connection.restrictions().map_or(&[][..], |_| &watches) {
+            let argv = [Bytes::from_static(b"WATCH"), watch.key.slice_ref(plain(&watch.key))];
+            let command = (resolve(&argv).expect("WATCH has one key"), &argv[..], Database::of(&watch.key));
+            if let Err(denied) = self.check(connection, command, Context::Transaction, now) {
+                return Dispatch::Reply(exec_aborted(denied));
+            }
+        }
+        // A queued AUTH takes effect below. The other commands were checked for this user.
+        let (account, restrictions) =
+            (connection.session().account.clone(), connection.restrictions().cloned());
+        let own = queue.commands.iter().filter_map(|queued| match queued {
+            Queued::Own(row, _) => Some(*row),
+            _ => None,
+        });
+        let checkpoint = self.checkpoint(connection, own);
+        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
+            self.prepare(connection, queue.commands, core, others, now);
+        let mut exec = DeferredExec {
+            meta,
+            commands: deferred,
+            scripts_after_flush,
+            transform: ReplyTransform::Unchanged,
+            level_chosen: false,
+            reply: Reply::Nil,
+            confirmations,
+            calls: InnerCalls { queued: queue.lines, ..InnerCalls::default() },
+        };
+        if commands.is_empty() && watches.is_empty() {
+            exec.reply = Reply::Array(known.into_iter().map(|(_, reply)| reply).collect());
+            if !exec.has_work() {
+                self.record_inner(connection, std::mem::take(&mut exec.calls), &exec.reply);
+            }
+            return connection.finish_exec(exec, now);
+        }
+        let mut request = Request::new(Command::Transaction { watches, commands });
+        connection.fill(&mut request, now.mono);
+        let parsed = ParsedRequest { request, meta: Meta::Off };
+        let mut transform = ReplyTransform::Transaction { own: known, transforms };
+        if let Some(rights) = restrictions {
+            let listings = exec.calls.queued.iter().filter(|line| line.row.lists_keys());
+            let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
+            transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
+        }
+        let is_deferred = exec.has_work();
+        if is_deferred {
+            (exec.transform, exec.level_chosen) =
+                (std::mem::take(&mut transform), parsed.request.level_chosen);
+        }
+        let meta = CommandMeta { is_silent: meta.is_silent || is_deferred, ..meta };
+        let next_account = std::mem::replace(&mut connection.session_mut().account, account);
+        let submitted = self.submit(connection, parsed, meta, transform, core, now);
+        connection.session_mut().account = next_account;
+        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(connection.session()));
+        let request = match submitted {
+            Ok(request) => request,
+            Err(rejection) => {
+                checkpoint.into_iter().for_each(|checkpoint| self.roll_back(connection, checkpoint));
+                return Dispatch::Reply(rejection);
+            }
+        };
+        if is_deferred || checkpoint.is_some() {
+            connection.await_reply(request, Awaited::Exec(None));
+        }
+        let confirmations = if is_deferred { 0 } else { exec.confirmations.len() };
+        connection.session_mut().transaction.uncommitted =
+            checkpoint.map(|checkpoint| Box::new(Uncommitted { checkpoint, confirmations }));
+        if is_deferred {
+            connection.finish_exec(exec, now)
+        } else {
+            if let Some(calls) = connection.pipeline_mut().inner_calls(request) {
+                *calls = exec.calls;
+            }
+            connection.reply_all(exec.confirmations, now)
+        }
+    }
+
+    /// Runs the queued commands of the frontend, and collects those of the core.
+    fn prepare(
+        &mut self,
+        connection: &mut Connection,
+        queue: Vec<Queued>,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Prepared {
+        let mut prepared = Prepared::default();
+        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
+            &mut prepared;
+        for (queued, at) in queue.into_iter().zip(0..) {
+            match queued {
+                Queued::Data(Command::ToSubscribers(request)) => {
+                    let reply = core.subscriber_counts().reply(&request);
+                    if let ToSubscribers::Publish(_) = request {
+                        commands.push(Command::ToSubscribers(request));
+                        transforms.push((at, ReplyTransform::Replace(reply)));
+                    } else {
+                        known.push((at, reply));
+                    }
+                }
+                Queued::Data(command) => {
+                    if let Command::Script(script) = &command {
+                        match scripts_after_flush {
+                            Some(sources) => sources.push(script.source.clone()),
+                            None => self.cache_everywhere(&script.source, core, now),
+                        }
+                    }
+                    commands.push(command);
+                }
+                Queued::Translated(command, transform) => {
+                    commands.push(command);
+                    transforms.push((at, transform));
+                }
+                Queued::Known(reply) => known.push((at, reply)),
+                Queued::ScriptFlush(delete) => {
+                    *scripts_after_flush = Some(Vec::new());
+                    commands.push(delete);
+                    transforms.push((at, ReplyTransform::Replace(Reply::OK)));
+                }
+                Queued::Own(row, argv) => {
+                    let dispatch =
+                        self.run_queued(connection, (row, &argv), confirmations, core, others, now);
+                    known.push((at, connection.reply_in_exec(dispatch)));
+                }
+                Queued::Deferred(row, argv) => {
+                    known.push((at, Reply::Nil));
+                    deferred.push_back((at, row, argv));
+                }
+            }
+        }
+        prepared
+    }
+
+    /// Runs a queued command that needs no other node.
+    pub(super) fn run_queued(
+        &mut self,
+        connection: &mut Connection,
+        (row, argv): (&'static Row, &[Bytes]),
+        confirmations: &mut Vec<Reply>,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let Family::Subscription(command) = row.family else {
+            return self.run_local(connection, row, argv, core, others, now);
+        };
+        let replies = self.subscribe(connection, command, row, argv, core, now);
+        let mut replies = replies.unwrap_or_else(|error| vec![error]).into_iter();
+        let first = replies.next();
+        confirmations.extend(replies);
+        first.map_or(Dispatch::NoReply, Dispatch::Reply)
+    }
+}
+
+impl Connection {
+    /// Sends the reply of EXEC, unless deferred commands must run first.
+    fn finish_exec(&mut self, exec: DeferredExec, now: Now) -> Dispatch {
+        if exec.has_work() {
+            self.defer(Box::new(exec));
+            return Dispatch::NoReply;
+        }
+        if exec.confirmations.is_empty() {
+            return Dispatch::Reply(exec.reply);
+        }
+        let reply = (!exec.meta.is_silent).then_some(exec.reply);
+        self.reply_all(reply.into_iter().chain(exec.confirmations).collect(), now)
+    }
+
+    /// The result of a queued command as an element of the reply of EXEC.
+    pub(super) fn reply_in_exec(&mut self, dispatch: Dispatch) -> Reply {
+        if matches!(dispatch, Dispatch::ReplyAndClose(_)) {
+            self.close();
+        }
+        match dispatch {
+            Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => reply,
+            Dispatch::NoReply => Reply::OK,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::commands::parse;
+    use proto::outcome::Certificate;
+
+    fn argv(line: &str) -> Vec<Bytes> {
+        line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    }
+
+    fn queue(transaction: &mut Transaction, line: &str) -> bool {
+        let argv = argv(line);
+        let row = resolve(&argv).expect(line);
+        assert!(transaction.must_queue(row), "{line}");
+        let queued = match parse(&argv) {
+            Ok(command) => Queued::Data(command),
+            Err(_) => Queued::Own(row, argv.clone()),
+        };
+        !transaction.queue(queued, &argv).is_error()
+    }
+
+    #[test]
+    fn all_commands_are_queued_except_transaction_control() {
+        let mut transaction = Transaction::default();
+        let row = |line: &str| resolve(&argv(line)).expect("a command");
+        assert!(!transaction.must_queue(row("SET k v")));
+        transaction.begin(Database::MAIN, true);
+        for line in ["SET k v", "PING", "SELECT 3", "EVAL x 0", "INFO"] {
+            assert!(queue(&mut transaction, line), "{line}");
+        }
+        assert_eq!(
+            (transaction.waiting(), transaction.database()),
+            (Some(5), Database::selected(3).expect("3"))
+        );
+        for line in ["EXEC", "DISCARD", "MULTI", "WATCH k", "RESET", "QUIT"] {
+            assert!(!transaction.must_queue(row(line)), "{line}");
+        }
+        assert!(!transaction.queue.as_ref().expect("open").is_broken);
+        for line in ["SAVE", "SESSION TOKEN"] {
+            assert!(!queue(&mut transaction, line), "{line}");
+        }
+        assert!(transaction.queue.as_ref().expect("open").is_broken);
+    }
+
+    #[test]
+    fn with_aborts_the_transaction() {
+        let mut transaction = Transaction::default();
+        transaction.begin(Database::MAIN, true);
+        let argv = argv("WITH k linearizable DO SET k v");
+        let queued = Queued::Own(resolve(&argv).expect("a command"), argv.clone());
+        assert!(transaction.queue(queued, &argv).is_error());
+        assert!(transaction.queue.as_ref().expect("open").is_broken);
+    }
+
+    #[test]
+    fn a_key_is_watched_from_the_first_time_on() {
+        let mut transaction = Transaction::default();
+        let seen = |version, as_of| Reply::Array(vec![version, Reply::Int(as_of)]);
+        let done = |seen| Outcome::Done { reply: Reply::Array(seen), certificate: Certificate::default() };
+        let keys = || argv("a b");
+        transaction.watch(keys(), done(vec![seen(Reply::Int(5), 9), seen(Reply::Nil, 9)]));
+        let again = transaction.watch(keys(), done(vec![seen(Reply::Int(7), 12), seen(Reply::Int(8), 12)]));
+        assert!(matches!(again, Outcome::Done { reply, .. } if reply == Reply::OK));
+        let versions: Vec<_> = transaction.watches.iter().map(|watch| (watch.version, watch.as_of)).collect();
+        assert_eq!(versions, [(Some(Timestamp(5)), Timestamp(9)), (None, Timestamp(9))]);
+        let lost = Outcome::Failed(proto::error::Failure::unknown());
+        transaction.watch(keys(), lost);
+        assert!(transaction.is_watch_lost);
+    }
+}

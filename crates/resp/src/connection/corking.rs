@@ -1,0 +1,116 @@
+//! Corking: batches the replies to commands that arrived together, if that adds little delay.
+//!
+//! Several shards complete the commands of a pipeline at different times. Writing each reply
+//! separately costs a system call and a packet on both sides, and makes a client that sends one
+//! command per reply send small packets too.
+//!
+//! Invariant: a reply waits only for a command that arrived with its own, and for at most
+//! `MAX_CORK_DELAY`. A client that does not pipeline never waits here.
+//!
+//! `pipeline` keeps the replies in order.
+
+use super::{Connection, Queue};
+use crate::{ConnectionRef, RespFrontend, index_of};
+use proto::limits::MAX_CORKED_BYTES;
+use proto::time::Mono;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// About the time of a durable write on a busy node.
+const MAX_CORK_DELAY: Duration = Duration::from_millis(2);
+
+/// The corked connections, each with its deadline.
+#[derive(Debug, Default)]
+pub(crate) struct Corks(BTreeSet<(Mono, ConnectionRef)>);
+
+impl Corks {
+    /// Whether this connection's buffered replies should wait for more.
+    pub(crate) fn holds(&mut self, connection: &mut Connection, now: Mono) -> bool {
+        let until = connection.corked_until.unwrap_or(now + MAX_CORK_DELAY);
+        let holds = (connection.pipeline.is_mid_batch()
+            || connection.pipeline.is_empty() && connection.has_commands())
+            && (1..MAX_CORKED_BYTES).contains(&connection.out.len_bytes())
+            && now < until;
+        let cork = (until, (index_of(connection.id), connection.id));
+        match (connection.corked_until.is_some(), holds) {
+            (false, true) => drop(self.0.insert(cork)),
+            (true, false) => drop(self.0.remove(&cork)),
+            _ => {}
+        }
+        connection.corked_until = holds.then_some(until);
+        holds
+    }
+}
+
+impl RespFrontend {
+    /// When the frontend next needs a flush.
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.corks.0.first().map(|(until, _)| *until)
+    }
+
+    /// Lets this flush write the replies that have waited long enough.
+    pub(crate) fn uncork_due(&mut self, now: Mono) {
+        while self.next_deadline().is_some_and(|until| until <= now)
+            && let Some((_, (at, id))) = self.corks.0.pop_first()
+        {
+            if let Some(connection) = self.connections[at].as_mut().filter(|connection| connection.id == id)
+                && connection.enter(Queue::Flush)
+            {
+                self.dirty.push(at);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::pipeline::Pending;
+    use super::*;
+    use crate::tests::peer;
+    use proto::ids::{ConnectionId, RequestId};
+    use proto::outcome::{Achieved, Certificate, Outcome};
+    use proto::reply::Reply;
+    use proto::resp::Version;
+
+    /// A connection whose commands arrived at these times.
+    fn connection_with(arrivals: &[Mono]) -> Connection {
+        let mut connection = Connection::new(ConnectionId(0), peer(Default::default()), Mono(0));
+        for arrived in arrivals {
+            connection.pipeline.push(Pending::new(Version::Resp2, Default::default(), 0, 0, *arrived));
+        }
+        connection
+    }
+
+    fn complete(connection: &mut Connection, request: u64, reply: Reply) {
+        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+        assert!(connection.pipeline.complete(RequestId(request), outcome, Achieved::default(), Mono(0)));
+        assert!(connection.pipeline.pop(&mut connection.out).is_some());
+    }
+
+    #[test]
+    fn replies_wait_for_the_last_command_that_came_with_them_and_for_no_later_one() {
+        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1), Mono(1), Mono(2)]));
+        complete(&mut connection, 1, Reply::OK);
+        assert!(corks.holds(&mut connection, Mono(5)));
+        complete(&mut connection, 2, Reply::OK);
+        assert!(!corks.holds(&mut connection, Mono(6)));
+        assert!(corks.0.is_empty());
+    }
+
+    #[test]
+    fn the_wait_counts_from_the_first_reply() {
+        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1); 3]));
+        complete(&mut connection, 1, Reply::OK);
+        assert!(corks.holds(&mut connection, Mono(5)));
+        complete(&mut connection, 2, Reply::OK);
+        assert!(corks.holds(&mut connection, Mono(4) + MAX_CORK_DELAY));
+        assert!(!corks.holds(&mut connection, Mono(5) + MAX_CORK_DELAY));
+    }
+
+    #[test]
+    fn many_bytes_do_not_wait() {
+        let mut connection = connection_with(&[Mono(1); 2]);
+        complete(&mut connection, 1, Reply::Bulk(vec![0; MAX_CORKED_BYTES].into()));
+        assert!(!Corks::default().holds(&mut connection, Mono(5)));
+    }
+}

@@ -1,0 +1,39 @@
+//! The beginning and the end of a connection that serves an HTTP request (`resp::exchange`).
+
+use super::Connection;
+use super::stream::{ClientSide, Inflow};
+use crate::exchange::Exchange;
+use bytes::BytesMut;
+use proto::time::Mono;
+
+impl Connection {
+    /// Gives it all its input.
+    pub(crate) fn begin_exchange(&mut self, exchange: Exchange, commands: BytesMut, now: Mono) {
+        (self.exchange, self.inflow) = (Some(Box::new(exchange)), Inflow::Ended);
+        self.input = super::InputBuffer::of(commands, now);
+    }
+
+    pub(crate) fn is_exchange(&self) -> bool {
+        self.exchange.is_some()
+    }
+
+    /// Whether its exchange has all replies, or no room for another.
+    pub(crate) fn finish_exchange(&mut self) -> bool {
+        if self.exchange.as_ref().is_some_and(|exchange| exchange.is_abandoned()) {
+            self.client = ClientSide::Gone;
+        }
+        // Nothing reads the replies before the end.
+        if self.out.len_bytes() >= self.unread_allowance {
+            self.close();
+        }
+        self.is_closing() && self.pipeline.is_empty()
+    }
+
+    /// Hands the replies over.
+    pub(crate) fn end_exchange(self) {
+        let is_interrupted = !self.pipeline.is_empty() || self.session.transaction.deferred.is_some();
+        if let Some(exchange) = self.exchange {
+            exchange.end(self.out.into_bytes(), is_interrupted);
+        }
+    }
+}

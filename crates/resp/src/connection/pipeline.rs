@@ -1,0 +1,560 @@
+//! The commands in flight on one connection, in arrival order. Replies are sent in that order,
+//! whenever they complete.
+//!
+//! Commands are numbered from 1; the number is the request ID. The window of commands in flight
+//! grows as replies arrive and shrinks when replies are large. The expected replies therefore total
+//! about `MAX_CONNECTION_EXPECTED_BYTES` at most, in addition to those that the client has not
+//! read. Replies that are known to be small do not count toward the window, so a new connection's
+//! writes need not wait for it to grow.
+
+use super::replies::{ReplyShape, reply_to};
+use super::reply_buffer::ReplyBuffer;
+use crate::calls::InnerCalls;
+use crate::commands::functions::Listing;
+use crate::commands::{dump_restore, node_scope};
+use bytes::Bytes;
+use observe::metrics::OutcomeClass;
+use proto::acl::Rights;
+use proto::commands::{Meta, Row};
+use proto::database::Database;
+use proto::error::ErrorKind;
+use proto::ids::{NodeId, RequestId, Slot};
+use proto::level::Level;
+use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
+use proto::outcome::{Achieved, Outcome};
+use proto::reply::Reply;
+use proto::resp::Version;
+use proto::time::Mono;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Small, because a connection's reply size is unknown until the first reply.
+const FIRST_WINDOW: usize = 4;
+
+/// One command in flight.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    /// The connection's protocol version when the command arrived.
+    pub version: Version,
+    /// The reply format.
+    pub shape: ReplyShape,
+    /// The reply is suppressed (CLIENT REPLY OFF or SKIP).
+    pub is_silent: bool,
+    /// The size of the reply does not depend on stored data.
+    pub has_small_reply: bool,
+    /// The command's length on the wire.
+    pub request_bytes: usize,
+    /// When it arrived.
+    pub started: Mono,
+    /// When it was submitted.
+    pub begun: Mono,
+    /// The row of the command table.
+    pub row: usize,
+    /// The strongest level that it asked for.
+    pub level: Level,
+    /// The command's arguments, if the slow log may need them.
+    pub words: Vec<Bytes>,
+    /// How the core's reply is converted for the client.
+    pub transform: ReplyTransform,
+    /// The connection's database when the command arrived.
+    pub database: Database,
+    pub inner: Option<Box<InnerCalls>>,
+    answer: Option<Answer>,
+    answered: Mono,
+}
+
+/// Converts the core's reply to the one that the client receives. Errors pass through.
+#[derive(Debug, Default)]
+pub(crate) enum ReplyTransform {
+    /// No conversion.
+    #[default]
+    Unchanged,
+    /// Returns this reply instead.
+    Replace(Reply),
+    /// Builds the reply of EXEC. Both lists have positions in that reply.
+    Transaction {
+        /// The frontend's own replies.
+        own: Vec<(usize, Reply)>,
+        /// The conversions of the core's replies.
+        transforms: Vec<(usize, ReplyTransform)>,
+    },
+    /// Adds the node that accepted the writes to the reply of WAIT.
+    WaitAof,
+    /// Encodes the value as a DUMP payload.
+    Dumped,
+    /// Reduces a transaction's reply to that of RESTORE.
+    Restored,
+    /// Returns this error, or `BUSYKEY` if the key exists.
+    ErrorUnlessExists(Reply),
+    /// Builds the reply of FUNCTION LIST, STATS or DUMP from all libraries.
+    Listing(Listing, scripts::CpuClock),
+    /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
+    ScriptExists(Vec<bool>),
+    /// Ends a SCAN after this slot.
+    ScanUntil(Slot),
+    /// Removes the keys that the user may not read.
+    HideKeys(Box<HiddenKeys>),
+}
+
+/// The listings of keys in a reply to a user with restrictions.
+#[derive(Debug)]
+pub(crate) struct HiddenKeys {
+    pub rights: Arc<Rights>,
+    /// Each listing's position in the reply of EXEC, if it is part of one, its command and its
+    /// database.
+    pub listings: Vec<(Option<usize>, &'static Row, Database)>,
+    /// The conversion that comes before.
+    pub first: ReplyTransform,
+}
+
+impl HiddenKeys {
+    fn apply(self, reply: Reply) -> Reply {
+        let mut reply = self.first.apply(reply);
+        for (position, row, database) in self.listings {
+            let listing = match (position, &mut reply) {
+                (Some(at), Reply::Array(replies)) => replies.get_mut(at),
+                (Some(_), _) => None,
+                (None, whole) => Some(whole),
+            };
+            listing.into_iter().for_each(|listing| self.rights.hide_keys(row, database, listing));
+        }
+        reply
+    }
+}
+
+impl ReplyTransform {
+    pub(crate) fn apply(self, reply: Reply) -> Reply {
+        match (self, reply) {
+            (ReplyTransform::Dumped, reply) => node::state_machine::dump::dumped(reply),
+            (_, reply) if reply.is_error() => reply,
+            (ReplyTransform::Replace(reply), _) => reply,
+            (ReplyTransform::WaitAof, others) => Reply::Array(vec![Reply::Int(1), others]),
+            (ReplyTransform::HideKeys(hidden), reply) => hidden.apply(reply),
+            (ReplyTransform::Transaction { own, transforms }, Reply::Array(mut replies)) => {
+                own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
+                for (at, transform) in transforms {
+                    replies[at] = transform.apply(std::mem::replace(&mut replies[at], Reply::Nil));
+                }
+                Reply::Array(replies)
+            }
+            (ReplyTransform::Listing(listing, clock), reply) => listing.of(reply, clock),
+            (ReplyTransform::ScanUntil(last), Reply::Array(page)) => node_scope::end_scan(page, last),
+            (ReplyTransform::Restored, reply) => dump_restore::restored(reply),
+            (ReplyTransform::ErrorUnlessExists(rejection), found) => {
+                dump_restore::invalid_payload_reply(rejection, &found)
+            }
+            (ReplyTransform::ScriptExists(known), Reply::Array(found)) => {
+                let is_there = |(known, found): (bool, Reply)| known || found != Reply::Nil;
+                Reply::Array(
+                    known.into_iter().zip(found).map(|both| Reply::Int(is_there(both).into())).collect(),
+                )
+            }
+            (_, reply) => reply,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Answer {
+    Reply(Reply),
+    Outcome { outcome: Outcome, achieved: Achieved },
+}
+
+impl Pending {
+    /// A command that awaits the core's reply.
+    pub(crate) fn new(
+        version: Version,
+        shape: ReplyShape,
+        row: usize,
+        request_bytes: usize,
+        started: Mono,
+    ) -> Pending {
+        Pending {
+            version,
+            shape,
+            is_silent: false,
+            has_small_reply: false,
+            request_bytes,
+            started,
+            begun: started,
+            row,
+            level: Level::default(),
+            words: Vec::new(),
+            transform: ReplyTransform::Unchanged,
+            database: Database::MAIN,
+            inner: None,
+            answer: None,
+            answered: started,
+        }
+    }
+}
+
+/// A reply that was removed from the pipeline.
+#[derive(Debug)]
+pub(crate) enum Popped {
+    /// A reply from the core was written to the buffer.
+    Answered(Answered),
+    /// A reply that the frontend produced was written to the buffer.
+    Local,
+}
+
+/// A command that the core has completed.
+#[derive(Debug)]
+pub(crate) struct Answered {
+    pub row: usize,
+    pub words: Vec<Bytes>,
+    pub database: Database,
+    /// The length of the command and its reply.
+    pub bytes: usize,
+    /// When it arrived, was submitted, and completed. The reply may have waited since.
+    pub started: Mono,
+    pub begun: Mono,
+    pub completed: Mono,
+    pub class: OutcomeClass,
+    /// The level achieved, if it was served from the state, and by which node.
+    pub level: Option<Level>,
+    pub served_by: NodeId,
+    /// Otherwise the level that it asked for, and why it failed.
+    pub failure: Option<(Level, ErrorKind)>,
+    /// The commands within it, and its reply without metadata.
+    pub inner: Option<(Box<InnerCalls>, Reply)>,
+}
+
+/// All commands in flight of one connection.
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    waiting: VecDeque<Pending>,
+    first: u64,
+    /// Commands that the core has not completed.
+    pub in_flight: usize,
+    /// Request bytes of the commands in flight.
+    pub request_bytes: usize,
+    /// Bytes of completed replies that wait for an earlier one.
+    pub held_reply_bytes: usize,
+    /// The arrival time of the command whose reply was written last.
+    last_started: Option<Mono>,
+    /// The commands in `waiting` whose replies may be large, and their limit.
+    in_window: usize,
+    window: usize,
+    usual_reply_bytes: usize,
+}
+
+impl Default for Pipeline {
+    fn default() -> Pipeline {
+        Pipeline {
+            waiting: VecDeque::new(),
+            first: 1,
+            in_flight: 0,
+            request_bytes: 0,
+            held_reply_bytes: 0,
+            last_started: None,
+            in_window: 0,
+            window: FIRST_WINDOW,
+            usual_reply_bytes: 0,
+        }
+    }
+}
+
+impl Pipeline {
+    /// Whether nothing is in flight.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether the next pending command arrived together with the last one that was replied to.
+    pub(crate) fn is_mid_batch(&self) -> bool {
+        self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
+    }
+
+    /// The command whose reply is sent next, with the protocol version of that reply.
+    pub(crate) fn first(&self) -> Option<(RequestId, Version)> {
+        self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
+    }
+
+    /// Whether another command may start.
+    pub(crate) fn has_room(&self) -> bool {
+        let expected = self.held_reply_bytes + self.waiting.len() * self.usual_reply_bytes;
+        self.waiting.is_empty()
+            || self.in_window < self.window
+                && self.waiting.len() < MAX_PIPELINE_DEPTH
+                && expected < MAX_CONNECTION_EXPECTED_BYTES
+    }
+
+    /// Appends a command that awaits the core's reply, and returns its request ID.
+    pub(crate) fn push(&mut self, pending: Pending) -> RequestId {
+        self.request_bytes += pending.request_bytes;
+        self.in_flight += 1;
+        self.in_window += usize::from(!pending.has_small_reply);
+        self.waiting.push_back(pending);
+        RequestId(self.first + self.waiting.len() as u64 - 1)
+    }
+
+    /// The request ID of the next command.
+    pub(crate) fn next_request(&self) -> RequestId {
+        RequestId(self.first + self.waiting.len() as u64)
+    }
+
+    /// Keeps the arguments of the last command pushed.
+    pub(crate) fn keep_arguments(&mut self, words: Vec<Bytes>) {
+        if let Some(pending) = self.waiting.back_mut().filter(|pending| pending.words.is_empty()) {
+            pending.words = words;
+        }
+    }
+
+    /// The commands within this request.
+    pub(crate) fn inner_calls(&mut self, request: RequestId) -> Option<&mut InnerCalls> {
+        Some(self.waiting.get_mut(request.0.checked_sub(self.first)? as usize)?.inner.get_or_insert_default())
+    }
+
+    /// Those of the last request before this one that has any.
+    pub(crate) fn inner_calls_before(&mut self, request: RequestId) -> Option<&mut InnerCalls> {
+        self.waiting
+            .range_mut(..(request.0 - self.first) as usize)
+            .rev()
+            .find_map(|pending| pending.inner.as_deref_mut())
+    }
+
+    /// Suppresses the reply to this request.
+    pub(crate) fn silence(&mut self, request: RequestId) {
+        let at = request.0.checked_sub(self.first);
+        if let Some(pending) = at.and_then(|at| self.waiting.get_mut(at as usize)) {
+            pending.is_silent = true;
+        }
+    }
+
+    /// Appends a reply that the frontend produced.
+    pub(crate) fn push_reply(&mut self, reply: Reply, version: Version, started: Mono) {
+        self.held_reply_bytes += reply.weight_bytes();
+        let mut pending = Pending::new(version, ReplyShape::default(), 0, 0, started);
+        pending.answer = Some(Answer::Reply(reply));
+        pending.has_small_reply = true; // `held_reply_bytes` has its size
+        self.waiting.push_back(pending);
+    }
+
+    /// Removes the push messages queued behind `request`, the only command in flight. Returns
+    /// `None` if it is not first or has completed.
+    pub(crate) fn take_behind(&mut self, request: RequestId) -> Option<Vec<Reply>> {
+        self.waiting.front().filter(|pending| self.first == request.0 && pending.answer.is_none())?;
+        let mut messages = Vec::new();
+        for pending in self.waiting.drain(1..) {
+            self.in_window -= usize::from(!pending.has_small_reply);
+            if let Some(Answer::Reply(message)) = pending.answer {
+                self.held_reply_bytes -= message.weight_bytes();
+                messages.push(message);
+            }
+        }
+        Some(messages)
+    }
+
+    /// Changes the protocol version of the reply to `request`, the last command, and of the
+    /// messages queued behind it. Keeps only the messages that match the predicate.
+    pub(crate) fn revise_from(
+        &mut self,
+        request: RequestId,
+        version: Version,
+        mut keeps: impl FnMut(&Reply) -> bool,
+    ) {
+        for pending in self.waiting.split_off((request.0 - self.first) as usize) {
+            match &pending.answer {
+                Some(Answer::Reply(message)) if !keeps(message) => {
+                    self.held_reply_bytes -= message.weight_bytes();
+                }
+                _ => self.waiting.push_back(Pending { version, ..pending }),
+            }
+        }
+    }
+
+    /// Stores an outcome. Returns false if no command waits for it.
+    pub(crate) fn complete(
+        &mut self,
+        request: RequestId,
+        mut outcome: Outcome,
+        achieved: Achieved,
+        now: Mono,
+    ) -> bool {
+        let Some(at) = request.0.checked_sub(self.first) else { return false };
+        let Some(pending) = self.waiting.get_mut(at as usize).filter(|pending| pending.answer.is_none())
+        else {
+            return false;
+        };
+        if let Outcome::Done { reply, .. } = &mut outcome {
+            let mut weight = reply.weight_bytes();
+            // Its values are still shared. Encoding would copy each one as often as it occurs.
+            if weight > MAX_NODE_REPLY_BYTES {
+                *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
+                weight = reply.weight_bytes();
+            }
+            self.held_reply_bytes += weight;
+            // The estimate rises at once with a large reply and decays slowly.
+            self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
+        }
+        self.window = (self.window + 1).min(MAX_PIPELINE_DEPTH);
+        pending.answer = Some(Answer::Outcome { outcome, achieved });
+        pending.answered = now;
+        self.in_flight -= 1;
+        true
+    }
+
+    /// Moves the next reply to `out` if it is ready.
+    pub(crate) fn pop(&mut self, out: &mut ReplyBuffer) -> Option<Popped> {
+        let front = self.waiting.front_mut()?;
+        let answer = front.answer.take()?;
+        let weight = match &answer {
+            Answer::Reply(reply) | Answer::Outcome { outcome: Outcome::Done { reply, .. }, .. } => {
+                reply.weight_bytes()
+            }
+            Answer::Outcome { .. } => 0,
+        };
+        self.held_reply_bytes -= weight;
+        let left = match answer {
+            Answer::Reply(reply) => {
+                out.push(&reply, front.version);
+                Popped::Local
+            }
+            Answer::Outcome { outcome, achieved } => {
+                let (level, served_by, failure) = match &outcome {
+                    Outcome::Done { certificate, .. } => (Some(achieved.level), certificate.served_by, None),
+                    Outcome::Failed(failure) => (None, NodeId::default(), Some((front.level, failure.kind))),
+                };
+                let (reply, class) = reply_to(outcome, &achieved, front.shape);
+                let (reply, before_bytes) =
+                    (std::mem::take(&mut front.transform).apply(reply), out.len_bytes());
+                if !front.is_silent {
+                    out.push(&reply, front.version);
+                }
+                let inner = front.inner.take().map(|calls| match reply {
+                    Reply::Array(mut both) if front.shape.meta != Meta::Off => (calls, both.swap_remove(0)),
+                    reply => (calls, reply),
+                });
+                Popped::Answered(Answered {
+                    row: front.row,
+                    words: std::mem::take(&mut front.words),
+                    database: front.database,
+                    bytes: front.request_bytes + out.len_bytes() - before_bytes,
+                    started: front.started,
+                    begun: front.begun,
+                    completed: front.answered,
+                    class,
+                    level,
+                    served_by,
+                    failure,
+                    inner,
+                })
+            }
+        };
+        self.request_bytes -= front.request_bytes;
+        self.in_window -= usize::from(!front.has_small_reply);
+        self.last_started = Some(front.started);
+        self.first += 1;
+        self.waiting.pop_front();
+        Some(left)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::outcome::Certificate;
+
+    fn done(reply: Reply) -> Outcome {
+        Outcome::Done { reply, certificate: Certificate::default() }
+    }
+
+    fn push_request(pipeline: &mut Pipeline) -> RequestId {
+        pipeline.push(Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0)))
+    }
+
+    fn text(out: &mut ReplyBuffer) -> String {
+        let mut bytes = Vec::new();
+        out.write_to(&mut bytes).expect("written");
+        String::from_utf8(bytes).expect("text")
+    }
+
+    #[test]
+    fn replies_are_sent_in_command_order() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let (first, second) = (push_request(&mut pipeline), push_request(&mut pipeline));
+        pipeline.push_reply(Reply::Simple("PONG"), Version::Resp2, Mono(0));
+        assert!(pipeline.complete(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
+        assert!(pipeline.pop(&mut out).is_none());
+        assert_eq!(pipeline.in_flight, 1, "a completed command is not in flight");
+        assert!(pipeline.complete(first, done(Reply::Int(1)), Achieved::default(), Mono(9)));
+        assert!(
+            !pipeline.complete(first, done(Reply::Int(9)), Achieved::default(), Mono(9)),
+            "a second outcome is ignored"
+        );
+        while pipeline.pop(&mut out).is_some() {}
+        assert_eq!(text(&mut out), ":1\r\n:2\r\n+PONG\r\n");
+        assert!(pipeline.is_empty() && pipeline.request_bytes == 0 && pipeline.held_reply_bytes == 0);
+        assert_eq!(pipeline.in_flight, 0);
+    }
+
+    #[test]
+    fn a_reply_reports_arrival_and_start_times() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
+        assert_eq!(pending.begun, Mono(3));
+        pending.begun = Mono(8);
+        let request = pipeline.push(pending);
+        pipeline.complete(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
+        let left = pipeline.pop(&mut out);
+        assert!(matches!(left, Some(Popped::Answered(Answered { started: Mono(3), begun: Mono(8), .. }))));
+    }
+
+    #[test]
+    fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let request = push_request(&mut pipeline);
+        let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
+        pipeline.complete(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
+        pipeline.pop(&mut out);
+        assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
+        assert_eq!(pipeline.held_reply_bytes, 0);
+    }
+
+    #[test]
+    fn only_replies_that_may_be_large_count_toward_the_first_window() {
+        let fill = |is_small: fn(usize) -> bool| {
+            let mut pipeline = Pipeline::default();
+            while pipeline.has_room() {
+                let pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0));
+                pipeline.push(Pending { has_small_reply: is_small(pipeline.in_flight), ..pending });
+            }
+            pipeline
+        };
+        assert_eq!(fill(|_| true).in_flight, MAX_PIPELINE_DEPTH);
+        assert_eq!(fill(|_| false).in_flight, FIRST_WINDOW);
+        let mut mixed = fill(|position| position % 10 != 9);
+        assert_eq!(mixed.in_flight, 10 * FIRST_WINDOW);
+        for request in 1..=mixed.in_flight as u64 {
+            mixed.complete(RequestId(request), done(Reply::OK), Achieved::default(), Mono(9));
+            mixed.pop(&mut ReplyBuffer::default());
+        }
+        assert_eq!(mixed.in_window, 0);
+    }
+
+    #[test]
+    fn the_window_shrinks_with_large_replies_and_grows_with_small_ones() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        for _ in 0..2 * MAX_PIPELINE_DEPTH {
+            let request = push_request(&mut pipeline);
+            pipeline.complete(request, done(Reply::OK), Achieved::default(), Mono(9));
+            pipeline.pop(&mut out);
+        }
+        let mut taken = 0;
+        while pipeline.has_room() {
+            push_request(&mut pipeline);
+            taken += 1;
+        }
+        assert_eq!(taken, MAX_PIPELINE_DEPTH);
+        let long = Bytes::from(vec![0; MAX_CONNECTION_EXPECTED_BYTES / 2]);
+        let mut fresh = Pipeline::default();
+        let request = push_request(&mut fresh);
+        fresh.complete(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
+        fresh.pop(&mut out);
+        assert!(fresh.has_room());
+        push_request(&mut fresh);
+        push_request(&mut fresh);
+        assert!(!fresh.has_room());
+    }
+}

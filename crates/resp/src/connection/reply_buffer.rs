@@ -1,0 +1,145 @@
+//! The output buffer of one client. Small replies are copied into one buffer; large values are held
+//! by reference, so the state and this buffer share them until they are written.
+
+use crate::state::command_stats::ErrorCounts;
+use crate::support::WriteQueue;
+use bytes::{Buf, Bytes, BytesMut};
+use proto::reply::Reply;
+use proto::resp::{Version, encode};
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Write};
+
+/// Values of this length and more are passed by reference.
+const BY_REFERENCE_BYTES: usize = 16 * 1024;
+/// An empty buffer larger than this is freed.
+const KEPT_BYTES: usize = 16 * 1024;
+
+/// Replies that wait to be written.
+#[derive(Debug, Default)]
+pub(crate) struct ReplyBuffer {
+    chunks: WriteQueue,
+    tail: BytesMut,
+    /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
+    shared: VecDeque<(u64, usize)>,
+    shared_bytes: usize,
+    /// Bytes of `chunks` that were ever written.
+    written_bytes: u64,
+    /// Error replies since the frontend last counted them.
+    pub errors: ErrorCounts,
+}
+
+impl ReplyBuffer {
+    /// Bytes that wait.
+    pub(crate) fn len_bytes(&self) -> usize {
+        self.chunks.len_bytes() + self.tail.len()
+    }
+
+    /// The memory that this buffer alone holds.
+    pub(crate) fn own_bytes(&self) -> usize {
+        let references = self.shared.len() * (size_of::<Bytes>() + size_of::<(u64, usize)>());
+        self.len_bytes().saturating_sub(self.shared_bytes) + references
+    }
+
+    /// Whether nothing waits.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len_bytes() == 0
+    }
+
+    /// Appends a reply.
+    pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
+        if let Reply::Error(text) = reply {
+            self.errors.count(text, 1);
+        }
+        if let Reply::Bulk(value) = reply
+            && value.len() >= BY_REFERENCE_BYTES
+        {
+            self.tail.extend_from_slice(format!("${}\r\n", value.len()).as_bytes());
+            self.close_tail();
+            self.chunks.push(value.clone());
+            self.tail.extend_from_slice(b"\r\n");
+        } else {
+            encode(reply, version, &mut self.tail);
+        }
+    }
+
+    /// Appends an encoded message that other buffers have too.
+    pub(crate) fn push_shared(&mut self, message: Bytes) {
+        self.close_tail();
+        let bytes = message.len();
+        self.chunks.push(message);
+        self.shared.push_back((self.written_bytes + self.chunks.len_bytes() as u64, bytes));
+        self.shared_bytes += bytes;
+    }
+
+    /// All that waits, in one piece.
+    pub(crate) fn into_bytes(mut self) -> BytesMut {
+        if self.chunks.is_empty() {
+            return self.tail;
+        }
+        let mut all = Vec::with_capacity(self.len_bytes());
+        while !self.is_empty() {
+            self.write_to(&mut all).expect("writing to memory cannot fail");
+        }
+        Bytes::from(all).into()
+    }
+
+    fn close_tail(&mut self) {
+        if !self.tail.is_empty() {
+            let tail: Bytes = self.tail.split().freeze();
+            self.chunks.push(tail);
+        }
+    }
+
+    /// Writes as much as the socket accepts and returns the byte count.
+    pub(crate) fn write_to(&mut self, socket: &mut impl Write) -> io::Result<usize> {
+        let mut written = 0;
+        if !self.chunks.is_empty() {
+            self.close_tail();
+            written += self.chunks.write_to(socket)?;
+            self.written_bytes += written as u64;
+            while let Some((_, bytes)) = self.shared.pop_front_if(|(end, _)| *end <= self.written_bytes) {
+                self.shared_bytes -= bytes;
+            }
+        }
+        while self.chunks.is_empty() && !self.tail.is_empty() {
+            match socket.write(&self.tail) {
+                Ok(0) => return Err(ErrorKind::WriteZero.into()),
+                Ok(n) => {
+                    written += n;
+                    if n < self.tail.len() {
+                        self.tail.advance(n);
+                        break; // a short write: the socket is full
+                    }
+                    if self.tail.capacity() > KEPT_BYTES {
+                        self.tail = BytesMut::new();
+                    } else {
+                        self.tail.clear();
+                    }
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(written)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_and_long_replies_keep_their_order() {
+        let mut buffer = ReplyBuffer::default();
+        let long = Bytes::from(vec![b'x'; BY_REFERENCE_BYTES]);
+        buffer.push(&Reply::OK, Version::Resp2);
+        buffer.push(&Reply::Bulk(long.clone()), Version::Resp2);
+        buffer.push(&Reply::Int(7), Version::Resp2);
+        let mut out = Vec::new();
+        let expected = [format!("+OK\r\n${}\r\n", long.len()).as_bytes(), &long, b"\r\n:7\r\n"].concat();
+        assert_eq!(buffer.len_bytes(), expected.len());
+        assert_eq!(buffer.write_to(&mut out).expect("written"), expected.len());
+        assert!(out == expected && buffer.is_empty());
+    }
+}

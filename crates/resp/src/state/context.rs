@@ -1,0 +1,229 @@
+//! The state available to command handlers: the node, the clock, the settings and the other
+//! connections.
+
+use super::client_cache::ClientCaches;
+use super::command_stats::CommandStats;
+use super::hot_keys::HotKeys;
+use super::latency::Latency;
+use super::rates::Rates;
+use super::settings::Settings;
+use super::slow_log::SlowLog;
+use crate::commands::backup::Backups;
+use crate::commands::pause::Pause;
+use crate::commands::scripts::ScriptCache;
+use crate::connection::Connection;
+use crate::lock::locked;
+use crate::security::Security;
+use crate::security::users::log::MAX_LEN_SETTING;
+use crate::state::trace::Trace;
+use crate::{Buffers, Host, NodeSetup, Port, Sentinel, Sibling};
+use bytes::Bytes;
+use core::net::SocketAddr;
+use node::core::Core;
+use node::core::inspect::info_stats::InfoStats;
+use node::core::inspect::whole_node::WholeNode;
+use node::io::Input;
+use observe::metrics::Metrics;
+use proto::level::Level;
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use std::sync::Arc;
+
+/// The counters of INFO, since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    pub commands_processed: u64,
+    pub connections_received: u64,
+    pub connections_refused: u64,
+    pub input_bytes: u64,
+    pub output_bytes: u64,
+    pub error_replies: u64,
+    /// Replies served from the state, by the level achieved.
+    pub answers_by_level: [u64; Level::ALL.len()],
+}
+
+impl Counts {
+    /// Combines each counter with its counterpart in `other`.
+    pub(crate) fn with(self, other: Counts, both: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            commands_processed: both(self.commands_processed, other.commands_processed),
+            connections_received: both(self.connections_received, other.connections_received),
+            connections_refused: both(self.connections_refused, other.connections_refused),
+            input_bytes: both(self.input_bytes, other.input_bytes),
+            output_bytes: both(self.output_bytes, other.output_bytes),
+            error_replies: both(self.error_replies, other.error_replies),
+            answers_by_level: std::array::from_fn(|at| {
+                both(self.answers_by_level[at], other.answers_by_level[at])
+            }),
+        }
+    }
+}
+
+/// Shared by all connections of one worker.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// The users and the audit log.
+    pub security: Arc<Security>,
+    /// SENTINEL.
+    pub sentinel: Arc<Sentinel>,
+    /// The operating system and the driver.
+    pub host: Arc<dyn Host>,
+    /// CONFIG.
+    pub settings: Settings,
+    /// The maximum number of clients, across all frontends.
+    pub max_clients: usize,
+    /// The counters.
+    pub metrics: Arc<Metrics>,
+    /// When the frontend started.
+    pub started: Mono,
+    /// Random for each start, like Redis's `run_id`.
+    pub run_id: String,
+    /// The address of the node's own port.
+    pub listening: SocketAddr,
+    /// This frontend's counters.
+    pub counts: Counts,
+    /// The totals of all frontends at the last CONFIG RESETSTAT.
+    pub counts_before: Counts,
+    /// The bytes that clients hold.
+    pub buffers: Buffers,
+    /// Commands, input bytes and output bytes per second.
+    pub rates: Rates,
+    /// The core's counters as they were at CONFIG RESETSTAT.
+    pub figures_before: InfoStats,
+    /// Whether DEBUG may stall the node.
+    pub allows_debug: bool,
+    /// The script cache.
+    pub scripts: ScriptCache,
+    /// CLIENT PAUSE.
+    pub pause: Pause,
+    /// SLOWLOG.
+    pub slow_log: SlowLog,
+    /// LATENCY.
+    pub latency: Latency,
+    /// The statistics by command and by error.
+    pub command_stats: CommandStats,
+    /// HOTKEYS.
+    pub hot_keys: HotKeys,
+    /// CLIENT TRACKING.
+    pub client_caches: ClientCaches,
+    /// The recorder for QUARTET TRACE.
+    pub trace: Trace,
+    /// The backups in progress.
+    pub backups: Backups,
+    /// Core inputs, other than data requests, that clients caused since the last turn.
+    pub core_inputs: Vec<Input>,
+}
+
+/// The fields of [`Shared`] that are created once for all workers.
+#[derive(Clone, Debug)]
+pub(crate) struct Common {
+    pub settings: Settings,
+    pub slow_log: SlowLog,
+    pub buffers: Buffers,
+    pub started: Mono,
+    pub run_id: String,
+}
+
+impl Shared {
+    pub(crate) fn new(setup: &NodeSetup, common: Common) -> Shared {
+        Shared {
+            security: setup.security.clone(),
+            sentinel: setup.sentinel.clone(),
+            host: setup.host.clone(),
+            metrics: setup.metrics.clone(),
+            settings: common.settings,
+            slow_log: common.slow_log,
+            buffers: common.buffers,
+            max_clients: setup.max_clients,
+            started: common.started,
+            run_id: common.run_id,
+            listening: setup.listening,
+            counts: Default::default(),
+            counts_before: Default::default(),
+            rates: Default::default(),
+            hot_keys: Default::default(),
+            figures_before: Default::default(),
+            allows_debug: setup.allows_debug,
+            scripts: ScriptCache::new(&*setup.host),
+            pause: Default::default(),
+            latency: Default::default(),
+            command_stats: Default::default(),
+            client_caches: Default::default(),
+            trace: Default::default(),
+            backups: Default::default(),
+            core_inputs: Default::default(),
+        }
+    }
+
+    /// CONFIG SET, for settings that are local to this node.
+    pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
+        let reply = self.settings.set(pairs);
+        self.slow_log.follow(&self.settings);
+        self.latency.follow(&self.settings);
+        locked(&self.security.users.log).set_max_len(self.settings.number(MAX_LEN_SETTING));
+        reply
+    }
+
+    /// Takes over another worker's part of the node-wide state, before a command on all workers.
+    pub(crate) fn collect(&mut self, other: &mut Shared) {
+        self.latency.collect(&mut other.latency);
+        self.command_stats.collect(&mut other.command_stats);
+        self.trace.collect(&mut other.trace);
+        self.backups.collect(&mut other.backups);
+    }
+
+    /// Copies the settings that such a command changed on another worker.
+    pub(crate) fn follow(&mut self, other: &Shared) {
+        self.settings.clone_from(&other.settings);
+        self.slow_log.follow(&self.settings);
+        self.latency.follow(&self.settings);
+        self.trace.follow(&other.trace);
+        self.pause = other.pause;
+        (self.counts_before, self.figures_before) = (other.counts_before, other.figures_before);
+    }
+}
+
+/// The context of one command.
+pub(crate) struct Context<'a> {
+    /// Both clocks.
+    pub now: Now,
+    /// The port of this connection.
+    pub port: Port,
+    /// The core of this connection.
+    pub core: &'a Core,
+    /// The worker's connections. The entry of the calling connection is empty.
+    pub connections: &'a [Option<Box<Connection>>],
+    /// The other workers, if the command needs them (`siblings`).
+    pub siblings: &'a [Sibling<'a>],
+    /// Shared by all connections.
+    pub shared: &'a mut Shared,
+}
+
+impl<'a> Context<'a> {
+    /// All cores.
+    pub(crate) fn node(&self) -> WholeNode<&'a Core> {
+        let mut cores: Vec<&Core> = self.siblings.iter().map(|other| &*other.core).collect();
+        cores.insert(self.core.layout().me.index(), self.core);
+        WholeNode(cores)
+    }
+
+    /// The shared state of every worker's frontend.
+    pub(crate) fn frontends(&self) -> impl Iterator<Item = &Shared> {
+        self.siblings.iter().map(|other| &other.frontend.shared).chain([&*self.shared])
+    }
+
+    /// The sums of their counters.
+    pub(crate) fn counts(&self) -> Counts {
+        self.frontends()
+            .fold(Counts::default(), |sum, frontend| sum.with(frontend.counts, u64::saturating_add))
+    }
+
+    /// All other clients of the node.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &Connection> {
+        self.siblings
+            .iter()
+            .flat_map(|other| &other.frontend.connections)
+            .chain(self.connections)
+            .filter_map(Option::as_deref)
+    }
+}

@@ -1,0 +1,132 @@
+//! Pipelines, disconnects, blocking commands and transactions.
+
+use super::*;
+use crate::LINGER_TIMEOUT;
+
+fn half_close(wire: &mut Wire) {
+    wire.is_half_closed = true;
+}
+
+fn reset(wire: &mut Wire) {
+    (wire.is_half_closed, wire.write_error) = (true, Some(io::ErrorKind::ConnectionReset));
+}
+
+#[test]
+fn a_pipeline_has_the_same_replies_wherever_its_bytes_are_split() {
+    let bytes = b"SET a 1\r\nPING\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\nMULTI\r\nINCR a\r\nSET b 1\r\nEXEC\r\nRESET\r\nGET a\r\n";
+    let mut node = Node::start();
+    let client = node.connect();
+    for (first, second) in (0..bytes.len()).map(|at| bytes.split_at(at)) {
+        node.signal(&client, |wire| wire.sent.extend(first));
+        node.pass(2);
+        node.signal(&client, |wire| wire.sent.extend(second));
+        node.pass(50);
+        assert_eq!(client.replies(), "+OK +PONG :2 +OK +QUEUED +QUEUED *2 :3 +OK +RESET $1 3");
+        node.assert_nothing_is_held();
+    }
+}
+
+#[test]
+fn a_disconnect_at_any_byte_applies_the_complete_commands_and_no_part_of_a_transaction() {
+    let bytes = b"INCR a\r\nMULTI\r\nINCR b\r\nINCR c\r\nEXEC\r\n";
+    let mut node = Node::start();
+    let observer = node.connect();
+    for (at, disconnect) in (0..=bytes.len()).flat_map(|at| [(at, half_close as fn(&mut Wire)), (at, reset)])
+    {
+        let client = node.connect();
+        node.signal(&client, |wire| wire.sent.extend(&bytes[..at]));
+        node.signal(&client, disconnect);
+        node.pass(50);
+        assert!(client.is_dropped(), "after {at} bytes");
+        let keys = usize::from(at >= "INCR a\r\n".len()) + 2 * usize::from(at == bytes.len());
+        assert_eq!(node.call(&observer, "DEL a b c"), format!(":{keys}"), "after {at} bytes");
+        node.assert_nothing_is_held();
+    }
+}
+
+#[test]
+fn a_client_that_has_half_closed_gets_all_replies() {
+    let mut node = Node::start();
+    let client = node.connect();
+    node.send(&client, &"INCR n; ".repeat(2_000));
+    node.signal(&client, half_close);
+    node.pass(1_000);
+    assert_eq!(client.replies(), (1..=2_000).map(|n| format!(":{n}")).collect::<Vec<_>>().join(" "));
+    assert!(client.is_dropped());
+}
+
+#[test]
+fn commands_wait_behind_a_blocking_one_until_it_has_an_element_or_times_out() {
+    let mut node = Node::start();
+    let (waiter, other) = (node.connect(), node.connect());
+    assert_eq!(node.call(&waiter, "PING; BLPOP q 0; INCR n; BLPOP q 1; INCR n"), "+PONG");
+    assert_eq!(node.call(&other, "GET n; RPUSH q x"), "$-1 :1");
+    assert_eq!(waiter.replies(), "*2 $1 q $1 x :1");
+    node.pass(1_000);
+    assert_eq!(waiter.replies(), "*-1 :2");
+}
+
+#[test]
+fn a_blocked_client_that_disconnects_at_any_moment_takes_no_element_and_runs_nothing_more() {
+    let mut node = Node::start();
+    let other = node.connect();
+    for (ms, disconnect) in (0..10).flat_map(|ms| [(ms, half_close as fn(&mut Wire)), (ms, reset)]) {
+        let waiter = node.connect();
+        node.send(&waiter, "BLPOP q 0; SET later 1");
+        node.pass(ms);
+        node.signal(&waiter, disconnect);
+        node.pass(1);
+        assert_eq!(node.call(&other, "RPUSH q x"), ":1");
+        assert_eq!(node.call(&other, "LPOP q; EXISTS later"), "$1 x :0", "after {ms} ms");
+        assert!(waiter.is_dropped() && waiter.replies().is_empty());
+    }
+}
+
+#[test]
+fn a_blocking_command_ends_when_its_permission_does() {
+    let mut node = Node::start();
+    let (waiter, admin) = (node.connect(), node.connect());
+    node.call(&admin, "ACL SETUSER ann on >secret ~* +@all");
+    assert_eq!(node.call(&waiter, "AUTH ann secret; BLPOP q 0; PING"), "+OK");
+    node.call(&admin, "ACL SETUSER ann -blpop");
+    let replies = waiter.replies();
+    assert!(replies.starts_with("-NOPERM") && replies.ends_with("+PONG"), "{replies}");
+}
+
+#[test]
+fn a_transaction_that_does_not_commit_leaves_the_connection_unchanged() {
+    let mut node = Node::start();
+    let (client, other) = (node.connect(), node.connect());
+    node.call(&client, "WATCH k");
+    node.call(&other, "SET k 0");
+    let replies = node.call(&client, "MULTI; SELECT 1; SET k 1; EXEC; GET k");
+    assert_eq!(replies, "+OK +QUEUED +QUEUED *-1 $1 0");
+    let replies = node.call(&client, "MULTI; SET k 1; NOPE; EXEC; GET k");
+    assert!(replies.contains("-EXECABORT") && replies.ends_with("$1 0"), "{replies}");
+}
+
+#[test]
+fn a_paused_command_runs_afterwards_unless_its_client_has_left() {
+    let mut node = Node::start();
+    let (stays, leaves) = (node.connect(), node.connect());
+    assert_eq!(node.call(&stays, "CLIENT PAUSE 500 WRITE; RESET; INCR n"), "+OK +RESET");
+    assert_eq!(node.call(&leaves, "INCR n"), "");
+    node.signal(&leaves, half_close);
+    node.pass(500);
+    assert_eq!(node.call(&stays, "GET n"), ":1 $1 1");
+    assert!(leaves.is_dropped());
+}
+
+#[test]
+fn quit_waits_for_unread_replies_and_then_for_the_client_to_close() {
+    let mut node = Node::start();
+    let client = node.connect();
+    node.signal(&client, |wire| wire.write_error = Some(io::ErrorKind::WouldBlock));
+    node.call(&client, "INCR n; QUIT; INCR n");
+    assert!(!locked(&client.wire).has_output_ended);
+    node.signal(&client, |wire| wire.write_error = None);
+    assert_eq!(node.call(&client, "INCR n"), ":1 +OK");
+    assert!(locked(&client.wire).has_output_ended && !client.is_dropped());
+    node.pass(LINGER_TIMEOUT.as_millis() as u64 + 1_000);
+    assert!(client.is_dropped());
+}

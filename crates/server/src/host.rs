@@ -1,0 +1,137 @@
+//! The process as the frontends see it: its clocks, resources, audit log, certificates and files.
+
+use crate::backup::rdb_export::Selection;
+use crate::backup::rdb_jobs::RdbJobs;
+use crate::config::Config;
+use crate::conflicts::ConflictFileStatus;
+use crate::error::ServerError;
+use crate::faults::{FaultCommand, FaultView, StatusWithFaults};
+use crate::os::clock::{self, Clock};
+use crate::os::{memory, process, random};
+use crate::process_status::ProcessStatus;
+use crate::security::audit::AuditLog;
+use crate::security::locked;
+use crate::security::tls::Certificates;
+use bytes::Bytes;
+use node::resources::status::Status;
+use observe::metrics::Metrics;
+use proto::reply::Reply;
+use proto::time::Mono;
+use resp::security::{NodeUsers, Record, Security, SecurityOptions};
+use resp::{CpuClock, Host, RdbContent, RdbFile, Resident};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+/// All threads of a node share it.
+#[derive(Debug)]
+pub(crate) struct ProcessHost {
+    pub audit: AuditLog,
+    pub certificates: Arc<Certificates>,
+    /// Set before the node serves clients.
+    pub rdb_jobs: OnceLock<Arc<RdbJobs>>,
+    faults: Mutex<FaultView>,
+    clock: Clock,
+    metrics: Arc<Metrics>,
+}
+
+impl ProcessHost {
+    /// Loads the certificates, opens the audit log, and creates the users of the options.
+    pub(crate) fn start(
+        config: &Config,
+        is_exposed: bool,
+        metrics: &Arc<Metrics>,
+    ) -> Result<(Arc<ProcessHost>, Arc<Security>), ServerError> {
+        let (password, admin_password) = (config.password.as_deref(), config.admin_password.as_deref());
+        let users = Arc::new(NodeUsers::new(password, admin_password, config.client_auth));
+        let rechecked = users.clone();
+        let host = Arc::new(ProcessHost {
+            certificates: Certificates::start(config, metrics, move || rechecked.recheck_connections())?,
+            audit: AuditLog::start(config.audit_log.as_deref(), config.audit_log_bytes, metrics)?,
+            rdb_jobs: OnceLock::new(),
+            faults: Mutex::default(),
+            clock: Clock::start(),
+            metrics: metrics.clone(),
+        });
+        let (has_client_ca, is_audited) = (host.certificates.has_client_ca(), host.audit.is_on());
+        let options = SecurityOptions { is_exposed, has_client_ca, is_audited };
+        Ok((host.clone(), Security::new(users, options, host, metrics.clone())))
+    }
+
+    /// Sets the faults that the status shows from now on.
+    pub(crate) fn show_faults(&self, view: FaultView) {
+        *locked(&self.faults) = view;
+    }
+
+    pub(crate) fn allows_faults(&self) -> bool {
+        locked(&self.faults).allowed
+    }
+
+    /// Adds the driver's part to the status of the cores.
+    pub(crate) fn full_status<'a>(&self, status: &'a Status, security: &Security) -> StatusWithFaults<'a> {
+        let faults = locked(&self.faults).clone();
+        StatusWithFaults {
+            status,
+            faults,
+            conflict_file: ConflictFileStatus::of(&self.metrics),
+            process: ProcessStatus::of(&self.metrics, status.migration),
+            security: self.security_status(security),
+        }
+    }
+}
+
+impl Host for ProcessHost {
+    fn mono(&self) -> Mono {
+        self.clock.mono()
+    }
+
+    fn wall_us(&self) -> u64 {
+        clock::wall_us()
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        random::fill(bytes);
+    }
+
+    fn sleep(&self, span: Duration) {
+        std::thread::sleep(span);
+    }
+
+    fn cpu_clock(&self) -> CpuClock {
+        Some(clock::thread_cpu_time)
+    }
+
+    fn process(&self) -> (&'static str, u32) {
+        (std::env::consts::OS, std::process::id())
+    }
+
+    fn cpu_s(&self) -> (f64, f64) {
+        process::cpu_s()
+    }
+
+    fn resident(&self) -> Resident {
+        memory::resident()
+    }
+
+    fn total_memory_bytes(&self) -> u64 {
+        memory::total_bytes()
+    }
+
+    fn audit(&self, record: Record) {
+        self.audit.write(|| record);
+    }
+
+    fn status(&self, status: &Status, security: &Security) -> serde_json::Result<Vec<u8>> {
+        serde_json::to_vec(&self.full_status(status, security))
+    }
+
+    fn check_fault(&self, words: &[Bytes]) -> Result<(), Reply> {
+        FaultCommand::from_words(words).map(drop).map_err(|error| error.reply())
+    }
+
+    fn start_rdb_file(&self, content: RdbContent) -> Result<Box<dyn RdbFile>, Reply> {
+        let mut selection = Selection { has_libraries: content.has_libraries, ..Selection::default() };
+        selection.prefixes.retain(|_| content.has_keys);
+        let jobs = self.rdb_jobs.get().expect("the runtime has set it");
+        Ok(Box::new(jobs.start(content.members, selection)?))
+    }
+}
