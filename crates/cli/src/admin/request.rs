@@ -1,7 +1,7 @@
 //! Submits a change to the cluster metadata: validates it, then resends it until it takes effect. A
 //! request can be lost in a failover, and resending it is harmless.
 //!
-//! The node performs the validation (`server::frontends::cluster_changes`).
+//! The node performs the validation (`resp::support::cluster_changes`).
 
 use crate::arguments::SafetyChecks;
 use crate::connect::access::Access;

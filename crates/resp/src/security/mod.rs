@@ -50,7 +50,7 @@ pub struct Security {
 }
 
 impl Security {
-    /// The state of a node at which nobody has logged in yet.
+    /// The state of a node at which no client has logged in yet.
     pub fn new(
         users: Arc<NodeUsers>,
         options: SecurityOptions,

@@ -106,6 +106,21 @@ fn a_transaction_that_does_not_commit_leaves_the_connection_unchanged() {
 }
 
 #[test]
+fn an_oversized_command_aborts_its_transaction_unless_that_bug_is_planted() {
+    let value = "x".repeat(proto::limits::MAX_ARGUMENT_BYTES + 1);
+    let oversized = format!("*3\r\n$3\r\nSET\r\n$1\r\nb\r\n${}\r\n{value}\r\n", value.len());
+    for planted in [Planted::Nothing, Planted::OversizedCommandSkipped] {
+        let mut node = Node::with_bug(planted);
+        let client = node.connect();
+        node.call(&client, "MULTI; SET a 1");
+        node.signal(&client, |wire| wire.sent.extend(oversized.as_bytes()));
+        let replies = node.call(&client, "EXEC; EXISTS a");
+        let end = if planted.is(Planted::OversizedCommandSkipped) { "*1 +OK :1" } else { "errors. :0" };
+        assert!(replies.starts_with("-ERR") && replies.ends_with(end), "{replies}");
+    }
+}
+
+#[test]
 fn a_paused_command_runs_afterwards_unless_its_client_has_left() {
     let mut node = Node::start();
     let (stays, leaves) = (node.connect(), node.connect());

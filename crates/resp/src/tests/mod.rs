@@ -12,6 +12,7 @@ use crate::security::Security;
 use crate::{FirstWorker, Host, NodeSetup, Peer, Port, Readiness, RespFrontend, Transport};
 use node::core::Core;
 use node::io::{Input, Output};
+use node::planted::Planted;
 use proto::ids::ConnectionId;
 use proto::time::{Mono, Now};
 use std::collections::VecDeque;
@@ -140,7 +141,11 @@ struct Node {
 
 impl Node {
     fn start() -> Node {
-        let mut cluster = cluster::Cluster::new(1, 4).upgraded();
+        Node::with_bug(Planted::Nothing)
+    }
+
+    fn with_bug(planted: Planted) -> Node {
+        let mut cluster = cluster::Cluster::with_bug(1, 4, planted).upgraded();
         cluster.pass(200);
         cluster.until("no disk job is in flight", |cluster| cluster.inputs.is_empty());
         let (mut core, now) = (cluster.cores[0].take().unwrap(), cluster.now);

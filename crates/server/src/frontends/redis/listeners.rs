@@ -50,8 +50,8 @@ impl Listeners {
         self.may_accept[at] = true;
     }
 
-    /// Marks all listeners as ready. This runs every second, because no event signals that an accept
-    /// error has cleared.
+    /// Marks all listeners as ready. This runs every second, because no event signals that an
+    /// accept error has cleared.
     pub(crate) fn retry_all(&mut self) {
         self.may_accept.fill(true);
     }
