@@ -203,7 +203,7 @@ fn commands_for_all_members_wait_their_turn_and_leave_out_a_silent_one() {
     for _ in 0..=proto::limits::MAX_FAN_OUTS {
         test.ask(Request::Everywhere {
             words: words.clone(),
-            gathered: Gathered::new(row, None, Reply::Int(1)),
+            gathered: resp::Gathered::new(row, None, Reply::Int(1)),
         });
     }
     let requests = test.requests();
