@@ -1,5 +1,5 @@
-//! For each planted bug, a story whose output changes when every node has that bug. This shows that
-//! the stories can detect real bugs.
+//! For each planted bug, a story that fails a checker or changes its output when every node has
+//! that bug. This shows that the stories can detect real bugs.
 //!
 //! A bug without a story has a scenario in `crates/node/tests`, listed in
 //! `every_bug_has_its_story`, or is in `WATCH_BUGS`.
@@ -83,6 +83,10 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/returns.rs"),
                 include_str!("../../node/tests/rules/shipped_calls.rs"),
                 include_str!("../../node/tests/rules/stable.rs"),
+                include_str!("../../node/tests/rules/late_renewals.rs"),
+                include_str!("../../node/tests/rules/replaced_origin.rs"),
+                include_str!("../../node/tests/busy.rs"),
+                include_str!("../../node/tests/request_ids.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
                 assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");
@@ -141,6 +145,17 @@ caught! {
     DurableWhenHandedOver by a_write_is_not_acknowledged_before_the_first_core_has_synced_it: "cores";
     WatermarkOfOneCore by a_watermark_waits_for_the_writes_of_every_core: "cores";
     NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
+}
+
+/// The story prints nothing that this bug changes, so only a checker can fail it.
+#[test]
+fn a_checker_fails_a_story() {
+    let attempt = "1: WITH n linearizable ID \"ann:1\" DO INCR n [later]\nrun 100ms quietly\n";
+    let story = format!("nodes 3\n{attempt}{attempt}---\nok\n");
+    let run = |planted| goldenscript::generate(&mut StoryRunner(Story::with(planted)), &story);
+    assert_eq!(run(Planted::Nothing).unwrap(), story);
+    let error = run(Planted::RepeatAppliedAgain).unwrap_err().to_string();
+    assert!(error.contains("an idempotent write takes effect once"), "{error}");
 }
 
 /// This story catches a second bug.

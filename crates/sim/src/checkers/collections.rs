@@ -110,6 +110,11 @@ fn change_of(write: &Write) -> Option<(&Bytes, Change<'_>)> {
     })
 }
 
+/// Whether the model computes the effect of this write.
+pub(super) fn is_modelled(write: &Write) -> bool {
+    change_of(write).is_some()
+}
+
 impl Content {
     fn is_empty(&self) -> bool {
         match self {

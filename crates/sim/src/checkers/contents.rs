@@ -8,7 +8,7 @@
 //! Not here: replies to clients; registers, counters and strings, which are checked through their
 //! replies (`weak`).
 
-use super::collections::Collections;
+use super::collections::{Collections, is_modelled};
 use crate::drills::is_drill_key;
 use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::is_offline_key;
@@ -40,6 +40,8 @@ struct Shard {
     prepared: Option<Transaction>,
     /// The entries that have carried such a part out.
     outcomes: BTreeSet<LogIndex>,
+    /// The keys that a command outside the model has changed.
+    unmodelled: BTreeSet<Bytes>,
     /// The checker missed an entry, so later contents cannot be verified.
     is_lost: bool,
 }
@@ -65,6 +67,9 @@ pub(super) struct Contents {
     compared: u64,
     /// The cluster had data before this checker started, so contents cannot be verified.
     pub(super) began_before: bool,
+    /// Clients may send commands that the model lacks, such as `LPOP` or `EXPIRE`. A key is then
+    /// checked until one of them changes it.
+    pub(super) has_any_command: bool,
 }
 
 fn wrong(explanation: String) -> Failure {
@@ -79,6 +84,17 @@ fn is_checked_elsewhere(write: &Write) -> bool {
         Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
         Write::List(ListWrite::PopFirst { .. }) => true,
         Write::Set(SetWrite::Add { key, .. }) => key.ends_with(b"pool"),
+        _ => false,
+    }
+}
+
+/// Whether an entry is a single write whose effect the model computes.
+fn is_modelled_entry(entry: &LogEntry) -> bool {
+    match entry {
+        LogEntry::Write { action: EntryAction::Apply(write), .. } => is_modelled(write),
+        LogEntry::Tentative { operation, .. } => {
+            operation.writes().count() == 1 && is_modelled(&operation.write)
+        }
         _ => false,
     }
 }
@@ -104,6 +120,9 @@ impl Contents {
         let proposed = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed);
         shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
+        if self.has_any_command && !decoded.as_ref().is_some_and(is_modelled_entry) {
+            shard.unmodelled.extend(entry.keys.iter().map(|changed| changed.key.clone()));
+        }
         match (decoded, entry.decision) {
             (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _)
                 if is_checked_elsewhere(&write) =>
@@ -142,10 +161,11 @@ impl Contents {
                 if operation.seen < entry.compacted && decision.verdict == Verdict::Applied {
                     shard.collections.allow_partial(&operation.write);
                 }
-                shard
-                    .collections
-                    .tentative(shard.last, &operation, decision.verdict)
-                    .map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index)))
+                let checked = shard.collections.tentative(shard.last, &operation, decision.verdict);
+                if single_key(&operation.write).is_some_and(|key| shard.unmodelled.contains(key)) {
+                    return Ok(());
+                }
+                checked.map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index)))
             }
             _ => Ok(()),
         }
@@ -155,7 +175,8 @@ impl Contents {
     pub(super) fn look(&mut self, node: usize, core: &Core) -> Result<(), Failure> {
         for group in std::mem::take(&mut self.moved) {
             let Some(shard) = self.shards.get_mut(&group).filter(|shard| !shard.is_lost) else { continue };
-            for key in std::mem::take(&mut shard.appended) {
+            let is_checked = |key: &Bytes| !shard.unmodelled.contains(key);
+            for key in std::mem::take(&mut shard.appended).into_iter().filter(is_checked) {
                 let group = Bytes::from_static(b"group");
                 let read = Read::Stream(StreamRead::PendingSummary { key: key.clone(), group });
                 let given = core.look(&read);
@@ -171,7 +192,8 @@ impl Contents {
                 }
                 self.compared += 1;
             }
-            for (key, read) in shard.collections.take_touched() {
+            for (key, read) in shard.collections.take_touched().into_iter().filter(|(key, _)| is_checked(key))
+            {
                 let Some(reply) = core.look(&read) else { continue };
                 self.compared += 1;
                 if let Some(why) = shard.collections.differs(&key, &reply) {

@@ -140,6 +140,11 @@ impl Checkers {
         self.fates.rise_by_shard = true;
     }
 
+    /// Prepares the checkers for clients whose commands are not those of the random workloads.
+    pub(crate) fn expect_any_command(&mut self) {
+        self.contents.has_any_command = true;
+    }
+
     /// Whether this entry may have carried out a part of a transaction over several shards.
     pub(crate) fn may_be_outcome(&self, group: GroupId, index: LogIndex) -> bool {
         self.contents.may_be_outcome(group, index)
@@ -204,9 +209,9 @@ impl Checkers {
             self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
             self.records.applied(node, &entry);
             self.lifetimes.applied(&mut entry, &mut self.records)?;
-            self.writes.applied(&mut entry, now);
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry)?;
+            self.writes.applied(&mut entry, now);
             self.commit_times.applied(&entry);
             self.entries.applied(node, entry)?;
         }

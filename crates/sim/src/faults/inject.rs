@@ -5,6 +5,7 @@
 //! liveness phase.
 
 use crate::faults::{Fault, Kind, Victim};
+use crate::world::happenings::Happening;
 use crate::world::machine::Program;
 use crate::world::network::Shape;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -302,6 +303,7 @@ impl World {
     pub(crate) fn end_process(&mut self, node: usize, power_lost: bool) {
         let stopping = self.machines[node].process.as_ref().is_some_and(|process| process.stopping);
         let clients = self.machines[node].end_process(power_lost);
+        self.happenings.record(|| Happening::ProcessEnded { node });
         if stopping {
             let length_ns = self.machines[node].restart_after_stop_ns;
             self.start_after(node, length_ns);

@@ -11,6 +11,7 @@
 
 pub mod aims;
 pub mod overrides;
+pub(crate) mod scripted;
 mod worlds;
 
 use crate::disasters::DisasterParams;

@@ -3,7 +3,7 @@
 //!
 //! Invariant: a bound that holds prints nothing, so the recording does not depend on the figures.
 
-use super::cluster::Cluster;
+use super::Cluster;
 use super::syntax;
 use crate::world::cores::Node;
 use crate::world::machine::Machine;
@@ -21,15 +21,20 @@ pub(super) struct Mark {
 }
 
 impl Cluster {
-    /// The counts at present.
-    pub(super) fn counts(&self) -> Mark {
+    /// The newest term of each group.
+    pub(super) fn terms(&self) -> BTreeMap<GroupId, Term> {
         let mut terms = BTreeMap::new();
-        for (group, view, _) in self.machines.iter().filter_map(Machine::core).flat_map(Node::views) {
+        for (group, view, _) in self.world.machines.iter().filter_map(Machine::core).flat_map(Node::views) {
             let term = terms.entry(group).or_insert(view.term);
             *term = view.term.max(*term);
         }
-        let sent_bytes = self.links.wires.counts().map(|(from, to, bytes)| ((from, to), bytes)).collect();
-        Mark { at: self.schedule.now(), sent_bytes, terms }
+        terms
+    }
+
+    /// The counts at present.
+    pub(super) fn counts(&self) -> Mark {
+        let sent_bytes = self.world.wires.counts().map(|(from, to, bytes)| ((from, to), bytes)).collect();
+        Mark { at: self.world.now(), sent_bytes, terms: self.terms() }
     }
 
     /// `at-most bytes=8MB elections=0 time=15s`. `from=3` and `to=1` select the links whose bytes
@@ -38,7 +43,7 @@ impl Cluster {
         let (mark, now) = (self.mark.as_ref().ok_or("'at-most' needs an earlier 'mark'")?, self.counts());
         let end = |name: &str| {
             let found = words.iter().map(|word| syntax::setting(word)).find(|(key, _)| *key == name);
-            found.map(|(_, node)| syntax::node(node, self.machines.len())).transpose()
+            found.map(|(_, node)| syntax::node(node, self.world.nodes())).transpose()
         };
         let (from, to) = (end("from")?, end("to")?);
         let links: Vec<((usize, usize), u64)> = (now.sent_bytes.iter())

@@ -7,7 +7,7 @@
 //! Invariant: a request gets one reply. If its node's process ends first, the connection is lost
 //! and the client does not learn the outcome.
 
-use super::cluster::Cluster;
+use super::Cluster;
 use super::{output, syntax};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use bytes::Bytes;
@@ -101,8 +101,8 @@ impl Cluster {
     pub(super) fn ask(&mut self, who: &str, line: &[String], tags: &[&str]) -> Result<String, String> {
         if who == "all" {
             let mut printed = String::new();
-            for node in 0..self.machines.len() {
-                if self.machines[node].process.is_some() {
+            for node in 0..self.world.nodes() {
+                if self.world.machines[node].process.is_some() {
                     let answer = self.ask(&format!("{}.all", node + 1), line, tags)?;
                     printed += &format!("{}: {}", node + 1, answer);
                 }
@@ -119,8 +119,8 @@ impl Cluster {
             Some((name, node)) => (Some(name.to_owned()), node),
             None => (None, who.split('.').next().unwrap_or_default()),
         };
-        let node = syntax::node(node, self.machines.len())?;
-        let Some(life) = self.machines[node].process.as_ref().map(|process| process.number) else {
+        let node = syntax::node(node, self.world.nodes())?;
+        let Some(life) = self.world.machines[node].process.as_ref().map(|process| process.number) else {
             return Ok(format!("{text} → no connection\n"));
         };
         let timeout_ns = body.deadline_ms.unwrap_or(DEADLINE_MS) * MILLISECOND + GRACE_NS;
@@ -138,10 +138,8 @@ impl Cluster {
         if later {
             return Ok(String::new());
         }
-        let until = self.schedule.now().after(timeout_ns);
-        while self.clients.waiting.contains_key(&key) && self.schedule.now() < until {
-            self.next_event()?;
-        }
+        let until = self.world.now().after(timeout_ns);
+        while self.clients.waiting.contains_key(&key) && self.next_event(until)? {}
         self.clients.waiting.remove(&key);
         let answer = self.clients.answered.remove(&key).unwrap_or_else(|| "no reply".to_owned());
         Ok(format!("{text} → {answer}\n"))
@@ -168,7 +166,7 @@ impl Cluster {
         };
         let (node, key) = (pending.node, (id, RequestId(number)));
         clients.waiting.insert(key, pending);
-        self.enqueue(node, Input::Request { connection: id, request: RequestId(number), body });
+        self.world.enqueue(node, Input::Request { connection: id, request: RequestId(number), body });
         key
     }
 

@@ -2,11 +2,11 @@
 //!
 //! Invariant: an unknown word is an error and is never ignored.
 
-use super::cluster::Cluster;
-use super::cluster::Event;
-use super::links::{LATENCY_NS, RuleAction};
-use super::syntax::{self, MessageFilter};
+use super::Cluster;
+use super::syntax;
+use crate::params::scripted::LATENCY_NS;
 use crate::world::id_of;
+use crate::world::rules::RuleAction;
 use bytes::Bytes;
 use metadata::state::Change;
 use node::io::Input;
@@ -23,7 +23,7 @@ const OF_ONE_NODE: [&str; 8] = ["crash", "start", "stop", "pause", "disk", "cloc
 impl Cluster {
     /// Carries out a line without a client.
     pub(super) fn command(&mut self, name: &str, words: &[String]) -> Result<String, String> {
-        let nodes = self.machines.len();
+        let nodes = self.world.nodes();
         if words.first().is_some_and(|word| word == "all") && OF_ONE_NODE.contains(&name) {
             let mut printed = String::new();
             for node in 1..=nodes {
@@ -42,37 +42,37 @@ impl Cluster {
             }
             "run" => self.run(syntax::span_ns(first()?)?)?,
             // links
-            "link" => self.links.configure(words)?,
+            "link" => self.link(words)?,
             "cut" => self.cut(words)?,
             "isolate" => {
                 let lonely = node()?;
                 for other in 0..nodes {
-                    self.links.cut(lonely, other);
-                    self.links.cut(other, lonely);
+                    self.world.network.cut_direction(lonely, other);
+                    self.world.network.cut_direction(other, lonely);
                 }
-                self.update_links(true);
+                self.world.update_links();
             }
             "split" => self.split(words)?,
             "heal" => {
-                self.links.heal();
-                self.update_links(true);
+                self.world.network.heal();
+                self.world.update_links();
                 self.run(LATENCY_NS)?;
             }
-            "hold" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Held),
-            "lose" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Lost),
-            "repeat" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Doubled),
+            "hold" => self.world.rules.add(syntax::filter(words, nodes)?, RuleAction::Held),
+            "lose" => self.world.rules.add(syntax::filter(words, nodes)?, RuleAction::Lost),
+            "repeat" => self.world.rules.add(syntax::filter(words, nodes)?, RuleAction::Doubled),
             "deliver" => {
-                self.deliver(&MessageFilter::parse(words, nodes)?);
+                self.world.deliver_held(&syntax::filter(words, nodes)?);
                 self.run(3 * LATENCY_NS)?;
             }
-            "overtake" => self.links.overtake(),
-            "forget" => self.forget(&MessageFilter::parse(words, nodes)?),
-            "held" => return Ok(self.links.holds()),
+            "overtake" => self.world.rules.stop_holding(),
+            "forget" => self.world.rules.forget(&syntax::filter(words, nodes)?),
+            "held" => return Ok(self.holds()),
             // machines
             "crash" => self.crash(node()?, words.get(1).map_or("kill", String::as_str))?,
             "start" => {
                 let node = node()?;
-                if let Err(why) = self.start(node) {
+                if let Err(why) = self.world.start_node(node) {
                     self.happened(&format!("{} does not start: {}", node + 1, short(&why)));
                 }
             }
@@ -85,8 +85,8 @@ impl Cluster {
             "move" => self.move_replica(words)?,
             "remove" => {
                 let change = Change::Remove { node: id_of(node()?), force: true };
-                let at = self.machines.iter().position(|machine| machine.core().is_some());
-                self.enqueue(at.ok_or("no node is running")?, Input::Change { change });
+                let at = self.world.machines.iter().position(|machine| machine.core().is_some());
+                self.world.enqueue(at.ok_or("no node is running")?, Input::Change { change });
                 self.run(LATENCY_NS)?;
             }
             "add" | "zone" | "region" | "drain" | "setting" | "await" | "voters" | "learners" => {
@@ -131,39 +131,6 @@ impl Cluster {
         Ok(description)
     }
 
-    /// `cut 1 2`: both directions; `cut 1 to 2`: one.
-    fn cut(&mut self, words: &[String]) -> Result<(), String> {
-        let nodes = self.machines.len();
-        match words {
-            [from, to, other] if to == "to" => {
-                self.links.cut(syntax::node(from, nodes)?, syntax::node(other, nodes)?);
-            }
-            [a, b] => {
-                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
-                self.links.cut(a, b);
-                self.links.cut(b, a);
-            }
-            _ => return Err("usage: cut A B, or cut A to B".to_owned()),
-        }
-        self.update_links(true);
-        Ok(())
-    }
-
-    /// `split 1 2 from 3 4 5`
-    fn split(&mut self, words: &[String]) -> Result<(), String> {
-        let nodes = self.machines.len();
-        let at = words.iter().position(|word| word == "from").ok_or("usage: split A B from C D")?;
-        for a in &words[..at] {
-            for b in &words[at + 1..] {
-                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
-                self.links.cut(a, b);
-                self.links.cut(b, a);
-            }
-        }
-        self.update_links(true);
-        Ok(())
-    }
-
     /// `elect 2`, `elect 2 shard=1`: delivers the final message of a leadership transfer to this
     /// node, so it campaigns at once. The leader did not send it and has begun no transfer, so do
     /// not use this in stories about leases.
@@ -192,14 +159,14 @@ impl Cluster {
             first_sent_ms: 0,
             messages: vec![Message::Consensus { group, from, to, message }],
         };
-        self.schedule.after(LATENCY_NS, Event::Arrives { to: node, from: leader, bytes: frame.encode() });
+        self.world.deliver_frame(leader, node, frame.encode());
         self.run(20 * LATENCY_NS)
     }
 
     /// `move 1 to 4`, `move 1 to 4 shard=1`: asks the metadata group to move the shard's replica
     /// from node 1 to node 4.
     fn move_replica(&mut self, words: &[String]) -> Result<(), String> {
-        let nodes = self.machines.len();
+        let nodes = self.world.nodes();
         let (from, to, shard) = match words {
             [from, word, to] if word == "to" => (from, to, 0),
             [from, word, to, shard] if word == "to" => (from, to, numbered(shard)?.1),
@@ -207,14 +174,18 @@ impl Cluster {
         };
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
         let (from, to) = (id_of(syntax::node(from, nodes)?), id_of(syntax::node(to, nodes)?));
-        let at =
-            self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
-        let metadata = self.machines[at].core().ok_or("no node is running")?.first().metadata();
+        let at = self
+            .world
+            .machines
+            .iter()
+            .position(|machine| machine.core().is_some())
+            .ok_or("no node is running")?;
+        let metadata = self.world.machines[at].core().ok_or("no node is running")?.first().metadata();
         let placement = metadata.membership.groups.get(&group).ok_or("no such shard")?;
         let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or(
             "cannot move the replica: the source has none, the target has one, or a move is in progress",
         )?;
-        self.enqueue(at, Input::Change { change });
+        self.world.enqueue(at, Input::Change { change });
         self.run(LATENCY_NS)
     }
 

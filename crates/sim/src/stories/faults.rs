@@ -1,60 +1,36 @@
-//! Process, disk and clock faults in a story.
-//!
-//! The story chooses what a crash leaves. `kill`: the process ends, and the page cache keeps its
-//! writes. `power`: everything not fsynced is lost. `torn`: every second unsynced piece (name, file
-//! length, sector) survives, so a WAL batch in flight is partly written.
+//! The story commands for process, disk and clock faults.
 //!
 //! Invariant: nothing here is random.
 
-use super::cluster::{Cluster, DISK_JOB_NS};
+use super::Cluster;
 use super::syntax;
 use crate::faults::disk;
 use crate::world::disk::SimDisk;
+use crate::world::machine::Crash;
 use crate::world::schedule::MILLISECOND;
+use crate::world::timing::EXACT_JOB_NS;
 use node::io::Input;
-use storage::disk::{Disk, DiskOp};
+use storage::disk::Disk;
 
 impl Cluster {
     /// `crash 2 power`
     pub(super) fn crash(&mut self, node: usize, how: &str) -> Result<(), String> {
-        let machine = &mut self.machines[node];
-        let process = machine.process.as_ref().ok_or_else(|| format!("node {} is not running", node + 1))?;
-        for job in process.lanes.iter().filter_map(|lane| lane.front()) {
-            // A killed process completes every operation of the job in flight. A power loss leaves
-            // its writes but no fsync.
-            let whole =
-                |op: &&DiskOp| how == "kill" || matches!(op, DiskOp::Write { .. } | DiskOp::Create { .. });
-            let ops: Vec<DiskOp> = job.ops.iter().filter(whole).cloned().collect();
-            let _ = storage::disk::run(&mut machine.disk, &ops);
+        if self.world.machines[node].process.is_none() {
+            return Err(format!("node {} is not running", node + 1));
         }
-        let mut sector = 0;
-        match how {
-            "kill" => {}
-            "power" => machine.disk.crash_with(&mut || false),
-            "torn" => machine.disk.crash_with(&mut || {
-                sector += 1;
-                sector % 2 == 1
-            }),
+        let crash = match how {
+            "kill" => Crash::Kill,
+            "power" => Crash::Power,
+            "torn" => Crash::Torn,
             _ => return Err(format!("unknown kind of crash '{how}'; use power, kill or torn")),
-        }
-        self.end_process(node, how != "kill");
-        Ok(())
-    }
-
-    /// Ends the process on a machine. Its peers notice at once, or after a while.
-    pub(super) fn end_process(&mut self, node: usize, slowly: bool) {
-        self.machines[node].check_invariants();
-        self.machines[node].process = None;
-        self.machines[node].paused_until = self.schedule.now();
-        self.controls[node].stops_before_reply_ns = None;
-        self.controls[node].clock_before_pause = None;
-        self.connections_end(node);
-        self.update_links(slowly);
+        };
+        self.world.crash_node(node, crash);
+        self.read_happenings()
     }
 
     /// `stop 2`: stops the node gracefully.
     pub(super) fn stop(&mut self, node: usize) {
-        self.enqueue(node, Input::Stop);
+        self.world.enqueue(node, Input::Stop);
     }
 
     /// `pause 2 300ms` pauses the process at once. With `before replying` it pauses when its next
@@ -63,17 +39,18 @@ impl Cluster {
     pub(super) fn pause(&mut self, node: usize, words: &[String]) -> Result<(), String> {
         let span_ns = syntax::span_ns(words.first().ok_or("missing duration")?)?;
         match &words[1..] {
-            [] => self.machines[node].paused_until = self.schedule.now().after(span_ns),
+            [] => self.world.machines[node].paused_until = self.world.now().after(span_ns),
             [before, replying] if before == "before" && replying == "replying" => {
-                self.controls[node].stops_before_reply_ns = Some(span_ns);
+                self.world.machines[node].pauses_before_reply_ns = Some(span_ns);
             }
             [after, reading] if after == "after" && reading == "clock-read" => {
-                if self.machines[node].process.is_none() {
+                if self.world.machines[node].process.is_none() {
                     return Err(format!("node {} is not running", node + 1));
                 }
-                let now = self.schedule.now();
-                self.controls[node].clock_before_pause = Some(self.machines[node].clocks.now(now));
-                self.machines[node].paused_until = now.after(span_ns);
+                let now = self.world.now();
+                self.world.machines[node].clock_before_pause =
+                    Some(self.world.machines[node].clocks.now(now));
+                self.world.machines[node].paused_until = now.after(span_ns);
             }
             other => return Err(format!("unknown kind of pause '{}'", other.join(" "))),
         }
@@ -83,11 +60,11 @@ impl Cluster {
     /// `disk 2 slow 300ms`, `disk 2 fails`, `disk 2 usual`, `disk 2 flip log`, `disk 2 lose`. The
     /// last removes everything except the node's identity files.
     pub(super) fn disk(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let (machine, controls) = (&mut self.machines[node], &mut self.controls[node]);
+        let machine = &mut self.world.machines[node];
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["slow", span] => controls.disk_job_ns = syntax::span_ns(span)?,
-            ["fails"] => controls.sync_fails = true,
-            ["usual"] => (controls.disk_job_ns, controls.sync_fails) = (DISK_JOB_NS, false),
+            ["slow", span] => machine.disk_slowness = syntax::span_ns(span)? / EXACT_JOB_NS,
+            ["fails"] => machine.disk.fails_next_sync = true,
+            ["usual"] => (machine.disk_slowness, machine.disk.fails_next_sync) = (1, false),
             ["flip", what] => flip(&mut machine.disk, what)?,
             ["lose"] => disk::lose(&mut machine.disk).map_err(|error| error.to_string())?,
             _ => return Err(format!("unknown disk fault '{}'", words.join(" "))),
@@ -97,7 +74,7 @@ impl Cluster {
 
     /// `rebuild 2`: empties the data directory of a stopped node, as `quartet rebuild` does.
     pub(super) fn rebuild(&mut self, node: usize) -> Result<(), String> {
-        let machine = &mut self.machines[node];
+        let machine = &mut self.world.machines[node];
         if machine.process.is_some() {
             return Err(format!("cannot rebuild node {} while it is running", node + 1));
         }
@@ -114,10 +91,10 @@ impl Cluster {
         let by_ms = || syntax::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
         let per_mille = || much.parse::<i64>().map_err(|_| format!("invalid number '{much}'"));
         match how.as_str() {
-            "back" => self.machines[node].clocks.jump_wall(-by_ms()?),
-            "ahead" => self.machines[node].clocks.jump_wall(by_ms()?),
-            "fast" => self.controls[node].drift_ppm = 1_000 * per_mille()?,
-            "slow" => self.controls[node].drift_ppm = -1_000 * per_mille()?,
+            "back" => self.world.machines[node].clocks.jump_wall(-by_ms()?),
+            "ahead" => self.world.machines[node].clocks.jump_wall(by_ms()?),
+            "fast" => self.world.machines[node].options.drift_ppm = 1_000 * per_mille()?,
+            "slow" => self.world.machines[node].options.drift_ppm = -1_000 * per_mille()?,
             _ => return Err(format!("unknown clock fault '{how}'; use back, ahead, fast or slow")),
         }
         Ok(())

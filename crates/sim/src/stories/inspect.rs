@@ -3,8 +3,9 @@
 //! Invariant: inspection changes nothing that a client could observe. Some commands are `eventual`
 //! reads.
 
-use super::cluster::{Cluster, SEGMENT_BYTES};
+use super::Cluster;
 use super::output;
+use super::setup::SEGMENT_BYTES;
 use crate::world::cores::Node;
 use bytes::Bytes;
 use proto::entry_run;
@@ -17,11 +18,11 @@ use storage::log::{Log, LogOwner, SegmentSizes};
 
 impl Cluster {
     fn shards(&self) -> impl Iterator<Item = GroupId> + use<> {
-        (1..=self.settings.shards).map(GroupId)
+        (1..=self.world.params.shards).map(GroupId)
     }
 
     fn cores(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.machines.iter().enumerate().filter_map(|(at, machine)| Some((at + 1, machine.core()?)))
+        self.world.machines.iter().enumerate().filter_map(|(at, machine)| Some((at + 1, machine.core()?)))
     }
 
     /// The nodes that believe that they lead, shard by shard.
@@ -57,7 +58,7 @@ impl Cluster {
             let name = |id: &GroupId| id.shard().map_or("metadata".to_owned(), |shard| shard.to_string());
             let led: Vec<String> = led.iter().map(name).collect();
             printed += &format!("{node} leads [{}]", led.join(" "));
-            let status = core.status(self.machines[node - 1].clocks.now(self.schedule.now()));
+            let status = core.status(self.world.machines[node - 1].clocks.now(self.world.now()));
             for member in status.nodes.iter().filter(|member| member.slow) {
                 printed += &format!(", avoids {}", member.id);
             }
@@ -78,7 +79,7 @@ impl Cluster {
     /// with the overlay applied.
     pub(super) fn state(&mut self, key: &str) -> Result<String, String> {
         let mut held: Vec<(String, Vec<usize>)> = Vec::new();
-        for node in 0..self.machines.len() {
+        for node in 0..self.world.nodes() {
             let Some(decided) = self.decided(node, key) else { continue };
             let shown = self.shown(node, key)?;
             let text = if shown == decided { decided } else { format!("{decided}, shown as {shown}") };
@@ -95,7 +96,7 @@ impl Cluster {
     }
 
     fn decided(&self, node: usize, key: &str) -> Option<String> {
-        let core = self.machines[node].core()?;
+        let core = self.world.machines[node].core()?;
         let kind = core.look(&Read::Key(KeyRead::Type { key: Bytes::from(key.to_owned()) }))?;
         let line = reading(&kind, key);
         match proto::commands::parse(&line.iter().map(|word| Bytes::from(word.clone())).collect::<Vec<_>>()) {
@@ -124,7 +125,7 @@ impl Cluster {
     pub(super) fn conflicts(&mut self, key: &str) -> Result<String, String> {
         let line = ["CONFLICTS@eventual".to_owned(), key.to_owned()];
         let mut printed: Vec<(String, Vec<String>)> = Vec::new();
-        for node in 0..self.machines.len() {
+        for node in 0..self.world.nodes() {
             if self.decided(node, key).is_none() {
                 continue;
             }
@@ -145,16 +146,18 @@ impl Cluster {
 
     /// The log of a shard on a node's disk, whether or not the node runs.
     pub(super) fn log(&mut self, node: usize, shard: GroupId) -> Result<String, String> {
-        let mut disk = self.machines[node].disk.clone();
+        let mut disk = self.world.machines[node].disk.clone();
         let id = crate::world::id_of(node);
-        let owner = LogOwner { cluster: self.set.cluster, node: id, incarnation: Incarnation(1), core: 0 };
+        let cluster = crate::world::bootstrap::ready_set(&self.world.params).cluster;
+        let owner = LogOwner { cluster, node: id, incarnation: Incarnation(1), core: 0 };
         let sizes = SegmentSizes { first_bytes: SEGMENT_BYTES, largest_bytes: SEGMENT_BYTES };
         let recovered = match Log::open_sized(&mut disk, &owner, sizes) {
             Ok((_, recovered)) => recovered,
             Err(error) => return Ok(format!("{error}\n")),
         };
         let group = recovered.groups.get(&shard).cloned().unwrap_or_default();
-        let view = self.machines[node].core().and_then(|core| core.views().find(|(id, _, _)| *id == shard));
+        let view =
+            self.world.machines[node].core().and_then(|core| core.views().find(|(id, _, _)| *id == shard));
         let stored = group.hard_state.map_or(LogIndex(0), |state| state.commit);
         let decided = view.map_or(stored, |(_, view, _)| view.committed);
         let mut printed = String::new();
@@ -191,7 +194,7 @@ impl Cluster {
     pub(super) fn pending(&self) -> String {
         let mut printed = String::new();
         for (node, core) in self.cores() {
-            let now = self.machines[node - 1].clocks.now(self.schedule.now());
+            let now = self.world.machines[node - 1].clocks.now(self.world.now());
             let status = core.status(now);
             let (own, hints) = (status.undecided - status.hints, status.hints);
             if own > 0 {

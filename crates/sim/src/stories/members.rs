@@ -3,7 +3,7 @@
 //!
 //! Invariant: waiting prints no elections or transfers, because their order depends on the plan.
 
-use super::cluster::Cluster;
+use super::Cluster;
 use super::syntax;
 use crate::faults::membership::store_welcome;
 use crate::world::bootstrap;
@@ -26,7 +26,7 @@ const QUIET_NS: u64 = 1_500 * MILLISECOND;
 impl Cluster {
     /// Carries out a command of the operator.
     pub(super) fn operate(&mut self, name: &str, words: &[String]) -> Result<String, String> {
-        let nodes = self.machines.len();
+        let nodes = self.world.nodes();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match (name, &words[..]) {
             ("add", [node, settings @ ..]) => self.add(syntax::node(node, nodes)?, settings)?,
@@ -50,7 +50,9 @@ impl Cluster {
             }
             ("await", ["ready", node]) => {
                 let node = syntax::node(node, nodes)?;
-                if !self.wait(|cluster| cluster.machines[node].core().is_some_and(|core| core.is_ready()))? {
+                if !self
+                    .wait(|cluster| cluster.world.machines[node].core().is_some_and(|core| core.is_ready()))?
+                {
                     return Ok(format!("{} is not ready\n", node + 1));
                 }
             }
@@ -66,7 +68,7 @@ impl Cluster {
             }
             ("await", ["resolved"]) => {
                 let is_resolved = |cluster: &mut Cluster| {
-                    let mut cores = cluster.machines.iter().filter_map(|machine| machine.core());
+                    let mut cores = cluster.world.machines.iter().filter_map(|machine| machine.core());
                     cores.all(|core| core.unresolved_writes() == 0)
                 };
                 if !self.wait(is_resolved)? {
@@ -83,16 +85,16 @@ impl Cluster {
 
     /// The first core of the first node that runs, and that node.
     fn asked(&self) -> Result<(usize, &Core), String> {
-        let mut running = self.machines.iter().enumerate();
+        let mut running = self.world.machines.iter().enumerate();
         let found = running.find_map(|(node, machine)| Some((node, machine.core()?.first())));
         found.ok_or_else(|| "no node is running".to_owned())
     }
 
     /// Lets time pass until a condition holds. Returns whether it did in time.
     fn wait(&mut self, mut holds: impl FnMut(&mut Cluster) -> bool) -> Result<bool, String> {
-        let until = self.schedule.now().after(WAIT_TIMEOUT_NS);
+        let until = self.world.now().after(WAIT_TIMEOUT_NS);
         let mut is_met = holds(self);
-        while !is_met && self.schedule.now() < until {
+        while !is_met && self.world.now() < until {
             self.run(MILLISECOND)?;
             is_met = holds(self);
         }
@@ -102,13 +104,13 @@ impl Cluster {
 
     /// Repeats a change until the cluster metadata reflects it.
     fn change(&mut self, change: &Change) -> Result<(), String> {
-        let mut next = self.schedule.now();
+        let mut next = self.world.now();
         let is_applied = self.wait(|cluster| {
             let Ok((node, core)) = cluster.asked() else { return false };
             let outcome = core.metadata().clone().apply(change);
-            if cluster.schedule.now() >= next {
-                next = cluster.schedule.now().after(200 * MILLISECOND);
-                cluster.enqueue(node, Input::Change { change: change.clone() });
+            if cluster.world.now() >= next {
+                next = cluster.world.now().after(200 * MILLISECOND);
+                cluster.world.enqueue(node, Input::Change { change: change.clone() });
             }
             outcome == metadata::ChangeOutcome::Unchanged
         })?;
@@ -122,39 +124,45 @@ impl Cluster {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
-                "at" => self.controls[node].address_of = Some(syntax::node(value, self.machines.len())?),
-                "memory" => self.controls[node].memory_limit_bytes = Some(number()?),
-                "region" => self.regions[node] = Some(value.to_owned()),
+                "at" => {
+                    self.world.machines[node].options.address_of =
+                        Some(syntax::node(value, self.world.nodes())?)
+                }
+                "memory" => self.world.machines[node].options.memory_limit_bytes = Some(number()?),
+                "region" => self.world.machines[node].options.region = Some(value.to_owned()),
                 "disk" => free_bytes = Some(number()?),
                 _ => return Err(format!("unknown setting '{key}' for 'add'")),
             }
         }
         let id = bootstrap::initial_member(node).id;
-        let newcomer =
-            BootstrapNode { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
+        let newcomer = BootstrapNode {
+            id,
+            ..bootstrap::initial_member(self.world.machines[node].options.address_of.unwrap_or(node))
+        };
         self.change(&Change::Admit { newcomer })?;
         let (index, metadata) = self.asked()?.1.metadata_copy();
         if metadata.admitted(id) != Some(id_of(node)) {
             return Err("spare nodes must join in numerical order".to_owned());
         }
         let metadata = metadata.clone();
-        store_welcome(&mut self.machines[node].disk, self.set.clone(), id_of(node), index, &metadata);
-        self.start(node)?;
+        let set = bootstrap::ready_set(&self.world.params);
+        store_welcome(&mut self.world.machines[node].disk, set, id_of(node), index, &metadata);
+        self.world.start_node(node)?;
         if let Some(free_bytes) = free_bytes {
-            self.enqueue(node, Input::DiskSpace { free_bytes });
+            self.world.enqueue(node, Input::DiskSpace { free_bytes });
         }
         Ok(())
     }
 
     /// Waits until nothing moves. Returns what the plan cannot repair.
     fn settle(&mut self) -> Result<String, String> {
-        let mut busy = self.schedule.now();
+        let mut busy = self.world.now();
         let is_settled = self.wait(|cluster| {
             let is_quiet = cluster.asked().is_ok_and(|(_, core)| !is_moving(core) && core.plan().is_empty());
             if !is_quiet {
-                busy = cluster.schedule.now();
+                busy = cluster.world.now();
             }
-            cluster.schedule.now() >= busy.after(QUIET_NS)
+            cluster.world.now() >= busy.after(QUIET_NS)
         })?;
         let (_, core) = self.asked()?;
         let mut lines = obstacles(core.metadata(), &core.situation());

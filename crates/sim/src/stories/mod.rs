@@ -1,12 +1,12 @@
-//! Stories: scripted scenarios that run real cores without randomness.
+//! Stories: scripted scenarios on a world without randomness (`world::scripted`).
 //!
 //! Seeds search for unforeseen bugs. A story instead lists what happens to which node, in which
 //! order, and what every client must receive. Each block has commands followed by their recorded
 //! output (`crates/sim/tests/stories/*/*.story`; `docs/internals/simulator.md` explains how to
 //! write one).
 //!
-//! * `cluster`: virtual time and a driver for the cores.
-//! * `links`: rates, latencies, partitions, and messages that are held, lost or duplicated.
+//! * `setup`: creates the world. `happenings`: runs it, and prints what happens in it.
+//! * `links`: rates, latencies and partitions.
 //! * `faults`: process, disk and clock faults.
 //! * `members`: the operator, who adds, replaces and drains nodes.
 //! * `clients`: connections, sessions and requests. `writers`: writes in bulk.
@@ -22,17 +22,33 @@
 
 mod bounds;
 mod clients;
-mod cluster;
 mod commands;
 mod faults;
+mod happenings;
 mod inspect;
 mod links;
 mod members;
 mod output;
+mod setup;
 mod syntax;
 mod writers;
 
-use cluster::Cluster;
+use crate::world::World;
+use proto::ids::{GroupId, Term};
+use std::collections::BTreeMap;
+
+/// The world of a story, with the story's clients and pending output.
+struct Cluster {
+    world: World,
+    clients: clients::Clients,
+    writers: writers::Writers,
+    /// The counts at the last `mark`.
+    mark: Option<bounds::Mark>,
+    /// For each group, the term that the story prints as the first.
+    first_terms: BTreeMap<GroupId, Term>,
+    /// Everything that happened since the last output, as text.
+    happened: String,
+}
 
 /// One line of a story.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +71,7 @@ pub struct Story {
 }
 
 impl Story {
-    /// A story of nodes that have this bug. Its output must differ from the recorded one.
+    /// A story of nodes that have this bug. It must fail, or differ from its recording.
     #[cfg(feature = "planted")]
     pub fn with(planted: node::planted::Planted) -> Story {
         Story { cluster: None, planted }
@@ -64,14 +80,14 @@ impl Story {
     /// Executes a line and returns its output.
     ///
     /// # Errors
-    /// The line is invalid, or cannot be executed in the current state.
+    /// The line is invalid, or cannot be executed in the current state, or a checker has failed.
     pub fn execute(&mut self, line: Line<'_>) -> Result<String, String> {
         let (name, arguments) = line.words.split_first().ok_or("missing command")?;
         if name == "nodes" {
             let mut cluster = Cluster::new(arguments)?;
             #[cfg(feature = "planted")]
             {
-                cluster.planted = self.planted;
+                cluster.world.planted = self.planted;
             }
             cluster.start_all()?;
             self.cluster = Some(cluster);
@@ -92,7 +108,7 @@ impl Story {
     /// # Panics
     /// If one is violated.
     pub fn check_invariants(&self) {
-        for machine in self.cluster.iter().flat_map(|cluster| &cluster.machines) {
+        for machine in self.cluster.iter().flat_map(|cluster| &cluster.world.machines) {
             machine.check_invariants();
         }
     }

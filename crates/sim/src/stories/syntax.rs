@@ -1,6 +1,7 @@
 //! Parses the arguments of story commands: nodes, durations, sizes, rates, message filters,
 //! settings.
 
+use crate::world::rules::MessageFilter;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use node::kinds::MessageKind;
 
@@ -15,12 +16,10 @@ pub(super) fn node(word: &str, nodes: usize) -> Result<usize, String> {
     }
 }
 
-/// A span of time in nanoseconds: `300ms`, `2s`.
+/// A span of time in nanoseconds: `300ms`, `2s`, `5m`.
 pub(super) fn span_ns(word: &str) -> Result<u64, String> {
-    let number = |digits: &str| digits.parse::<u64>().ok();
-    let ms = word.strip_suffix("ms").and_then(number).map(|ms| ms * MILLISECOND);
-    let span = ms.or_else(|| word.strip_suffix('s').and_then(number).map(|seconds| seconds * SECOND));
-    span.ok_or_else(|| format!("invalid duration '{word}'; use a form such as 300ms or 2s"))
+    scaled(word, &[("ms", MILLISECOND), ("s", SECOND), ("m", 60 * SECOND)])
+        .ok_or_else(|| format!("invalid duration '{word}'; use a form such as 300ms, 2s or 5m"))
 }
 
 /// A whole number.
@@ -53,39 +52,22 @@ pub(super) fn setting(word: &str) -> (&str, &str) {
 }
 
 /// A message filter such as `append heartbeat from 1 to 2`. An omitted part matches anything.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct MessageFilter {
-    kinds: Vec<String>,
-    from: Option<usize>,
-    to: Option<usize>,
-}
-
-impl MessageFilter {
-    /// Parses a filter.
-    pub(super) fn parse(words: &[String], nodes: usize) -> Result<MessageFilter, String> {
-        let mut filter = MessageFilter::default();
-        let mut words = words.iter();
-        while let Some(word) = words.next() {
-            let mut end = || node(words.next().ok_or("missing node number")?, nodes).map(Some);
-            match word.as_str() {
-                "from" => filter.from = end()?,
-                "to" => filter.to = end()?,
-                ALL => {}
-                kind if MessageKind::ALL.iter().any(|known| known.text() == kind) => {
-                    filter.kinds.push(kind.to_owned());
-                }
-                kind => return Err(format!("unknown kind of message '{kind}'")),
+pub(super) fn filter(words: &[String], nodes: usize) -> Result<MessageFilter, String> {
+    let mut filter = MessageFilter::default();
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        let mut end = || node(words.next().ok_or("missing node number")?, nodes).map(Some);
+        match word.as_str() {
+            "from" => filter.from = end()?,
+            "to" => filter.to = end()?,
+            ALL => {}
+            kind if MessageKind::ALL.iter().any(|known| known.text() == kind) => {
+                filter.kinds.push(kind.to_owned());
             }
+            kind => return Err(format!("unknown kind of message '{kind}'")),
         }
-        Ok(filter)
     }
-
-    /// Whether a message matches.
-    pub(super) fn has(&self, kind: &str, from: usize, to: usize) -> bool {
-        (self.kinds.is_empty() || self.kinds.iter().any(|known| known == kind))
-            && self.from.is_none_or(|known| known == from)
-            && self.to.is_none_or(|known| known == to)
-    }
+    Ok(filter)
 }
 
 #[cfg(test)]
@@ -96,6 +78,7 @@ mod tests {
     fn durations_and_nodes_are_parsed_or_rejected() {
         assert_eq!(span_ns("300ms"), Ok(300 * MILLISECOND));
         assert_eq!(span_ns("2s"), Ok(2 * SECOND));
+        assert_eq!(span_ns("5m"), Ok(300 * SECOND));
         assert!(span_ns("2").is_err() && span_ns("s").is_err());
         assert_eq!(node("3", 3), Ok(2));
         assert!(node("4", 3).is_err() && node("0", 3).is_err());
@@ -111,7 +94,7 @@ mod tests {
     #[test]
     fn an_omitted_part_matches_anything() {
         let words: Vec<String> = ["append", "from", "1"].map(str::to_owned).to_vec();
-        let filter = MessageFilter::parse(&words, 3).expect("the filter is valid");
+        let filter = filter(&words, 3).expect("the filter is valid");
         assert!(filter.has("append", 0, 2) && !filter.has("append", 1, 2) && !filter.has("heartbeat", 0, 2));
         assert!(MessageFilter::default().has("announce", 2, 1));
     }

@@ -3,10 +3,10 @@
 //!
 //! Invariant: the output has no count that depends on timing, unless writes have failed.
 
-use super::cluster::{Cluster, Event};
+use super::Cluster;
 use super::{output, syntax};
 use crate::workload::bulk::{Bulk, BulkWriter};
-use crate::world::schedule::MILLISECOND;
+use crate::world::schedule::{MILLISECOND, SECOND};
 use proto::ids::ConnectionId;
 use proto::level::Level;
 use proto::limits::DEFAULT_DEADLINE_MS;
@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 
 /// The time between two writes of a `load`, in nanoseconds, unless the reply takes longer.
 const LOAD_INTERVAL_NS: u64 = 20 * MILLISECOND;
+/// A writer that waits this long for replies ends the story, in nanoseconds.
+const REPLY_TIMEOUT_NS: u64 = 600 * SECOND;
 
 /// The writers that have not reported yet, by their numbers and with their nodes.
 #[derive(Debug, Default)]
@@ -64,15 +66,15 @@ impl Cluster {
         let Some((node, writer)) = self.writers.running.get_mut(&number) else { return };
         let node = *node;
         if let Some(input) = writer.next_request() {
-            self.enqueue(node, input);
+            self.world.enqueue(node, input);
         }
-        self.schedule.after(LOAD_INTERVAL_NS, Event::LoadWrites { number });
+        self.world.set_alarm(LOAD_INTERVAL_NS, number);
     }
 
     fn start_writer(&mut self, words: &[String], writes: u64, window: u64) -> Result<u64, String> {
         let (node, settings) = words.split_first().ok_or("missing node number")?;
-        let node = syntax::node(node, self.machines.len())?;
-        if self.machines[node].process.is_none() {
+        let node = syntax::node(node, self.world.nodes())?;
+        if self.world.machines[node].process.is_none() {
             return Err(format!("node {} is not running", node + 1));
         }
         let mut bulk = Bulk {
@@ -106,12 +108,15 @@ impl Cluster {
     }
 
     fn finish_writer(&mut self, number: u64) -> Result<String, String> {
+        let mut sent_at = self.world.now();
         while let Some((node, writer)) = self.writers.running.get_mut(&number).filter(|(_, it)| !it.is_done())
         {
             let node = *node;
-            match writer.next_request() {
-                Some(input) => self.enqueue(node, input),
-                None => self.next_event()?,
+            if let Some(input) = writer.next_request() {
+                sent_at = self.world.now();
+                self.world.enqueue(node, input);
+            } else if !self.next_event(sent_at.after(REPLY_TIMEOUT_NS))? {
+                return Err(format!("a write at node {} got no reply", node + 1));
             }
         }
         let (node, writer) =

@@ -33,6 +33,8 @@ pub struct Cores {
     random: Random,
     /// Whether no core runs much later than its input arrives.
     pub is_prompt: bool,
+    /// Whether the first core gets all inputs, and every flush runs all cores in their order.
+    is_exact: bool,
 }
 
 #[derive(Default)]
@@ -47,7 +49,19 @@ impl Cores {
     /// Cores that have just started.
     pub fn new(cores: Vec<Core>, random: Random) -> Cores {
         let threads = cores.iter().map(|_| Thread::default()).collect();
-        Cores { node: WholeNode(cores), threads, homes: BTreeMap::new(), random, is_prompt: false }
+        Cores {
+            node: WholeNode(cores),
+            threads,
+            homes: BTreeMap::new(),
+            random,
+            is_prompt: false,
+            is_exact: false,
+        }
+    }
+
+    /// The same cores without random choices: each runs at once, and clients connect to the first.
+    pub fn without_draws(self) -> Cores {
+        Cores { is_prompt: true, is_exact: true, ..self }
     }
 
     /// [`Core::step`] of the core that the input is for.
@@ -55,6 +69,7 @@ impl Cores {
         let core = match &input {
             _ if self.threads.len() == 1 => return self.node.0[0].step(now, input),
             Input::Tick => return,
+            _ if self.is_exact => 0,
             Input::Request { connection, .. }
             | Input::Unblock { connection, .. }
             | Input::StopWaiting { connection }
@@ -94,12 +109,16 @@ impl Cores {
             return self.flush_core(0, now);
         }
         for core in 0..self.threads.len() {
-            self.threads[core].due =
-                self.threads[core].due.or((self.deadline(core) <= now.mono).then_some(now.mono));
+            self.threads[core].due = self.threads[core]
+                .due
+                .or((self.is_exact || self.deadline(core) <= now.mono).then_some(now.mono));
         }
         let mut outputs = Vec::new();
         let is_due = |thread: &Thread| thread.due.is_some_and(|due| due <= now.mono);
-        while let Some(core) = self.threads.iter().rposition(is_due) {
+        while let Some(core) = match self.is_exact {
+            true => self.threads.iter().position(is_due),
+            false => self.threads.iter().rposition(is_due),
+        } {
             self.threads[core].due = None;
             self.threads[core]
                 .mail

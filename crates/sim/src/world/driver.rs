@@ -14,8 +14,9 @@ use crate::runner::verdict::Failure;
 use crate::trace::describe;
 use crate::workload::transacting::Scripts;
 use crate::world::bootstrap;
-use crate::world::cores::Cores;
-use crate::world::machine::{Process, Program, lane_index};
+use crate::world::happenings::Happening;
+use crate::world::machine::{Crash, Process, Program, lane_index};
+use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::wires::Piece;
 use crate::world::{Answer, Event, World, id_of, number_of};
@@ -24,20 +25,17 @@ use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
     BootstrapMessage, BootstrapRound, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
 };
-use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;
 use node::io::{Input, Output};
 use proto::conflict_record::ConflictRecord;
 use proto::sequencer::HOME;
 use proto::time::Mono;
-use std::time::Duration;
 use storage::disk::DiskJob;
+use storage::identity::Identity;
 
 /// The tick interval during bootstrap, in nanoseconds.
 const BOOTSTRAP_TICK_NS: u64 = 100 * MILLISECOND;
-/// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast healing.
-const MAX_JOB_NS: u64 = 10_000 * MILLISECOND;
 
 impl World {
     /// Starts a machine's process. It runs a core if the data directory has an identity or a
@@ -48,10 +46,8 @@ impl World {
         if machine.process.is_some() || machine.is_lost || machine.is_outside {
             return;
         }
-        let now = self.now();
+        let mut random = self.power_on(node);
         let machine = &mut self.machines[node];
-        let mut random = machine.random.fork("process", self.processes);
-        machine.clocks.begin_process(now, &mut random);
         let ready = self.ready_set.clone();
         match bootstrap::next_start(&mut machine.disk, node, ready.as_ref()) {
             Ok(Some((identity, set))) => self.start_core(node, identity, set),
@@ -71,63 +67,39 @@ impl World {
         }
     }
 
-    fn start_core(&mut self, node: usize, identity: storage::identity::Identity, set: BootstrapSet) {
+    /// Prepares a machine for its next process. Returns that process's random stream.
+    pub(super) fn power_on(&mut self, node: usize) -> Random {
+        let machine = &mut self.machines[node];
+        let mut random = machine.random.fork("process", self.processes);
+        machine.has_power = true;
+        self.timing.start_clock(machine, self.schedule.now(), &mut random);
+        random
+    }
+
+    /// Starts the cores of a node, or returns the error with which it rejects its data directory.
+    pub(super) fn try_start_core(
+        &mut self,
+        node: usize,
+        identity: Identity,
+        set: BootstrapSet,
+    ) -> Result<(), String> {
         let clocks_now = self.machines[node].clocks.now(self.now());
-        let incarnation = identity.incarnation;
-        let member = bootstrap::member(node, identity.node, incarnation);
-        let seed = self.params.seed ^ (node as u64) << 32;
-        let mut config = Config::new(identity, set, member, seed);
-        config.memory_limit_bytes = self.params.memory_limit_bytes;
-        config.lease = self.params.lease;
-        config.speaks = self.supported_protocol();
-        // A short timeout makes rounds restart often, while replies to earlier ones are still in
-        // flight. On a wide-area network, no round would complete within it.
-        if !self.params.network.is_wide() {
-            config.read_round_timeout = 3 * config.tick;
-        }
-        // Clients seldom pause for long, so in some worlds groups sleep after every entry.
-        if self.params.seed % 5 == 3 {
-            config.idle_ticks = 0;
-        }
-        config.moves_replicas = self.params.moves.is_on;
-        config.reports_usage = false;
-        config.region = self.params.network.regions.map(|layout| layout.region_of(node).to_owned());
-        config.region_settle = Duration::from_secs(5);
-        config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
-        config.segment_sizes.first_bytes = self.params.segment_bytes;
-        config.segment_sizes.largest_bytes = 4 * self.params.segment_bytes;
-        config.startup_entry_bytes = self.params.segment_bytes as usize / 16;
-        config.disk_reserve_bytes = 4 * config.segment_sizes.largest_bytes;
-        config.snapshot_min_log_bytes = self.params.snapshot_log_bytes;
-        // With 0, every expiry takes the bulk path.
-        config.expired_at_once = 0;
-        if self.params.chunks_all_values {
-            config.value_chunk_bytes = 0;
-        }
-        config.small_value_bytes = self.params.small_value_bytes;
-        config.bookkeeping_bytes = self.params.budget_bytes();
-        config.expects_causal = self.params.has_pinned_sessions() && self.params.seed.is_multiple_of(2);
-        config.fast_paths = self.params.fast_paths;
-        config.record_applied = true;
-        if let Some(bytes) = self.params.watch_history_bytes {
-            config.watch_history_bytes = bytes;
-            (config.watch_backlog_bytes, config.watch_page_bytes) = (bytes, bytes as usize / 64);
-        }
-        config.tail_bytes = self.params.snapshot_log_bytes as usize;
-        #[cfg(feature = "planted")]
-        {
-            config.planted = self.planted;
-        }
         let mut random = self.machines[node].random.fork("cores", self.processes);
-        config.cores = self.params.draw_cores(&mut random);
-        match Core::start_all(&config, &mut self.machines[node].disk, clocks_now) {
-            Ok(mut cores) => {
-                cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
-                let cores = Cores::new(cores, random);
-                self.machines[node].is_misdirected = false;
-                self.checkers.started(node, &cores.node);
-                self.begin_process(node, Program::Core(Box::new(cores)));
-            }
+        let config = self.config(node, identity, set, &mut random);
+        let mut cores = Core::start_all(&config, &mut self.machines[node].disk, clocks_now)
+            .map_err(|error| error.to_string())?;
+        cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
+        let cores = self.timing.schedule_cores(cores, random);
+        self.machines[node].is_misdirected = false;
+        self.checkers.started(node, &cores.node);
+        self.begin_process(node, Program::Core(Box::new(cores)));
+        Ok(())
+    }
+
+    fn start_core(&mut self, node: usize, identity: Identity, set: BootstrapSet) {
+        let incarnation = identity.incarnation;
+        match self.try_start_core(node, identity, set) {
+            Ok(()) => {}
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
             // The error message asks for `quartet rebuild`, and the operator runs it.
             Err(_) if self.machines[node].is_damaged => self.rebuild(node),
@@ -164,7 +136,7 @@ impl World {
 
     /// Plans a step of a process, at the end of its batching time.
     pub(crate) fn wake(&mut self, node: usize) {
-        let delay = if self.params.batch_ns == 0 { 0 } else { self.random.below(self.params.batch_ns) };
+        let delay = self.timing.jitter_ns(self.params.batch_ns, &mut self.random);
         let at = self.now().after(delay);
         self.step_at(node, at);
     }
@@ -194,12 +166,12 @@ impl World {
             return;
         }
         match &process.program {
-            Program::Core(_) => self.core_steps(node),
+            Program::Core(_) => self.core_steps(node, number),
             Program::Bootstrapping(_) => self.bootstrap_steps(node, BootstrapInput::Tick),
         }
     }
 
-    fn core_steps(&mut self, node: usize) {
+    fn core_steps(&mut self, node: usize, process: u64) {
         let now = self.now();
         let machine = &mut self.machines[node];
         let drained_at = machine.clocks.now(now);
@@ -228,11 +200,19 @@ impl World {
         self.offline_clients_see_step(node, [clocks_now.wall_ms, drained_at.wall_ms]);
         self.pinned_session_sees_step(node);
         if let Some(power_lost) = dies {
-            self.carry_out(node, outputs);
+            self.carry_out(node, process, outputs);
             self.crash(node, power_lost);
             return;
         }
-        self.carry_out(node, outputs);
+        let replies =
+            || reads_by_lease || outputs.iter().any(|output| matches!(output, Output::Answer { .. }));
+        match self.machines[node].pauses_before_reply_ns.take_if(|_| replies()) {
+            None => self.carry_out(node, process, outputs),
+            Some(span_ns) => {
+                self.machines[node].paused_until = now.after(span_ns);
+                self.schedule.after(span_ns, Event::Resumes { node, process, outputs });
+            }
+        }
         if reads_by_lease {
             self.schedule_lease_recheck(node);
         } else {
@@ -249,7 +229,7 @@ impl World {
         if let Some(span_ns) = machine.pauses_before_recheck_ns.take() {
             machine.paused_until = machine.paused_until.max(now.after(span_ns));
         }
-        let delay = machine.random.below(50_000);
+        let delay = self.timing.jitter_ns(50_000, &mut machine.random);
         self.step_at(node, now.after(delay.max(1_000)));
     }
 
@@ -258,20 +238,22 @@ impl World {
         self.step_at(node, at);
     }
 
-    fn carry_out(&mut self, node: usize, outputs: Vec<Output>) {
-        let Some(process) = self.machines[node].process.as_ref().map(|process| process.number) else {
-            return;
-        };
+    pub(super) fn carry_out(&mut self, node: usize, process: u64, outputs: Vec<Output>) {
         for output in outputs {
             if self.machines[node].process(process).is_none() {
-                // The process crashed after sending a vote (`voter_dies`).
+                // The process crashed during a pause, or after sending a vote (`voter_dies`).
                 return;
             }
             match output {
                 Output::Answer { connection, request, outcome, achieved } => {
+                    self.happenings.record(|| Happening::Replied {
+                        connection,
+                        request,
+                        answer: Box::new((outcome.clone(), achieved.clone())),
+                    });
                     let stamp = Stamp::default();
                     let answer = Box::new(Answer { connection, request, outcome, achieved, stamp });
-                    let delay = self.random.below(50_000);
+                    let delay = self.timing.jitter_ns(50_000, &mut self.random);
                     self.schedule.after(delay, Event::ReplyLeaves { node, process, answer });
                 }
                 Output::Send { to, frame } => self.send_frame(node, number_of(to), frame, false),
@@ -288,19 +270,24 @@ impl World {
                 | Output::Changed { .. } => {}
                 Output::Stopped => {
                     self.note(node, "stopped", String::new);
+                    self.happenings.record(|| Happening::Stopped { node });
                     self.end_process(node, false);
                     return;
                 }
                 // The disk is full or an fsync failed, so the node must exit.
-                Output::Fatal { .. } if self.machines[node].must_exit => {
+                Output::Fatal { message } if self.machines[node].must_exit => {
                     self.coverage.incident(Incident::ExitedOnDiskError);
-                    self.crash(node, false);
-                    return;
+                    return self.exit(node, message);
                 }
                 // The node restarts for the forced recovery of a group.
-                Output::StartAgain { .. } if self.machines.iter().any(|machine| machine.is_lost) => {
-                    self.crash(node, false);
-                    return;
+                Output::StartAgain { message } if self.machines.iter().any(|machine| machine.is_lost) => {
+                    return self.exit(node, message);
+                }
+                // The controlling test may have removed its node or recovered a group.
+                Output::Forgotten { message } | Output::StartAgain { message }
+                    if !self.machines[node].is_supervised =>
+                {
+                    return self.exit(node, message);
                 }
                 Output::Fatal { message }
                 | Output::Forgotten { message }
@@ -312,12 +299,26 @@ impl World {
         }
     }
 
+    /// Ends a process that exits for a legitimate reason.
+    fn exit(&mut self, node: usize, message: String) {
+        self.happenings.record(|| Happening::Exited { node, message });
+        if self.machines[node].is_supervised {
+            self.crash(node, false);
+        } else {
+            self.crash_node(node, Crash::Kill);
+        }
+    }
+
     fn note_conflict(&mut self, node: usize, record: &ConflictRecord) {
         self.note(node, "records", || format!("{record:?}"));
         self.checkers.records.appended(node, record);
     }
 
     fn send_frame(&mut self, from: usize, to: usize, frame: Bytes, is_relayed: bool) {
+        // No rule may hold a message that a cut drops.
+        let passed =
+            if self.network.is_cut(from, to) { Some(frame) } else { self.rules.apply(from, to, frame) };
+        let Some(frame) = passed else { return };
         let leaves = match self.machines[from].connection(to) {
             Some(connection) => self.wires.get(from, to).offer(connection, frame, is_relayed),
             None => Some(frame),
@@ -349,6 +350,7 @@ impl World {
         let linked = self.machines[node].connection(to).is_some();
         let is_cut = self.network.is_cut(node, to);
         let mut deliveries = if linked { self.network.send(node, to, frame.len()) } else { Vec::new() };
+        self.network.keep_order(node, to, self.schedule.now(), &mut deliveries);
         let meddled = self.link_faults.apply(node, to, self.schedule.now(), &frame, &mut deliveries);
         self.coverage.frame(meddled.unwrap_or(match deliveries.len() {
             0 if is_cut => FrameOutcome::Cut,
@@ -401,9 +403,7 @@ impl World {
         let (disk, machine) = (self.params.disk, &mut self.machines[node]);
         let Some(process) = &machine.process else { return };
         let Some(job) = process.lanes[lane].front() else { return };
-        let syncs = job.ops.iter().filter(|op| is_sync(op)).count() as u64;
-        let usual = syncs * disk.sync_ns + (job.ops.len() as u64 - syncs) * disk.operation_ns;
-        let delay = (machine.random.span(usual) * machine.disk_slowness).min(MAX_JOB_NS);
+        let delay = self.timing.disk_job_ns(job, disk, machine.disk_slowness, &mut machine.random);
         self.schedule.after(delay, Event::DiskDone { node, process: process.number, lane });
     }
 
@@ -432,6 +432,7 @@ impl World {
         if let Observation::LogSynced { .. } = observation {
             return;
         }
+        self.happenings.record(|| Happening::Observed { node, observation: Box::new(observation.clone()) });
         self.note(node, "event", || format!("{observation:?}"));
         self.trace.happened(Host::Node(node), || format!("{observation:?}"));
         match observation {
@@ -554,9 +555,4 @@ impl World {
             Err(why) => self.fail(Failure::safety("the identity survives", why)),
         }
     }
-}
-
-fn is_sync(op: &storage::disk::DiskOp) -> bool {
-    use storage::disk::DiskOp;
-    matches!(op, DiskOp::Sync { .. } | DiskOp::Rename { .. } | DiskOp::SyncDir)
 }

@@ -1,14 +1,14 @@
 //! The links between simulated processes, and when each end notices a change.
 //!
 //! A link connects to one process of a peer and breaks when that process ends. The two ends notice
-//! changes independently. On a healthy network they notice the end of a process at once, even after
-//! a power loss. They notice a partition only after the configured delay, and never if it heals
-//! sooner.
+//! changes independently, each after a delay that `timing` determines. They never notice a
+//! partition that heals sooner.
 //!
 //! Invariant: a process receives `LinkDown` before it receives `LinkUp` again.
 
 use crate::faults::Victim;
 use crate::world::machine::Program;
+use crate::world::timing::LinkChange;
 use crate::world::{Event, World, id_of};
 use node::io::Input;
 
@@ -33,12 +33,13 @@ impl World {
                 if noticed == wanted || at == peer {
                     continue;
                 }
-                let delay = match (noticed, wanted) {
-                    (None, _) => self.network.reconnect_ns(),
-                    (Some(_), Some(_)) => self.network.notice_process_ns(),
-                    (Some(_), None) if self.network.is_whole(at, peer) => self.network.notice_process_ns(),
-                    (Some(_), None) => self.network.notice_cut_ns(),
+                let change = match noticed {
+                    None => LinkChange::Reachable,
+                    Some(_) if !self.network.is_whole(at, peer) => LinkChange::Cut,
+                    Some(_) if !self.machines[peer].has_power => LinkChange::PowerLost,
+                    Some(_) => LinkChange::ProcessEnded,
                 };
+                let delay = self.timing.link_notice_ns(change, &mut self.network);
                 self.schedule.after(delay, Event::LinkNotice { at, peer });
             }
         }

@@ -18,7 +18,7 @@ use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::time::Now;
 use std::collections::{BTreeMap, VecDeque};
-use storage::disk::{DiskJob, Lane};
+use storage::disk::{DiskJob, DiskOp, Lane};
 
 /// What a process runs: the bootstrap protocol or a core.
 pub enum Program {
@@ -50,6 +50,30 @@ pub struct Process {
     pub stopping: bool,
 }
 
+/// A crash with a fixed effect on the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crash {
+    /// The process is killed. The jobs in flight complete, and the page cache keeps all writes.
+    Kill,
+    /// The power fails, and everything that was not fsynced is lost.
+    Power,
+    /// The power fails, and every second unsynced piece (name, file length, sector) survives.
+    Torn,
+}
+
+/// What distinguishes the processes of one machine from the others, from its next start on.
+#[derive(Clone, Debug, Default)]
+pub struct StartOptions {
+    /// The node whose addresses it uses, if not its own.
+    pub address_of: Option<usize>,
+    /// Its memory limit, in place of the world's.
+    pub memory_limit_bytes: Option<u64>,
+    /// Its region, in place of the world's layout.
+    pub region: Option<String>,
+    /// The drift of its monotonic clock under exact timing, in parts per million.
+    pub drift_ppm: i64,
+}
+
 /// A machine and what runs on it.
 pub struct Machine {
     /// Its disk.
@@ -58,6 +82,15 @@ pub struct Machine {
     pub clocks: Clocks,
     /// The process, if one runs.
     pub process: Option<Process>,
+    /// How its next process starts.
+    pub options: StartOptions,
+    /// A process that exits is started again.
+    pub is_supervised: bool,
+    /// False from a power loss until the next start.
+    pub has_power: bool,
+    /// After the next flush with a reply or a lease read, it pauses for this long, in nanoseconds,
+    /// before the outputs are carried out.
+    pub pauses_before_reply_ns: Option<u64>,
     /// It takes no step before this.
     pub paused_until: Instant,
     /// It pauses for this long, in nanoseconds, between a lease read and the second clock reading.
@@ -144,6 +177,10 @@ impl Machine {
             disk: SimDisk::default(),
             clocks,
             process: None,
+            options: StartOptions::default(),
+            is_supervised: true,
+            has_power: true,
+            pauses_before_reply_ns: None,
             paused_until: Instant(0),
             pauses_before_recheck_ns: None,
             clock_before_pause: None,
@@ -190,6 +227,26 @@ impl Machine {
         }
     }
 
+    /// Ends the disk jobs as this crash does, so that [`Machine::end_process`] leaves nothing to
+    /// chance.
+    pub(crate) fn interrupt_disk(&mut self, crash: Crash) {
+        let lanes = self.process.iter_mut().flat_map(|process| std::mem::take(&mut process.lanes));
+        for mut job in lanes.filter_map(|mut lane| lane.pop_front()) {
+            // A power loss leaves the writes of a job in flight, but no fsync.
+            job.ops.retain(|op| {
+                crash == Crash::Kill || matches!(op, DiskOp::Write { .. } | DiskOp::Create { .. })
+            });
+            let _ = storage::disk::run(&mut self.disk, &job.ops);
+        }
+        let mut is_odd = false;
+        if crash != Crash::Kill {
+            self.disk.crash_with(&mut || {
+                is_odd = !is_odd;
+                is_odd && crash == Crash::Torn
+            });
+        }
+    }
+
     /// Ends the process. If the power is gone, unsynced data is kept or lost; otherwise the
     /// machine's page cache saves it. Returns the clients that lose their connections.
     pub fn end_process(&mut self, power_lost: bool) -> Vec<usize> {
@@ -201,6 +258,8 @@ impl Machine {
             }
         }
         self.must_exit = false;
+        self.has_power = !power_lost;
+        self.pauses_before_reply_ns = None;
         self.pauses_before_recheck_ns = None;
         self.clock_before_pause = None;
         self.disk.fails_next_sync = false;

@@ -3,12 +3,14 @@
 //! Like the real driver (`node::io`), the world batches a core's inputs, flushes once, and carries
 //! out the outputs in order. This file has the shared state and the loop.
 //!
-//! * `schedule`, `random`: virtual time and the random generator.
-//! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts.
-//! * `wires`, `network`, `links`: send queues, frame delivery and link notifications.
+//! * `schedule`, `random`: virtual time and the random generator. `timing`: drawn or exact delays.
+//! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts. `settings`: its `Config`.
+//! * `wires`, `network`, `links`: send queues, frame delivery and link notifications. `rules`:
+//!   messages that are held, lost or repeated.
 //! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node
 //!   identities.
 //! * `client_transport`: delivers requests and replies.
+//! * `scripted`: a world that a test controls. `happenings`: what such a test can follow.
 //! * `idle`: a quiet world for tests.
 //!
 //! Invariant: every random draw comes from a fork of the seed, and every event from the schedule.
@@ -20,13 +22,18 @@ pub mod clocks;
 pub mod cores;
 pub mod disk;
 pub(crate) mod driver;
+pub(crate) mod happenings;
 #[cfg(test)]
 mod idle;
 pub(crate) mod links;
 pub mod machine;
 pub mod network;
 pub mod random;
+pub(crate) mod rules;
 pub mod schedule;
+mod scripted;
+mod settings;
+pub(crate) mod timing;
 pub mod wires;
 
 use crate::checkers::Checkers;
@@ -49,15 +56,19 @@ use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
 use crate::world::clocks::Clocks;
+use crate::world::happenings::{Happening, Happenings};
 use crate::world::machine::Machine;
 use crate::world::network::Network;
 use crate::world::random::Random;
+use crate::world::rules::MessageRules;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
+use crate::world::settings::Tuning;
+use crate::world::timing::Timing;
 use crate::world::wires::Wires;
 use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
-use node::io::{Busy, Input};
+use node::io::{Busy, Input, Output};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
@@ -79,6 +90,10 @@ pub(crate) enum Event {
     /// A process steps its core with the inputs that have come. Only valid while the step is still
     /// due at this instant.
     Steps { node: usize, process: u64 },
+    /// A process resumes after it was paused between a flush and its outputs.
+    Resumes { node: usize, process: u64, outputs: Vec<Output> },
+    /// An alarm of the test that follows the happenings is due.
+    Alarm { number: u64 },
     /// The first disk job of a lane is complete.
     DiskDone { node: usize, process: u64, lane: usize },
     /// One end of a link notices that the link is up or down.
@@ -170,6 +185,10 @@ pub struct World {
     pub(crate) machines: Vec<Machine>,
     pub(crate) wires: Wires,
     pub(crate) network: Network,
+    pub(crate) rules: MessageRules,
+    pub(crate) timing: Timing,
+    tuning: Tuning,
+    pub(crate) happenings: Happenings,
     pub(crate) link_faults: SilentLinkFaults,
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
@@ -214,8 +233,8 @@ impl World {
         World::begin(params, trace, Instant(0))
     }
 
-    /// The same, from this moment on.
-    pub(crate) fn begin(params: Params, trace: TraceParams, now: Instant) -> World {
+    /// The parts of a world, with an empty schedule.
+    fn assemble(params: Params, trace: TraceParams, now: Instant) -> World {
         let plan = Random::new(params.seed).fork("faults", 1);
         let seed = match params.limits.variant {
             0 => Random::new(params.seed),
@@ -236,6 +255,10 @@ impl World {
             machines,
             wires: Wires::new(nodes, params.network.bits_per_second),
             network: Network::new(nodes, params.network, seed.fork("network", 0)),
+            rules: MessageRules::default(),
+            timing: Timing::Drawn,
+            tuning: Tuning::Stress,
+            happenings: Happenings::default(),
             link_faults: SilentLinkFaults::new(nodes, seed.fork("trouble", 0)),
             workload: Workload::new(params.workload, nodes, seed.fork("workload", 0)),
             together: Together::default(),
@@ -271,6 +294,13 @@ impl World {
         }
         world.link_faults.keeps_latency = world.params.network.is_wide();
         world.workload.limit(world.params.limits.max_operations);
+        world
+    }
+
+    /// The world of a seed, from this moment on.
+    pub(crate) fn begin(params: Params, trace: TraceParams, now: Instant) -> World {
+        let nodes = params.nodes;
+        let mut world = World::assemble(params, trace, now);
         for node in 0..nodes {
             world.machines[node].start_planned = true;
             let delay = world.random.below(200 * MILLISECOND);
@@ -311,11 +341,18 @@ impl World {
 
     /// Lets events happen until this instant, or until something fails.
     pub fn run_until(&mut self, until: Instant) {
-        while self.failure.is_none() && self.schedule.next_at().is_some_and(|at| at <= until) {
-            let Some(event) = self.schedule.take_next() else { break };
-            self.keep_pace();
-            self.happen(event);
+        while self.run_next_event(until) {}
+    }
+
+    /// Lets one event happen. Returns `false` if none is due by `until`, or the run has failed.
+    pub fn run_next_event(&mut self, until: Instant) -> bool {
+        if self.failure.is_some() || self.schedule.next_at().is_none_or(|at| at > until) {
+            return false;
         }
+        let event = self.schedule.take_next().expect("an event is due");
+        self.keep_pace();
+        self.happen(event);
+        true
     }
 
     /// Fails a run with too many events in one second. Nodes that reply to each message with two
@@ -343,6 +380,8 @@ impl World {
             Event::PieceArrives { to, from } => self.enqueue(to, Input::Busy(Busy::Receiving(id_of(from)))),
             Event::BootstrapArrives { to, message } => self.bootstrap_arrives(to, *message),
             Event::Steps { node, process } => self.process_steps(node, process),
+            Event::Resumes { node, process, outputs } => self.carry_out(node, process, outputs),
+            Event::Alarm { number } => self.happenings.record(|| Happening::Alarm { number }),
             Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),
             Event::LinkNotice { at, peer } => self.link_notice(at, peer),
             Event::Starts { node } => self.start(node),
@@ -387,6 +426,7 @@ impl World {
             let machine = &mut self.machines[node];
             machine.paused_until = now;
             machine.pauses_before_recheck_ns = None;
+            machine.pauses_before_reply_ns = None;
             machine.disk_slowness = 1;
             machine.stalled_until = now;
             machine.disk.capacity_bytes = None;

@@ -16,7 +16,7 @@
 
 use crate::faults::regions::Layout;
 use crate::world::random::Random;
-use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 
 /// How the network behaves when no fault is on, and how unreliable it is all the time.
 #[derive(Clone, Copy, Debug)]
@@ -113,6 +113,8 @@ pub struct Network {
     random: Random,
     cut: Vec<bool>,
     base_ns: Vec<u64>,
+    /// When the newest frame of each direction arrives, in a steady network.
+    last_arrival: Vec<Instant>,
     /// Extra loss while a storm is on, in parts per million.
     pub storm_loss_ppm: u32,
     /// Latencies are multiplied by this while a storm is on; 1 otherwise.
@@ -140,6 +142,7 @@ impl Network {
             random,
             cut,
             base_ns,
+            last_arrival: vec![Instant(0); nodes * nodes],
             storm_loss_ppm: 0,
             storm_slowness: 1,
             is_steady: params.is_wide(),
@@ -156,6 +159,29 @@ impl Network {
         self.base_ns[from * self.nodes + to]
     }
 
+    /// Sets the latency of one direction, in nanoseconds.
+    pub fn set_latency(&mut self, from: usize, to: usize, latency_ns: u64) {
+        self.base_ns[from * self.nodes + to] = latency_ns;
+    }
+
+    /// Gives every link exactly the usual latency, without jitter.
+    pub fn make_exact(&mut self) {
+        self.is_steady = true;
+        for (at, base_ns) in self.base_ns.iter_mut().enumerate() {
+            let is_local = self.params.share_region(at / self.nodes, at % self.nodes);
+            *base_ns = if is_local { LOCAL_NS } else { self.params.latency_ns };
+        }
+    }
+
+    /// In a steady network, delays a frame that would overtake another because the latency fell.
+    pub fn keep_order(&mut self, from: usize, to: usize, now: Instant, deliveries: &mut [u64]) {
+        let last = &mut self.last_arrival[from * self.nodes + to];
+        for delay_ns in deliveries.iter_mut().filter(|_| self.is_steady) {
+            *last = now.after(*delay_ns).max(*last);
+            *delay_ns = last.0 - now.0;
+        }
+    }
+
     /// Whether both directions between two nodes work.
     pub fn is_whole(&self, a: usize, b: usize) -> bool {
         !self.is_cut(a, b) && !self.is_cut(b, a)
@@ -170,6 +196,11 @@ impl Network {
     pub fn cut_pair(&mut self, a: usize, b: usize) {
         self.cut[a * self.nodes + b] = true;
         self.cut[b * self.nodes + a] = true;
+    }
+
+    /// Cuts one direction. A node always reaches itself.
+    pub fn cut_direction(&mut self, from: usize, to: usize) {
+        self.cut[from * self.nodes + to] = from != to;
     }
 
     /// The nodes of the largest part in which every node reaches every other, through others if

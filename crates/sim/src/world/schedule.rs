@@ -76,7 +76,7 @@ impl<E> Schedule<E> {
         Schedule { now, ..Schedule::default() }
     }
 
-    /// The present moment: that of the last event taken.
+    /// The present moment.
     pub fn now(&self) -> Instant {
         self.now
     }
@@ -97,6 +97,12 @@ impl<E> Schedule<E> {
         let Reverse(entry) = self.heap.pop()?;
         self.now = entry.at;
         Some(entry.event)
+    }
+
+    /// Moves time to a moment before which no event is due.
+    pub fn advance_to(&mut self, at: Instant) {
+        assert!(self.next_at().is_none_or(|next| next >= at), "an event would be skipped");
+        self.now = self.now.max(at);
     }
 
     /// When the next event is due.

@@ -1,5 +1,5 @@
 //! The sending side of each directed link: a FIFO queue that drains at the link's rate, and a count
-//! of the bytes that were sent. Random worlds and stories share it.
+//! of the bytes that were sent.
 //!
 //! As in TCP, a frame waits for all earlier ones, and the queue ends with its connection. The
 //! limits of the queue are those of the real driver. A link without a rate has no queue.

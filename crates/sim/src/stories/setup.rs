@@ -1,0 +1,72 @@
+//! The story command `nodes`, which creates a scripted world and starts its cluster.
+//!
+//! Unlike production, a story has no leases, replica moves or leader balancing unless it asks for
+//! them, and its logs are short.
+
+use super::clients::Clients;
+use super::writers::Writers;
+use super::{Cluster, syntax};
+use crate::params::Params;
+use crate::world::World;
+use crate::world::schedule::MILLISECOND;
+use proto::limits::MAX_CORES;
+use proto::versions::Versions;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The size of log segments. It is small, so that a story can fill them.
+pub(super) const SEGMENT_BYTES: u64 = 64 * 1024;
+
+impl Cluster {
+    /// Creates the cluster that the arguments of `nodes` describe, with no node running.
+    pub(super) fn new(arguments: &[String]) -> Result<Cluster, String> {
+        let (first, settings) = arguments.split_first().ok_or("missing number of nodes")?;
+        let nodes: usize = first.parse().map_err(|_| format!("invalid number of nodes '{first}'"))?;
+        let mut params = Params::scripted(nodes, 1);
+        (params.lease, params.moves.is_on, params.segment_bytes) = (false, false, SEGMENT_BYTES);
+        let (mut settle, mut protocol) = (Duration::from_secs(3_600), Versions::OURS.newest);
+        for word in settings {
+            let (key, value) = syntax::setting(word);
+            let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
+            match key {
+                "shards" => params.shards = number()? as u32,
+                "replicas" => params.replicas = number()? as usize,
+                "spare" => params.members.newcomers = number()? as usize,
+                "cores" => {
+                    let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
+                    params.max_cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
+                }
+                "protocol" => protocol = value.parse().map_err(|_| format!("invalid version '{value}'"))?,
+                "lease" => params.lease = value == "on",
+                "moves" => params.moves.is_on = value == "on",
+                "settle" => settle = Duration::from_nanos(syntax::span_ns(value)?),
+                "memory" => params.memory_limit_bytes = Some(number()?),
+                "snapshot" => params.snapshot_log_bytes = number()?,
+                _ => return Err(format!("unknown cluster setting '{key}'")),
+            }
+        }
+        params.nodes += params.members.newcomers;
+        let world = World::scripted(params, move |config| {
+            (config.settle, config.speaks) = (settle, protocol);
+            config.segment_sizes.largest_bytes = SEGMENT_BYTES;
+            config.tail_bytes = config.snapshot_min_log_bytes as usize;
+        });
+        Ok(Cluster {
+            world,
+            clients: Clients::default(),
+            writers: Writers::default(),
+            mark: None,
+            first_terms: BTreeMap::new(),
+            happened: String::new(),
+        })
+    }
+
+    /// Starts every node but the spare ones, and waits until all serve.
+    pub(super) fn start_all(&mut self) -> Result<(), String> {
+        let started = self.world.start_cluster().and_then(|()| self.world.run_for(300 * MILLISECOND));
+        started.map_err(|failure| failure.to_string())?;
+        self.first_terms = self.terms();
+        self.world.happenings.follow();
+        Ok(())
+    }
+}
