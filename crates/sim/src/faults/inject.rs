@@ -7,7 +7,7 @@
 use crate::faults::{Fault, Kind, Victim};
 use crate::world::happenings::Happening;
 use crate::world::machine::Program;
-use crate::world::network::Shape;
+use crate::world::network::{PartitionId, Shape};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
 use node::io::Input;
@@ -56,6 +56,9 @@ impl World {
         if self.params.limits.only_faults.as_ref().is_some_and(|only| !only.contains(&fault.number)) {
             return;
         }
+        if self.outages.has(fault.kind) {
+            return;
+        }
         let victim = self.victim(fault.victim);
         self.coverage.fault(fault.kind);
         let now = self.now();
@@ -78,18 +81,19 @@ impl World {
             }
             Kind::Partition => {
                 self.coverage.shape(fault.shape);
-                self.network.partition(fault.shape, victim);
-                self.update_links();
-                self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::Heals));
+                let partition = self.network.partition(fault.shape, victim);
+                self.heal_after(partition, fault.length_ns);
             }
             Kind::PartialPartition => {
                 let shape = PARTIAL[fault.detail as usize % PARTIAL.len()];
                 self.coverage.shape(shape);
-                self.network.partition(shape, victim);
-                self.update_links();
+                let partition = self.network.partition(shape, victim);
                 let length_ns = (3 * fault.length_ns).min(10 * SECOND);
-                self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals));
+                self.heal_after(partition, length_ns);
             }
+            Kind::Outage => self.begin_outage(victim, self.outage_length_ns(fault)),
+            Kind::SecondFault => self.plan_second_fault(victim, fault),
+            Kind::SlowLink => self.plan_slow_link(victim, fault),
             Kind::Clog => self.link_faults.clog(victim, now.after(fault.length_ns)),
             Kind::HalfDead => self.link_faults.swallow(victim, now.after(2 * fault.length_ns)),
             Kind::LateVotes => {
@@ -151,10 +155,9 @@ impl World {
             }
             Kind::CutOff => {
                 self.coverage.shape(Shape::Isolate);
-                self.network.partition(Shape::Isolate, victim);
-                self.update_links();
+                let partition = self.network.partition(Shape::Isolate, victim);
                 let length_ns = (4 * fault.length_ns).min(10 * SECOND);
-                self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals));
+                self.heal_after(partition, length_ns);
             }
             Kind::OriginDies => {
                 // Half of the time the node restarts at once, so its next writes closely follow its
@@ -164,9 +167,8 @@ impl World {
                 self.machines[victim].dies_after_reply_ns = Some(length_ns);
                 if fault.detail.is_multiple_of(2) {
                     // Isolation ensures that no other node has the writes that it acknowledged.
-                    self.network.partition(Shape::Isolate, victim);
-                    self.update_links();
-                    self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::Heals));
+                    let partition = self.network.partition(Shape::Isolate, victim);
+                    self.heal_after(partition, fault.length_ns);
                 }
             }
             Kind::LateReplica => {
@@ -204,16 +206,22 @@ impl World {
         }
     }
 
+    /// Lets the nodes notice a new partition, and schedules its end.
+    pub(crate) fn heal_after(&mut self, partition: PartitionId, length_ns: u64) {
+        self.update_links();
+        self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals(partition)));
+    }
+
     pub(crate) fn fault_ends(&mut self, ending: Ending) {
         match ending {
-            Ending::Heals => {
-                self.network.heal();
+            Ending::Outage(stage) => return self.advance_outage(stage),
+            Ending::Heals(partition) => {
+                self.network.end_partition(partition);
                 self.update_links();
             }
             Ending::CutOff { node, length_ns } => {
-                self.network.partition(Shape::Isolate, node);
-                self.update_links();
-                self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals));
+                let partition = self.network.partition(Shape::Isolate, node);
+                self.heal_after(partition, length_ns);
             }
             Ending::LossEnds => self.network.storm_loss_ppm = 0,
             Ending::SlownessEnds => self.network.storm_slowness = 1,

@@ -1,7 +1,8 @@
 //! Faults. This file draws the plan of a run: the kind, time, length and victim of each fault.
 //! Faults are drawn in sequence, each after a calm interval, and may overlap.
 //!
-//! * `inject`: carries out the plan.
+//! * `inject`: carries out the plan. `affected`: the nodes that a fault affects at present.
+//! * `outages`: long outages, and second faults and slow links during a return.
 //! * `disk`: lost, corrupt and misdirected data.
 //! * `silent_links`: link faults that neither end is notified of.
 //! * `membership`: nodes that join, leave or are lost. `replica_moves`: replicas that move between
@@ -10,9 +11,11 @@
 //!
 //! Invariant: every fault is drawn with its length, so every fault ends.
 
+mod affected;
 pub(crate) mod disk;
 pub(crate) mod inject;
 pub mod membership;
+pub(crate) mod outages;
 pub mod regions;
 pub(crate) mod replica_moves;
 pub mod silent_links;
@@ -93,6 +96,12 @@ pub enum Kind {
     LateVotes,
     /// The metadata group is asked to move a replica to another node, regardless of the planner.
     ReplicaMoves,
+    /// A node or its region is cut off for a quarter to two thirds of the safety phase.
+    Outage,
+    /// A node is cut off again, killed or frozen, just after it has returned from an outage.
+    SecondFault,
+    /// A node's links have a low rate, also while it returns from an outage.
+    SlowLink,
 }
 
 impl Kind {
@@ -132,7 +141,7 @@ impl Kind {
 
     /// Further kinds, drawn from a separate random stream so that they do not affect the draws from
     /// `ALL`.
-    pub const LATER: [Kind; 9] = [
+    pub const LATER: [Kind; 12] = [
         Kind::Clog,
         Kind::HalfDead,
         Kind::PartialPartition,
@@ -142,6 +151,9 @@ impl Kind {
         Kind::WakesCutOff,
         Kind::VoterDies,
         Kind::LateVotes,
+        Kind::Outage,
+        Kind::SecondFault,
+        Kind::SlowLink,
     ];
 
     /// Its name in traces and coverage.

@@ -73,6 +73,13 @@ impl SilentLinkFaults {
         self.late_votes = until;
     }
 
+    /// Whether frames from or to a node are being delayed or dropped.
+    pub fn affects(&self, node: usize, now: Instant) -> bool {
+        let mut directions =
+            (0..self.nodes).flat_map(|peer| [node * self.nodes + peer, peer * self.nodes + node]);
+        now < self.late_votes || directions.any(|at| now < self.clogged[at].max(self.swallowed[at]))
+    }
+
     /// Ends all these faults.
     pub fn calm(&mut self) {
         self.clogged.fill(Instant(0));

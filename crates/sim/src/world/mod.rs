@@ -41,6 +41,7 @@ use crate::coverage::Coverage;
 use crate::disasters::Backups;
 use crate::drills::callers::Callers;
 use crate::faults::membership::Operator;
+use crate::faults::outages::{Outages, Stage};
 use crate::faults::silent_links::SilentLinkFaults;
 use crate::faults::{Fault, Plan};
 use crate::params::Params;
@@ -58,7 +59,7 @@ use crate::workload::watchers::Watchers;
 use crate::world::clocks::Clocks;
 use crate::world::happenings::{Happening, Happenings};
 use crate::world::machine::Machine;
-use crate::world::network::Network;
+use crate::world::network::{Network, PartitionId};
 use crate::world::random::Random;
 use crate::world::rules::MessageRules;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
@@ -160,8 +161,10 @@ pub(crate) struct Answer {
 /// The end of a fault that lasts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Ending {
-    /// Every partition heals.
-    Heals,
+    /// This partition heals.
+    Heals(PartitionId),
+    /// An outage reaches its next stage.
+    Outage(Stage),
     /// Loss is as usual again.
     LossEnds,
     /// Latency is as usual again.
@@ -190,6 +193,7 @@ pub struct World {
     tuning: Tuning,
     pub(crate) happenings: Happenings,
     pub(crate) link_faults: SilentLinkFaults,
+    pub(crate) outages: Outages,
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
@@ -266,6 +270,7 @@ impl World {
             backups: Backups::new(seed.fork("backups", 0)),
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
+            outages: Outages::default(),
             writers: None,
             bulk_writer: None,
             callers: None,
@@ -420,6 +425,7 @@ impl World {
         self.plan = None;
         self.network.calm();
         self.link_faults.calm();
+        self.end_outages();
         let now = self.now();
         self.trace.add(now, None, "heal", &[], String::new);
         for node in 0..self.nodes() {

@@ -17,6 +17,7 @@
 use crate::faults::regions::Layout;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
+use std::collections::BTreeMap;
 
 /// How the network behaves when no fault is on, and how unreliable it is all the time.
 #[derive(Clone, Copy, Debug)]
@@ -106,12 +107,20 @@ impl Shape {
 /// duplicated.
 pub type Deliveries = Vec<u64>;
 
+/// Names a partition, so that it can end while others last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartitionId(u64);
+
 /// The state of all links. Nodes are numbered from 0 here.
 pub struct Network {
     params: NetworkParams,
     nodes: usize,
     random: Random,
-    cut: Vec<bool>,
+    /// For each direction, how many partitions cut it.
+    cut: Vec<u32>,
+    /// The directions that each partition cuts.
+    partitions: BTreeMap<PartitionId, Vec<(usize, usize)>>,
+    last_partition: PartitionId,
     base_ns: Vec<u64>,
     /// When the newest frame of each direction arrives, in a steady network.
     last_arrival: Vec<Instant>,
@@ -135,12 +144,14 @@ impl Network {
                 base_ns[to * nodes + from] = distance;
             }
         }
-        let cut = vec![false; nodes * nodes];
+        let cut = vec![0; nodes * nodes];
         Network {
             params,
             nodes,
             random,
             cut,
+            partitions: BTreeMap::new(),
+            last_partition: PartitionId(0),
             base_ns,
             last_arrival: vec![Instant(0); nodes * nodes],
             storm_loss_ppm: 0,
@@ -151,7 +162,7 @@ impl Network {
 
     /// Whether frames of this direction are dropped.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cut[from * self.nodes + to]
+        self.cut[from * self.nodes + to] > 0
     }
 
     /// The latency of this direction without jitter, in nanoseconds.
@@ -189,18 +200,43 @@ impl Network {
 
     /// Heals every direction.
     pub fn heal(&mut self) {
-        self.cut.fill(false);
+        self.cut.fill(0);
+        self.partitions.clear();
     }
 
     /// Cuts one pair, both ways.
     pub fn cut_pair(&mut self, a: usize, b: usize) {
-        self.cut[a * self.nodes + b] = true;
-        self.cut[b * self.nodes + a] = true;
+        self.cut_directions(vec![(a, b), (b, a)]);
+    }
+
+    /// Adds a partition that cuts these directions, each from one node to another.
+    pub fn cut_directions(&mut self, mut directions: Vec<(usize, usize)>) -> PartitionId {
+        directions.retain(|(from, to)| from != to);
+        directions.iter().for_each(|(from, to)| self.cut[from * self.nodes + to] += 1);
+        self.last_partition.0 += 1;
+        self.partitions.insert(self.last_partition, directions);
+        self.last_partition
+    }
+
+    /// Ends one partition, unless it has ended. Directions that another one cuts stay cut.
+    pub fn end_partition(&mut self, partition: PartitionId) {
+        for (from, to) in self.partitions.remove(&partition).unwrap_or_default() {
+            self.cut[from * self.nodes + to] -= 1;
+        }
+    }
+
+    /// Cuts a node off. If it has a region, that usually stays on its side.
+    pub fn isolate(&mut self, lonely: usize) -> PartitionId {
+        let with_region = self.params.regions.is_some() && self.random.chance(3, 4);
+        let is_inside = |node| node == lonely || with_region && self.params.share_region(lonely, node);
+        let all = (0..self.nodes).flat_map(|from| (0..self.nodes).map(move |to| (from, to)));
+        let directions = all.filter(|(from, to)| is_inside(*from) != is_inside(*to)).collect();
+        self.cut_directions(directions)
     }
 
     /// Cuts one direction. A node always reaches itself.
     pub fn cut_direction(&mut self, from: usize, to: usize) {
-        self.cut[from * self.nodes + to] = from != to;
+        self.cut_directions(vec![(from, to)]);
     }
 
     /// The nodes of the largest part in which every node reaches every other, through others if
@@ -238,11 +274,12 @@ impl Network {
 
     /// Adds a partition to what is cut already. `leader` plays the part of the leader if the shape
     /// has one.
-    pub fn partition(&mut self, shape: Shape, leader: usize) {
+    pub fn partition(&mut self, shape: Shape, leader: usize) -> PartitionId {
         let nodes = self.nodes;
         let mut order: Vec<usize> = (0..nodes).collect();
         self.random.shuffle(&mut order);
-        let mut cut = |from: usize, to: usize| self.cut[from * nodes + to] = from != to;
+        let mut directions = Vec::new();
+        let mut cut = |from: usize, to: usize| directions.push((from, to));
         let (first, rest) = (order[0], &order[1..]);
         match shape {
             Shape::Split => {
@@ -256,15 +293,7 @@ impl Network {
             }
             Shape::Isolate => {
                 let lonely = if self.random.chance(3, 4) { leader } else { first };
-                let with_region = self.params.regions.is_some() && self.random.chance(3, 4);
-                let is_inside =
-                    |node| node == lonely || with_region && self.params.share_region(lonely, node);
-                for inside in (0..nodes).filter(|node| is_inside(*node)) {
-                    for other in (0..nodes).filter(|node| !is_inside(*node)) {
-                        cut(inside, other);
-                        cut(other, inside);
-                    }
-                }
+                return self.isolate(lonely);
             }
             Shape::Deaf => (0..nodes).for_each(|other| cut(other, first)),
             Shape::Mute => (0..nodes).for_each(|other| cut(first, other)),
@@ -323,6 +352,7 @@ impl Network {
                 }
             }
         }
+        self.cut_directions(directions)
     }
 
     /// Draws the deliveries of a frame that is sent now.
@@ -405,6 +435,18 @@ mod tests {
     }
 
     #[test]
+    fn the_end_of_a_partition_heals_no_other() {
+        let mut network = network(3, 1);
+        let [first, second] = [0, 1].map(|node| network.isolate(node));
+        network.end_partition(first);
+        assert!(network.is_whole(0, 2) && network.is_cut(0, 1) && network.is_cut(2, 1));
+        network.heal();
+        network.isolate(1);
+        network.end_partition(second);
+        assert_eq!(whole_pairs(&network), 1, "a partition ends only once");
+    }
+
+    #[test]
     fn the_three_partial_shapes_are_those_of_the_paper() {
         for seed in 0..20 {
             let mut hub = network(5, seed);
@@ -443,7 +485,7 @@ mod tests {
             let cuts = (0..20).any(|seed| {
                 let mut network = network(nodes, seed);
                 network.partition(shape, 0);
-                network.cut.contains(&true)
+                network.cut.iter().any(|count| *count > 0)
             });
             assert!(cuts, "{shape:?}");
         }
