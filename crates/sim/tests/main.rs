@@ -2,6 +2,7 @@
 
 mod story_runner;
 
+mod excuses;
 mod fast_paths;
 mod partitions;
 mod planted_stories;

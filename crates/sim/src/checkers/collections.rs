@@ -14,6 +14,7 @@
 //! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
 use super::used_ids::{Attempt, UsedIds};
+use crate::checkers::excuses::Excuse;
 use bytes::Bytes;
 use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
@@ -329,7 +330,8 @@ impl Collection {
             (Some(Content::Set(members)), Reply::Set(held)) => {
                 let held: BTreeSet<Bytes> = held.iter().map(bytes).collect();
                 let wrong = |(name, member): &(&Bytes, &Member)| {
-                    !member.is_unsure && member.adds.is_empty() == held.contains(*name)
+                    !Excuse::UnsureContents.applies(member.is_unsure)
+                        && member.adds.is_empty() == held.contains(*name)
                 };
                 if let Some((name, member)) = members.iter().find(wrong) {
                     let name = name.escape_ascii();
@@ -422,7 +424,10 @@ impl Collections {
     /// Call this before a write whose fields may each lose to a compacted write, even to an older
     /// one. Its verdict does not show which did.
     pub(super) fn allow_partial(&mut self, write: &Write) {
-        if let Some((key, Change::Sets([_, _, ..]) | Change::Drops([_, _, ..]))) = change_of(write) {
+        if let Some((key, change)) = change_of(write)
+            && Excuse::CompactedFields
+                .applies(matches!(change, Change::Sets([_, _, ..]) | Change::Drops([_, _, ..])))
+        {
             self.keys.entry(key.clone()).or_default().is_unsure = true;
         }
     }
@@ -459,7 +464,7 @@ impl Collections {
         if why.is_none() {
             note_pushes(&mut self.pushes, key, &change);
         }
-        if is_unsure {
+        if Excuse::UnsureContents.applies(is_unsure) {
             return Ok(());
         }
         checked.map_err(|why| format!("key {}: {why}", key.escape_ascii()))
@@ -494,7 +499,10 @@ impl Collections {
     /// The difference between a key's expected contents and a replica's reply at the same log
     /// index.
     pub(super) fn differs(&self, key: &Bytes, reply: &Reply) -> Option<String> {
-        self.keys.get(key).filter(|collection| !collection.is_unsure)?.differs(reply)
+        self.keys
+            .get(key)
+            .filter(|collection| !Excuse::UnsureContents.applies(collection.is_unsure))?
+            .differs(reply)
     }
 }
 

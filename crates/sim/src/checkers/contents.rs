@@ -9,6 +9,7 @@
 //! replies (`weak`).
 
 use super::collections::{Collections, is_modelled};
+use crate::checkers::excuses::Excuse;
 use crate::drills::is_drill_key;
 use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::is_offline_key;
@@ -210,13 +211,13 @@ impl Contents {
     /// After quiescence: each push that was acknowledged took effect once, unless its request ID
     /// had a false match.
     pub(super) fn acknowledged(&self, pushes: &[(Bytes, Bytes)]) -> Result<(), Failure> {
-        if self.shards.values().any(|shard| shard.is_lost) {
+        if Excuse::MissedEntry.applies(self.shards.values().any(|shard| shard.is_lost)) {
             return Ok(());
         }
         for (key, value) in pushes {
             let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
             let is_mistaken = || self.shards.values().any(|shard| shard.collections.was_mistaken(key, value));
-            if count > 1 || count == 0 && !is_mistaken() {
+            if !Excuse::MistakenId.applies(count == 0 && is_mistaken()) && count != 1 {
                 let (key, value) = (key.escape_ascii(), value.escape_ascii());
                 let explanation = format!("the push of {value} to {key} took effect {count} times");
                 return Err(wrong(explanation));

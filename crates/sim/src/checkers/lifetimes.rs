@@ -7,12 +7,12 @@
 //! * An addition loses only if the log has a write that can win against it.
 //! * A transaction adds all its elements or none.
 //! * Each element that is not added, and each that a late expiry removes, has a record.
-//! * What a renewal found is in the committed value afterwards, or has a record, unless it had
-//!   expired before its origin renewed it.
 //! * No limiter is permanent in the end.
 
 use super::records::{self, Records};
+use super::resolved::Resolved;
 use super::used_ids::{Attempt, UsedIds};
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::{Element, elements_in, elements_of, is_offline_key};
 use bytes::Bytes;
@@ -20,9 +20,8 @@ use node::group::applied_entry::{AppliedEntry, Decision};
 use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::lifetime::Supplied;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{HashWrite, KeyWrite, StringWrite, WeakSemantics, Write};
+use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, Value, encode_item};
@@ -35,8 +34,8 @@ const LIFETIME: &str = "a weak write lives as long as its value";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Contents {
     /// Sorted, unless the value has an order.
-    elements: Vec<Element>,
-    expires_at_ms: Option<u64>,
+    pub(super) elements: Vec<Element>,
+    pub(super) expires_at_ms: Option<u64>,
 }
 
 impl Contents {
@@ -53,26 +52,6 @@ impl Contents {
     }
 }
 
-/// A resolved tentative write.
-pub(super) struct Resolved {
-    /// Its origin's clock.
-    pub(super) time_ms: u64,
-    pub(super) at: Timestamp,
-    /// The end of its value, as far as its origin has renewed it.
-    renewed_until_ms: Option<u64>,
-    /// Its key after its entry.
-    pub(super) contents: Option<Contents>,
-}
-
-/// An acknowledged renewal of a key from which nothing is removed.
-pub(crate) struct Renewal {
-    pub(crate) key: Bytes,
-    pub(crate) dot: Dot,
-    pub(crate) found: Vec<Element>,
-    /// No wall clock was later when its origin's replica resolved it.
-    pub(crate) resolved_by_ms: u64,
-}
-
 /// The first entry with an element.
 #[derive(Clone, Copy)]
 struct Addition {
@@ -82,7 +61,6 @@ struct Addition {
 
 #[derive(Default)]
 struct Key {
-    group: Option<GroupId>,
     contents: Option<Contents>,
     /// Its present value began no earlier.
     began_ms: u64,
@@ -97,9 +75,8 @@ struct Key {
     removed: BTreeSet<Element>,
     /// The last entry after which each element was in the value, and the value's expiry then.
     last_present: BTreeMap<Element, (Timestamp, Option<u64>)>,
-    /// The writes that set an expiry.
-    renewals: Vec<Dot>,
-    lacked_copy: bool,
+    /// Its tentative writes, in the order of the log.
+    writes: Vec<Dot>,
 }
 
 #[derive(Default)]
@@ -144,20 +121,6 @@ fn removes_by_name(write: &Write) -> bool {
 
 fn replaces(write: &Write) -> bool {
     write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
-}
-
-/// The end of a write's lifetime. If another origin has moved it, the write's own expiry counts:
-/// its origin may never learn of that renewal, which is checked with the elements that it found.
-fn renewed_until_ms(operation: &Operation) -> Option<u64> {
-    let lifetime = operation.lifetime()?;
-    let is_moved_by_another = lifetime.renewed_by.is_some_and(|(_, by)| by.origin != operation.dot.origin);
-    match operation.writes().rfind(|write| write.changes_only_expiry()) {
-        Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. })) if is_moved_by_another => {
-            let own_ms = u64::try_from(*at_ms).unwrap_or_default();
-            Some(lifetime.until_ms.map_or(own_ms, |moved_ms| moved_ms.min(own_ms)))
-        }
-        _ => lifetime.until_ms,
-    }
 }
 
 /// The elements that these writes leave in their key.
@@ -379,25 +342,29 @@ impl Lifetimes {
             return Ok(());
         };
         let key = self.keys.entry(after.key.clone()).or_default();
-        key.group = Some(entry.group);
         let change = key.change(after.applied, item.as_ref().map(|item| Contents::of(&after.key, item)));
         let has_new_version = item.is_some_and(|item| item.version == change.at);
         let checked = match (&decoded, entry.decision) {
             (Some(LogEntry::Tentative { operation, .. }), Some(Decision { verdict, dot, .. })) => {
                 let until_ms = operation.lifetime().and_then(|lifetime| lifetime.until_ms);
-                let renewed_until_ms = renewed_until_ms(operation);
-                let (time_ms, contents) = (operation.time.wall_ms(), change.after.clone());
-                self.resolved.insert(dot, Resolved { time_ms, at: change.at, renewed_until_ms, contents });
-                key.renewals.extend(operation.writes().any(Write::changes_only_expiry).then_some(dot));
-                key.lacked_copy |=
-                    operation.details.as_ref().is_some_and(|it| it.copy == Some(Supplied::Nothing));
+                let resolved = Resolved {
+                    attempt,
+                    had_short_hashes,
+                    found_absent: change.before.is_none(),
+                    contents: change.after.clone(),
+                    ..Resolved::of(operation, entry)
+                };
+                self.resolved.insert(dot, resolved);
+                key.writes.push(dot);
                 let checked = match attempt {
                     Attempt::Duplicate => {
                         require(change.before == change.after, ONCE, "a retry has an effect")
                     }
-                    Attempt::Mistaken => {
-                        require(had_short_hashes || dot.origin.is_hints(), ONCE, "its ID was not used")
-                    }
+                    Attempt::Mistaken => require(
+                        Excuse::MistakenId.applies(had_short_hashes || dot.origin.is_hints()),
+                        ONCE,
+                        "its ID was not used",
+                    ),
                     Attempt::First => key
                         .check_returns(operation, &change)
                         .and_then(|()| key.check_verdict(operation, verdict, &change)),
@@ -419,10 +386,11 @@ impl Lifetimes {
             }
         };
         let Err((invariant, why)) = checked else { return Ok(()) };
+        let earlier = self.describe(&after.key);
         let Change { before, after, .. } = change;
         let (group, index, decision) = (entry.group, entry.index, entry.decision);
         let explanation = format!(
-            "{why}: group {group} index {index} changed {before:?} to {after:?} by {decision:?} on {decoded:?}"
+            "{why}: group {group} index {index} changed {before:?} to {after:?} by {decision:?} on {decoded:?}{earlier}"
         );
         Err(Failure::safety(invariant, explanation))
     }
@@ -433,22 +401,11 @@ impl Lifetimes {
     }
 
     fn checked_key(&self, key: &[u8]) -> Option<&Key> {
-        self.keys.get(key).filter(|_| !self.is_incomplete)
+        self.keys.get(key).filter(|_| !Excuse::MissedEntry.applies(self.is_incomplete))
     }
 
     pub(super) fn resolved(&self, dot: Dot) -> Option<&Resolved> {
         self.resolved.get(&dot)
-    }
-
-    /// Whether all writes of a key were checked, and none can have had a false match.
-    pub(super) fn is_exact(&self, key: &[u8]) -> bool {
-        let shard = self.checked_key(key).and_then(|key| self.shards.get(&key.group?));
-        shard.is_some_and(|shard| !shard.had_short_hashes)
-    }
-
-    /// Whether a write of a key went ahead without a copy.
-    pub(super) fn lacked_copy(&self, key: &[u8]) -> bool {
-        self.keys.get(key).is_some_and(|key| key.lacked_copy)
     }
 
     /// After quiescence: each lost element is in a record of the write that lost it.
@@ -461,34 +418,19 @@ impl Lifetimes {
         }
     }
 
-    /// After quiescence: what a renewal found was kept or recorded, unless the renewal had expired
-    /// when its origin learned the verdict.
-    pub(crate) fn check_renewal(&self, renewal: &Renewal, records: &Records) -> Result<(), Failure> {
-        let Renewal { key: name, dot, found, resolved_by_ms } = renewal;
-        let (Some(key), Some(resolved)) = (self.checked_key(name), self.resolved(*dot)) else {
-            return Ok(());
-        };
-        // An origin can show a value that has expired by an expiry of which it did not know, or
-        // whose renewals have expired before the log had them.
-        let was_in_time = |it: &&Resolved| it.renewed_until_ms.is_none_or(|ms| ms > it.at.wall_ms());
-        let is_renewed_before = |end_ms: u64| {
-            let own = key.renewals.iter().filter(|it| it.origin == dot.origin);
-            own.filter_map(|it| self.resolved(*it))
-                .filter(was_in_time)
-                .any(|it| it.time_ms < end_ms && end_ms <= it.at.wall_ms())
-        };
-        let had_ended = |end_ms: u64| end_ms <= resolved.time_ms && !is_renewed_before(end_ms);
-        let is_kept = |element: &Element| {
-            key.last_present
-                .get(element)
-                .is_some_and(|(at, end_ms)| *at >= resolved.at || end_ms.is_some_and(had_ended))
-        };
-        let lost: Vec<_> = found.iter().filter(|it| !is_kept(it) && !records.has_element(**it)).collect();
-        if lost.is_empty() || resolved.renewed_until_ms.is_some_and(|until_ms| until_ms <= *resolved_by_ms) {
-            return Ok(());
-        }
-        let explanation = format!("{dot} renewed {name:?} with the elements {lost:?}");
-        Err(Failure::safety("a renewed value is restored or recorded", explanation))
+    /// The tentative writes of a key, in the order of the log.
+    pub(super) fn writes_of(&self, key: &[u8]) -> impl Iterator<Item = &Resolved> {
+        self.keys.get(key).into_iter().flat_map(|key| &key.writes).map(|dot| &self.resolved[dot])
+    }
+
+    /// Those writes with a line for each, to explain a failure.
+    pub(super) fn describe(&self, key: &[u8]) -> String {
+        self.writes_of(key).fold(String::new(), |text, write| text + "\n    " + &write.to_string())
+    }
+
+    /// The last entry after which an element was in a key, and the key's expiry then.
+    pub(super) fn last_present(&self, key: &[u8], element: Element) -> (Timestamp, Option<u64>) {
+        self.keys.get(key).and_then(|key| key.last_present.get(&element)).copied().unwrap_or_default()
     }
 
     /// After quiescence: a limiter is absent or has an expiry.

@@ -1,5 +1,6 @@
 //! Checks that every key is linearizable, by version and by search.
 
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, SearchLimits, check_history};
 
@@ -35,7 +36,7 @@ pub(super) fn check(history: &History) -> Result<CheckedCounts, Failure> {
             .filter(|verdict| !verdict.is_legal() && verdict.violation().is_none())
             .count();
         checked.by_one += u64::from(undecided == 1);
-        checked.by_none += u64::from(undecided == 2);
+        checked.by_none += u64::from(Excuse::UndecidedKey.applies(undecided == 2));
     }
     match report.class() {
         Class::Legal | Class::Undecided => Ok(checked),

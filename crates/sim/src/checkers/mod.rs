@@ -8,10 +8,11 @@
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
 //!   the model in `collections`), `lifetimes`, `users`. Two of them share `used_ids`. At
 //!   bootstrap: `one_cluster`. On every reply: `read_order`.
-//! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, `single_origin`. Last of
-//!   all, on slow links: `traffic`.
+//! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, and `renewals` and
+//!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
+//! * `excuses`: the reasons for which any check may skip or accept a case.
 //!
 //! Invariant: checking does not change the run.
 
@@ -22,6 +23,7 @@ mod contents;
 mod convergence;
 mod durability;
 mod entries;
+pub mod excuses;
 mod fates;
 pub(crate) mod lifetimes;
 mod linearizability;
@@ -30,7 +32,9 @@ mod one_leader;
 mod progress;
 pub(crate) mod read_order;
 pub(crate) mod records;
+pub(crate) mod renewals;
 mod replicas;
+mod resolved;
 mod sequentiality;
 mod sessions;
 pub(crate) mod single_origin;
@@ -40,6 +44,7 @@ pub(crate) mod users;
 pub(crate) mod watches;
 mod weak;
 
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::Instant;
@@ -326,10 +331,12 @@ fn split_batched_reads(history: &History) -> (History, History) {
 /// # Errors
 /// The history violates a consistency level.
 pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
+    let operations = history.records.len();
     let (history, of_batched_reads) = split_batched_reads(history);
     let mut checked = linearizability::check(&history)?;
     linearizability::check(&of_batched_reads)?;
     let history = sequentiality::without_several(&history);
+    (0..operations).for_each(|nth| _ = Excuse::NoVersion.applies(nth >= history.records.len()));
     checked.sequential_reads = sequentiality::check(&history)?;
     sessions::check(&history)?;
     checked.weak_replies = weak::check(&history)?;

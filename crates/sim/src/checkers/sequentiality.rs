@@ -4,6 +4,7 @@
 //! Keys used by multi-key commands are excluded: a reply has one certificate, and the check needs
 //! one per key. A legal history remains legal without them.
 
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
 
@@ -32,6 +33,7 @@ pub(super) fn check(checked: &History) -> Result<u64, Failure> {
     }
     let report = check_history(checked, Level::Sequential, LIMITS)
         .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
+    Excuse::UndecidedHistory.applies(report.class() == Class::Undecided);
     match report.class() {
         Class::Legal | Class::Undecided => Ok(reads as u64),
         Class::Violation | Class::CheckersDisagree => {

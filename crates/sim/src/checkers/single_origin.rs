@@ -4,23 +4,28 @@
 //! commands. A write runs at the time that its origin logged. Any other command runs between the
 //! clock readings of its request and its reply. All replies and the final value must agree.
 //!
-//! Excused are keys in whose shard a filter may have matched by mistake, and keys whose origin has
-//! recorded a value because it was silent when the leader asked for a copy.
+//! A difference is excused only after a filter may have matched by mistake, or after a value that
+//! is too large for a spare copy was recorded.
 
 use super::lifetimes::{Contents, Lifetimes};
 use super::records::Records;
+use super::resolved::Supply;
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
 use node::state_machine::query;
 use proto::command::Command;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_SPARE_COPY_BYTES;
 use proto::reply::Reply;
 use proto::tentative::Dot;
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ShardState, encode_item};
 
 const INVARIANT: &str = "a key with one origin behaves as on one server";
 /// How far a hybrid clock can be ahead of all wall clocks, in milliseconds.
 const CLOCK_LEAD_MS: u64 = 2;
+/// A copy is up to this much larger than the reference's item, which has no time of birth.
+const METADATA_BYTES: usize = 16;
 
 /// A request with its reply.
 pub(crate) struct Exchange {
@@ -53,7 +58,7 @@ impl PrivateKey {
     pub(crate) fn record(&mut self, exchange: Exchange) -> bool {
         let first = self.exchanges.iter().find_map(|earlier| earlier.dot);
         let is_other = |dot: Dot| dot.origin.is_hints() || first.is_some_and(|it| it.origin != dot.origin);
-        self.is_complete &= !exchange.dot.is_some_and(is_other);
+        self.is_complete &= !Excuse::SecondOrigin.applies(exchange.dot.is_some_and(is_other));
         self.exchanges.extend(self.is_complete.then_some(exchange));
         self.is_complete
     }
@@ -64,19 +69,36 @@ impl PrivateKey {
     }
 
     pub(crate) fn check(&self, lifetimes: &Lifetimes, records: &Records) -> Result<(), Failure> {
-        let key = &self.key;
-        if !lifetimes.is_exact(key) || lifetimes.lacked_copy(key) && records.has_value_of(key) {
+        if Excuse::MissedEntry.applies(lifetimes.is_incomplete) {
             return Ok(());
         }
+        let mut lacked_large_copy = false;
+        let compared = self.compare(lifetimes, &mut lacked_large_copy);
+        let mut writes = self.exchanges.iter().filter_map(|exchange| lifetimes.resolved(exchange.dot?));
+        let differs = compared.is_err();
+        let is_excused = Excuse::LargeValue
+            .applies(differs && lacked_large_copy && records.has_value_of(&self.key))
+            || Excuse::FalseMatch.applies(differs && writes.any(|write| write.had_short_hashes));
+        if is_excused { Ok(()) } else { compared }
+    }
+
+    /// Finds the first difference from the reference.
+    fn compare(&self, lifetimes: &Lifetimes, lacked_large_copy: &mut bool) -> Result<(), Failure> {
+        let key = &self.key;
         let (mut item, mut written_ms, mut last) = (None, 0, None);
         for Exchange { command, reply, dot, earliest_ms, latest_ms } in &self.exchanges {
             let resolved = dot.and_then(|dot| lifetimes.resolved(dot));
             let times_ms = match resolved {
                 // The origin's clock was so far ahead that the leader has replaced the time.
-                Some(resolved) if resolved.time_ms < *earliest_ms => return Ok(()),
+                Some(resolved) if Excuse::UnknownTime.applies(resolved.time_ms < *earliest_ms) => {
+                    return Ok(());
+                }
                 Some(resolved) => [resolved.time_ms; 2],
                 None => [*earliest_ms, latest_ms + CLOCK_LEAD_MS].map(|ms| ms.max(written_ms)),
             };
+            let is_large = |item: &Item| encode_item(key, item).len() + METADATA_BYTES > MAX_SPARE_COPY_BYTES;
+            *lacked_large_copy |=
+                resolved.is_some_and(|it| it.copy == Supply::Lacking) && item.as_ref().is_some_and(is_large);
             let [(early, after), (late, _)] = times_ms.map(|ms| self.run(item.as_ref(), command, ms));
             if ![&early, &late].map(sorted).contains(&sorted(reply)) {
                 let explanation = format!(

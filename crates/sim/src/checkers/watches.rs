@@ -7,6 +7,7 @@
 //!
 //! An expiry is reported when the item is removed, so an expired item counts as absent here.
 
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::world::schedule::Instant;
 use bytes::Bytes;
@@ -60,7 +61,7 @@ impl CommittedWrites {
     /// Checks all watchers. Returns the number of changes that it has compared.
     pub(crate) fn check<'a>(&self, watchers: impl Iterator<Item = &'a Received>) -> Result<u64, Failure> {
         let mut by_id = BTreeMap::new();
-        for watcher in watchers.filter(|_| !self.is_incomplete) {
+        for watcher in watchers.filter(|_| !Excuse::MissedEntry.applies(self.is_incomplete)) {
             let fail = |invariant, why| Failure::safety(invariant, format!("{:?}: {why}", watcher.scope));
             self.check_presents(watcher).map_err(|why| fail("a watch reports every later write", why))?;
             let mut replay = Replay::new(self, &watcher.scope);
@@ -151,12 +152,12 @@ impl<'a> Replay<'a> {
     fn compare(&mut self, time: Timestamp) -> Result<(), String> {
         let times = self.by_time.range(self.compared.next()..).take_while(|(at, _)| **at <= time);
         for write in times.flat_map(|(_, writes)| writes) {
-            // Reads of consumer groups give a stream a new version, and have no event.
-            let is_new = write
-                .item
-                .as_ref()
-                .is_some_and(|(version, item)| *version == write.applied && item.type_name != "stream");
-            if is_new && self.position.is_some() && !self.changed.contains(&(write.committed, &write.key)) {
+            let new = write.item.as_ref().filter(|(version, _)| *version == write.applied);
+            let is_missing = new.is_some()
+                && self.position.is_some()
+                && !self.changed.contains(&(write.committed, &write.key));
+            let is_stream = new.is_some_and(|(_, item)| item.type_name == "stream");
+            if !Excuse::StreamVersion.applies(is_missing && is_stream) && is_missing {
                 return Err(format!("{write:?} is missing before {time:?}"));
             }
             let mut all = self.committed.writes[&write.key].iter().map(|(write, _)| write);

@@ -3,6 +3,7 @@
 //!
 //! Keys used by multi-key commands are excluded, as in `sequentiality`.
 
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
 use std::mem::take;
@@ -40,6 +41,7 @@ pub(super) fn check(history: &History) -> Result<u64, Failure> {
             }
             Err(error) => return Err(Failure::crash(format!("cannot check the history: {error}"))),
         };
+        Excuse::UndecidedHistory.applies(report.class() == Class::Undecided);
         match report.class() {
             Class::Legal | Class::Undecided => {}
             Class::Violation | Class::CheckersDisagree => {

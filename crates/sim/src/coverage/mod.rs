@@ -12,6 +12,7 @@
 mod expected;
 mod kinds;
 
+use crate::checkers::excuses::ExcuseCounts;
 use crate::checkers::{VERDICTS, Verdicts};
 use crate::faults;
 use crate::world::network::Shape;
@@ -111,6 +112,8 @@ pub struct Coverage {
     counts: [Vec<u64>; Family::ALL.len()],
     /// Elections that were won.
     pub elections: u64,
+    /// How often each excuse of a checker applied.
+    pub excuses: ExcuseCounts,
 }
 
 impl Coverage {
@@ -164,8 +167,9 @@ impl Coverage {
         verdicts.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Verdicts, at, count));
     }
 
-    /// Adds everything that the cores of this thread have counted since the last call.
+    /// Adds everything that the cores and checkers of this thread have counted since the last call.
     pub fn take_marks(&mut self) {
+        self.excuses.merge(&ExcuseCounts::take());
         let (branches, messages) = node::marks::take();
         branches.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Branches, at, count));
         messages.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Messages, at, count));
@@ -179,6 +183,7 @@ impl Coverage {
             }
         }
         self.elections += other.elections;
+        self.excuses.merge(&other.excuses);
     }
 
     /// The counts of a family with the kinds' names, zeros included.
@@ -217,7 +222,7 @@ impl fmt::Display for Coverage {
             let between = if family == Family::Branches { "; " } else { ", " };
             writeln!(f, "  {}: {}", family.title(), words.join(between))?;
         }
-        Ok(())
+        self.excuses.fmt(f)
     }
 }
 

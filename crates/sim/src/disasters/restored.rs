@@ -5,6 +5,7 @@
 
 use super::backups::Backup;
 use super::{DisasterParams, until, work};
+use crate::checkers::excuses::Excuse;
 use crate::coverage::Incident;
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
@@ -115,7 +116,11 @@ fn has_all(new: &mut World, backup: &Backup) {
     let mut missing = None;
     for (_, machine) in backup.machines() {
         let Some(shard) = machine.as_shard() else { continue };
-        for (key, item) in shard.state.iter().filter(|(_, item)| item.expires_at_ms().is_none()) {
+        for (key, item) in shard
+            .state
+            .iter()
+            .filter(|(_, item)| !Excuse::ExpiringBackup.applies(item.expires_at_ms().is_some()))
+        {
             let local = core.locate_key(key).local;
             if local.as_ref().is_none_or(|local| !local.present || local.version != item.version.0) {
                 missing = Some(format!("{}: {} in the backup, {local:?}", key.escape_ascii(), item.version));

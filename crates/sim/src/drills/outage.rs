@@ -16,6 +16,7 @@
 use super::callers::{Caller, has_handover_since, success};
 use super::layout::Layout;
 use super::settle;
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::workload::transacting::{number, request, script, transaction};
 use crate::world::World;
@@ -150,7 +151,7 @@ impl Outage {
         let mut roles = vec![Role::Doomed; DOOMED_CLIENTS];
         roles.push(Role::OwnKey);
         // Without the home shard, the keys of the last batch stay locked.
-        if layout.survives(0, victims) {
+        if !Excuse::SequencerLost.applies(!layout.survives(0, victims)) {
             roles.push(Role::SharedKey);
             roles.extend(keys.second.is_some().then_some(Role::CrossShard));
         }
@@ -216,7 +217,10 @@ impl Outage {
         let now = world.now();
         for client in self.clients.iter().filter(|client| client.role != Role::Doomed) {
             let Some(sent) = client.sent else { continue };
-            let starts_again = client.role == Role::CrossShard && has_handover_since(world, sent);
+            let is_late = now > sent.after(self.max_wait_ns).max(self.pause_ends);
+            let starts_again = is_late
+                && Excuse::LeaderMoved
+                    .applies(client.role == Role::CrossShard && has_handover_since(world, sent));
             let max_wait_ns = self.max_wait_ns + if starts_again { ROUNDS * world.round_ns() } else { 0 };
             if now > sent.after(max_wait_ns).max(self.pause_ends) {
                 let [waited, allowed] = [now.0 - sent.0, max_wait_ns].map(|ns| ns / MILLISECOND);

@@ -9,6 +9,7 @@
 //! The liveness timeout starts when that state ends, or when it should have ended if that is
 //! earlier. So a cluster that never catches up still fails.
 
+use crate::checkers::excuses::Excuse;
 use crate::world::World;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use proto::limits::MAX_CLOCK_OFFSET_MS;
@@ -75,6 +76,7 @@ impl Deadline {
 
     /// Records a result of [`unshared_lead_ms`].
     pub(crate) fn observe(&mut self, now: Instant, lead_ms: Option<u64>) {
+        Excuse::ClockLead.applies(lead_ms.is_some());
         let Some(lead_ms) = lead_ms else { return };
         self.last_lead = now;
         // An idle shard shows the full lead only with its next entry. Growth after the normal

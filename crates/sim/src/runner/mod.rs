@@ -165,7 +165,8 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     listen_to_panics();
     PANICS.with(|panics| panics.borrow_mut().clear());
     LISTENS.with(|listens| *listens.borrow_mut() = true);
-    node::marks::take();
+    // An earlier world of this thread may have left counts behind.
+    Coverage::default().take_marks();
     let Options { with_lines: lines, with_shiviz: shiviz, filter, .. } = options;
     let mut world = World::new(params.clone(), TraceParams { lines, shiviz, filter });
     #[cfg(feature = "planted")]

@@ -8,6 +8,7 @@
 //! Invariant: every rule is a *tag*, a key pattern that no other command uses. Not here: the checks
 //! (`checkers::users`).
 
+use crate::checkers::excuses::Excuse;
 use crate::checkers::users::{Effect, tag_rule};
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
@@ -186,7 +187,9 @@ impl World {
         // A node that has restarted may have lost its copy of the metadata.
         let revisions = reachable.filter_map(|node| {
             let process = self.machines[number_of(node.id)].process.as_ref()?;
-            let cores = process.core().filter(|_| process.number <= command.newest_process)?;
+            let cores = process
+                .core()
+                .filter(|_| !Excuse::RestartedNode.applies(process.number > command.newest_process))?;
             Some((node.id, cores.first().metadata().users.revision))
         });
         if let Err(failure) = self.checkers.users.acknowledged(command.id, id_of(command.node), revisions) {

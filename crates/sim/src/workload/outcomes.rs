@@ -2,6 +2,7 @@
 
 use super::operations::{ClientReply, ReplyMeaning};
 use super::{Operation, Workload, weakest};
+use crate::checkers::excuses::Excuse;
 use crate::checkers::read_order;
 use crate::world::schedule::Instant;
 use bytes::Bytes;
@@ -40,7 +41,8 @@ impl Workload {
                         operation.ladder, achieved.level
                     ));
                 }
-                let is_first = operation.attempts == 1;
+                let is_first =
+                    !Excuse::UnknownAttempt.applies(operation.attempts != 1 && operation.asked.is_write());
                 if let Some((slot, access)) =
                     read_order::access(&operation.asked.command, &operation.ladder, is_first)
                 {
@@ -92,8 +94,12 @@ impl Workload {
                     | ErrorKind::DiskFull => {
                         // Memory may stay full. Every other rejection is transient and must end in
                         // the liveness phase.
-                        let passes = failure.kind != ErrorKind::OutOfMemory;
-                        let retries = if self.closing { passes } else { operation.attempts < MAX_ATTEMPTS };
+                        let is_full = failure.kind == ErrorKind::OutOfMemory;
+                        let retries = if self.closing {
+                            !Excuse::MemoryFull.applies(is_full)
+                        } else {
+                            operation.attempts < MAX_ATTEMPTS
+                        };
                         if retries && (operation.number.is_some() || self.closing) {
                             self.clients[client_index].again.push_back(operation);
                         } else if operation.may_have_been_applied {

@@ -10,6 +10,7 @@
 
 use super::offline::elements::KEY_PREFIX;
 use super::transacting::request;
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
@@ -143,9 +144,9 @@ impl World {
             }
             Outcome::Failed(it)
                 if it.kind == ErrorKind::Behind
-                    && !client.is_excused
-                    && !lacks_mate
-                    && took_ms < DEADLINE_MS / 2 =>
+                    && !Excuse::NoCut.applies(client.is_excused)
+                    && !Excuse::RegionPeerDown.applies(lacks_mate)
+                    && !Excuse::LateReply.applies(took_ms >= DEADLINE_MS / 2) =>
             {
                 return Err(Failure::safety(INVARIANT, format!("connection {} got BEHIND", connection.0)));
             }
@@ -156,7 +157,8 @@ impl World {
         let session = Session::claimed(client.token.as_bytes()).unwrap_or_default();
         // The node may have lost power just after this reply. The next one then shows the result.
         let Some(core) = self.machines[node].core() else { return Ok(()) };
-        if !core.cores().any(|core| core.cut_admits(&session)) && !client.is_excused {
+        let is_ahead = !core.cores().any(|core| core.cut_admits(&session));
+        if !Excuse::NoCut.applies(is_ahead && client.is_excused) && is_ahead {
             let explanation = format!("connection {} has left its session at {session:?}", connection.0);
             return Err(Failure::safety(INVARIANT, explanation));
         }

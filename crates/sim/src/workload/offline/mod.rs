@@ -15,7 +15,8 @@ mod commands;
 pub(crate) mod elements;
 
 use super::transacting::{request, transaction};
-use crate::checkers::lifetimes::Renewal;
+use crate::checkers::excuses::Excuse;
+use crate::checkers::renewals::Renewal;
 use crate::checkers::single_origin::{Exchange, PrivateKey};
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
@@ -248,6 +249,9 @@ impl OfflineClients {
             None => (None, false),
         };
         self.acknowledged.extend(dot.filter(|_| done.is_some()));
+        if matches!(purpose, Purpose::Private(..) | Purpose::Hit(_)) {
+            Excuse::UnknownOutcome.applies(done.is_none() && !had_no_effect);
+        }
         match (purpose, done, dot) {
             (Purpose::Private(index, command), Some((reply, certificate)), _)
                 if certificate.served_by == id_of(node) && self.clients[node].private_key == Some(index) =>
@@ -277,7 +281,9 @@ impl OfflineClients {
             }
             (Purpose::Hit(key), None, _) if !had_no_effect => drop(self.excused_limiters.insert(key)),
             (Purpose::Expiry(owed), None, _) => self.clients[node].owed.push(owed),
-            (Purpose::Expiry(owed), Some(_), _) if dot.map(|dot| dot.origin) != Some(owed.origin) => {
+            (Purpose::Expiry(owed), Some(_), _)
+                if Excuse::SecondOrigin.applies(dot.map(|dot| dot.origin) != Some(owed.origin)) =>
+            {
                 self.excused_limiters.insert(owed.key);
             }
             _ => {}
@@ -485,7 +491,7 @@ impl World {
         let records = &self.checkers.records;
         lifetimes.check_losses(records)?;
         all.private_keys.iter().try_for_each(|key| key.check(lifetimes, records))?;
-        all.resolved_renewals.iter().try_for_each(|renewal| lifetimes.check_renewal(renewal, records))?;
+        all.resolved_renewals.iter().try_for_each(|renewal| renewal.check(lifetimes, records))?;
         all.limiters.difference(&all.excused_limiters).try_for_each(|key| lifetimes.check_limiter(key))
     }
 }

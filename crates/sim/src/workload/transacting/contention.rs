@@ -9,6 +9,7 @@
 
 use super::requests::{Checked, Draw};
 use super::{CLIENTS, Pending, Scenario, WORKERS, tally};
+use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::world::cores::MAX_DELAY_US;
 use crate::world::random::Random;
@@ -81,7 +82,7 @@ impl Contention {
     ) -> Result<(), Failure> {
         let request = &pending.request;
         if let Some(Outcome::Failed(failure)) = outcome
-            && failure.kind != ErrorKind::OutOfMemory
+            && !Excuse::MemoryFull.applies(failure.kind == ErrorKind::OutOfMemory)
         {
             return Err(Failure::liveness(
                 "contention causes no errors",
@@ -89,9 +90,9 @@ impl Contention {
             ));
         }
         let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
-        let is_overtaken = pending.sent >= leaders_known_at
-            && passed > MAX_BATCHES_WAITED
-            && waited_ns > TRAVEL_ROUNDS * self.round_ns + self.distance_ns;
+        let is_overtaken = passed > MAX_BATCHES_WAITED
+            && waited_ns > TRAVEL_ROUNDS * self.round_ns + self.distance_ns
+            && !Excuse::LeaderMoved.applies(pending.sent < leaders_known_at);
         if is_overtaken || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
             let explanation = format!(
                 "{request} has waited for {passed} batches and {} ms, and a round takes {} µs",
@@ -128,8 +129,9 @@ impl World {
     pub(crate) fn is_undisturbed(&self) -> bool {
         let mut serving = (0..self.nodes()).filter(|node| self.serving_process(*node).is_some());
         // A graceful stop that began in the safety phase is still a fault.
-        self.stopping_nodes() == 0
-            && serving.all(|node| !self.is_ahead_of_clock(node) && !self.is_behind_clock(node))
+        let is_undisturbed = self.stopping_nodes() == 0
+            && serving.all(|node| !self.is_ahead_of_clock(node) && !self.is_behind_clock(node));
+        !Excuse::LingeringFault.applies(!is_undisturbed)
     }
 
     /// Runs the phase, if the world has these clients. Returns whether it did.

@@ -1,0 +1,171 @@
+//! Every reason for which a check skips a case, or accepts one that would otherwise fail.
+//!
+//! An excuse either quotes the manual, or is a limit of what the simulator can know. A check asks
+//! [`Excuse::applies`], which counts the case. Batches print the counts, so an excuse that empties
+//! its check is visible. `docs/internals/simulator.md` lists them.
+//!
+//! The counts belong to the thread, as in `node::marks`, because a run has one thread.
+//!
+//! Invariant: counting does not change the run.
+
+use std::cell::RefCell;
+use std::fmt;
+
+const CONSISTENCY: &str = "guide/consistency.md";
+const LIMITS: &str = "reference/limits.md";
+
+macro_rules! excuses {
+    ($($(#[$doc:meta])+ $variant:ident $name:literal $(= $page:expr => $quote:literal)?,)*) => {
+        /// A reason for which a check does not fail.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Excuse {
+            $($(#[$doc])+ $variant,)*
+        }
+
+        impl Excuse {
+            /// All excuses.
+            pub const ALL: &[Excuse] = &[$(Excuse::$variant),*];
+
+            /// Its name in summaries and in the manual.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Excuse::$variant => $name,)*
+                }
+            }
+
+            /// The page of the manual and the words that grant it. `None` for a limit of a checker.
+            pub fn granted_by(self) -> Option<(&'static str, &'static str)> {
+                match self {
+                    $($(Excuse::$variant => Some(($page, $quote)),)?)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+excuses! {
+    /// A key lost a write or a value after its shard had shortened its hashes.
+    FalseMatch "false-match" = CONSISTENCY => "a *false match* can take one key or request ID for another",
+    /// A first attempt was taken for a retry.
+    MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes or rejects a first attempt",
+    /// A renewed value above 16 KiB was recorded instead of restored.
+    LargeValue "large-value" = LIMITS => "32 MiB; 16 KiB if its origin fails while it returns",
+    /// A renewed value was recorded, because another write had brought its key back first.
+    KeyCreatedAgain "key-created-again" = CONSISTENCY =>
+        "only the first node to bring it back restores its old content, and none does once it was created again",
+    /// A renewed value was recorded, because its origin had missed a removal.
+    MissedRemoval "missed-removal" = CONSISTENCY =>
+        "or if the node had missed the removal of an element or a shortened expiry",
+    /// A renewed value was recorded, because an unseen write of another origin was compacted.
+    CompactedRival "compacted-rival" = CONSISTENCY =>
+        "After compaction, an assignment loses to an unseen write of the same key or field by others",
+    /// A renewed value had expired all the same when its origin learned the verdict.
+    RenewalExpired "renewal-expired" = CONSISTENCY => "A write expires with the value that it changed",
+    /// A write of several fields may have lost some of them to compacted writes.
+    CompactedFields "compacted-fields" = CONSISTENCY =>
+        "After compaction, an assignment loses to an unseen write of the same key or field by others",
+    /// Another origin accepted a write of a private key or the expiry of a limiter.
+    SecondOrigin "second-origin" = CONSISTENCY => "A key that is written through only one node",
+    /// A pinned session was ahead, or got `BEHIND`, after its node had lacked a complete cut.
+    NoCut "no-cut" = CONSISTENCY => "its cut has not reached every shard",
+    /// A pinned session got `BEHIND` while a node of its region was unreachable.
+    RegionPeerDown "region-peer-down" = CONSISTENCY => "a node of its region is down or has lost its disk",
+    /// The liveness timeout waited for the clocks to reach the time of a shard with one replica.
+    ClockLead "clock-lead" = CONSISTENCY =>
+        "sessions that saw it get `BEHIND`, `NOQUORUM` or `UNKNOWN` on their shards until the clocks catch up",
+    /// An outage drill had no bystander on a shared key, because shard 0 was lost.
+    SequencerLost "sequencer-lost" = "guide/redis-compatibility.md" =>
+        "the keys of that batch are unavailable until it returns",
+    /// A request got `OOM` when no other error was allowed.
+    MemoryFull "memory-full" = LIMITS => "writes that grow the data get `OOM`",
+    /// A model of the log was not used, because no replica had reported one of the entries.
+    MissedEntry "missed-entry",
+    /// Neither checker of linearizability reached a verdict on a key.
+    UndecidedKey "undecided-key",
+    /// The checker of a weaker level reached no verdict on a history.
+    UndecidedHistory "undecided-history",
+    /// An operation has no version for each key, so it was checked only for linearizability.
+    NoVersion "no-version",
+    /// The verdicts did not show what remained of a collection or a member.
+    UnsureContents "unsure-contents",
+    /// A client never learned whether its write of a private key or limiter took effect.
+    UnknownOutcome "unknown-outcome",
+    /// A reply did not show which attempt of a write took effect, so its order was not checked.
+    UnknownAttempt "unknown-attempt",
+    /// A wrong clock hid the time at which a command of a private key ran.
+    UnknownTime "unknown-time",
+    /// A renewal found elements that had ended by an expiry of which its origin did not know.
+    UnseenExpiry "unseen-expiry",
+    /// A pinned session got `BEHIND` so late that a pause or a slow disk can be the cause.
+    LateReply "late-reply",
+    /// Waiting times were not checked, because a stop or a clock jump still had effects.
+    LingeringFault "lingering-fault",
+    /// A request waited for longer than usual while a leadership moved.
+    LeaderMoved "leader-moved",
+    /// A stream got a new version without an event, which a read of a consumer group can cause.
+    StreamVersion "stream-version",
+    /// A node restarted during a change of users, so it may not have the change yet.
+    RestartedNode "restarted-node",
+    /// A key of a backup has an expiry, so the restored cluster may have removed it.
+    ExpiringBackup "expiring-backup",
+}
+
+thread_local! {
+    static COUNTS: RefCell<ExcuseCounts> = RefCell::default();
+}
+
+impl Excuse {
+    /// Counts a case that this excuse could cover, and whether it does. Returns `holds`.
+    pub fn applies(self, holds: bool) -> bool {
+        COUNTS.with_borrow_mut(|counts| counts.add(self, (u64::from(holds), 1)));
+        holds
+    }
+}
+
+/// For each excuse, how often it applied and how many cases there were.
+#[derive(Clone, Debug)]
+pub struct ExcuseCounts([(u64, u64); Excuse::ALL.len()]);
+
+impl Default for ExcuseCounts {
+    fn default() -> ExcuseCounts {
+        ExcuseCounts([(0, 0); Excuse::ALL.len()])
+    }
+}
+
+impl ExcuseCounts {
+    /// What this thread has counted since the last call.
+    pub fn take() -> ExcuseCounts {
+        COUNTS.take()
+    }
+
+    /// How often an excuse applied, and how many cases there were.
+    pub fn of(&self, excuse: Excuse) -> (u64, u64) {
+        self.0[excuse as usize]
+    }
+
+    fn add(&mut self, excuse: Excuse, (applied, cases): (u64, u64)) {
+        let counts = &mut self.0[excuse as usize];
+        *counts = (counts.0 + applied, counts.1 + cases);
+    }
+
+    /// Adds the counts of another run.
+    pub fn merge(&mut self, other: &ExcuseCounts) {
+        Excuse::ALL.iter().for_each(|excuse| self.add(*excuse, other.of(*excuse)));
+    }
+}
+
+impl fmt::Display for ExcuseCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (title, is_granted) in [("excused by the manual", true), ("excused by a checker's limits", false)]
+        {
+            let describe = |excuse: &Excuse| {
+                let (applied, cases) = self.of(*excuse);
+                format!("{} {applied} of {cases}", excuse.name())
+            };
+            let excuses = Excuse::ALL.iter().filter(|it| it.granted_by().is_some() == is_granted);
+            writeln!(f, "  {title}: {}", excuses.map(describe).collect::<Vec<_>>().join(", "))?;
+        }
+        Ok(())
+    }
+}
