@@ -54,12 +54,25 @@ fn default() -> Targets {
 
 /// Parses a log filter; `None` if it is invalid.
 fn chosen(text: &str) -> Option<Targets> {
-    if text.trim().is_empty() { Some(default()) } else { text.parse().ok() }
+    let targets: Targets = if text.trim().is_empty() { default() } else { text.parse().ok()? };
+    // `server` includes the Redis frontend, unless that has a level of its own.
+    let level_of = |module| targets.iter().find_map(|(name, level)| (name == module).then_some(level));
+    let frontend = level_of("resp").or(level_of("server"));
+    Some(targets.with_targets(frontend.map(|level| ("resp", level))))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_level_of_the_server_applies_to_the_redis_frontend() {
+        let logs = |text| chosen(text).unwrap().would_enable("resp::failover", &tracing::Level::WARN);
+        assert_eq!(
+            ["server=debug", "server=off,info", "server=off,resp=info"].map(logs),
+            [true, false, true]
+        );
+    }
     use tracing::Level;
 
     #[test]

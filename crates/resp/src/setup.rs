@@ -11,6 +11,7 @@ use core::net::SocketAddr;
 use node::core::Core;
 use observe::metrics::Metrics;
 use proto::limits::{DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS};
+use proto::script::Interpreter;
 use proto::time::Mono;
 use scripts::LuaScripts;
 use std::sync::Arc;
@@ -65,6 +66,17 @@ impl NodeSetup {
 
     /// Gives each core of the node its interpreter, and returns their frontends in the same order.
     pub fn start<'a>(self, cores: impl IntoIterator<Item = &'a mut Core>, now: Mono) -> Vec<RespFrontend> {
+        self.start_with(cores, now, |interpreter| interpreter)
+    }
+
+    /// The same for a driver that wraps each interpreter, for example to let scripts take virtual
+    /// time.
+    pub fn start_with<'a>(
+        self,
+        cores: impl IntoIterator<Item = &'a mut Core>,
+        now: Mono,
+        wrap: impl Fn(Box<dyn Interpreter>) -> Box<dyn Interpreter>,
+    ) -> Vec<RespFrontend> {
         let settings = Settings::new(self.bind.0.clone(), self.bind.1, self.has_password, self.max_clients);
         settings.script_budget().set(self.script_budget);
         let common = Common {
@@ -74,13 +86,16 @@ impl NodeSetup {
             started: now,
             run_id: self.host.random::<20>().iter().map(|byte| format!("{byte:02x}")).collect(),
         };
-        cores.into_iter().map(|core| self.start_worker(core, common.clone())).collect()
+        let start_worker = |core: &mut Core| {
+            core.run_scripts_with(wrap(self.interpreter(&common)));
+            RespFrontend::new(core, self.open.clone(), Shared::new(&self, common.clone()))
+        };
+        cores.into_iter().map(start_worker).collect()
     }
 
-    fn start_worker(&self, core: &mut Core, common: Common) -> RespFrontend {
+    fn interpreter(&self, common: &Common) -> Box<dyn Interpreter> {
         let lua = LuaScripts::new(common.settings.script_budget().clone(), self.host.cpu_clock());
         let interpreter = WithDiagnostics(lua, common.slow_log.clone(), self.host.clone());
-        core.run_scripts_with(Box::new(Audited { interpreter, security: self.security.clone() }));
-        RespFrontend::new(core, self.open.clone(), Shared::new(self, common))
+        Box::new(Audited { interpreter, security: self.security.clone() })
     }
 }

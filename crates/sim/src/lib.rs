@@ -9,7 +9,9 @@
 //! * `params`: everything that a seed determines, and overrides for it.
 //! * `world`: the event loop, machines, network, disks, clocks and the driver.
 //! * `faults`: the fault plan and its injection.
-//! * `workload`: the clients and their history.
+//! * `clients`: the layer through which all clients send Redis commands.
+//! * `actors`: small applications that check their own replies.
+//! * `workload`: clients whose history the checkers compare with the logs.
 //! * `disasters`: backup, restore and forced recovery.
 //! * `drills`: experiments that bound the bytes and waiting times of cross-shard requests.
 //! * `checkers`: the invariants.
@@ -20,7 +22,9 @@
 //! Invariant: a run is a function of its seed. It depends on no clock, file, memory address or hash
 //! map order.
 
+pub mod actors;
 pub mod checkers;
+pub mod clients;
 pub mod coverage;
 pub mod disasters;
 pub mod drills;

@@ -9,6 +9,7 @@
 //! replies (`weak`).
 
 use super::collections::{Collections, is_modelled};
+use crate::actors::is_actor_key;
 use crate::checkers::excuses::Excuse;
 use crate::drills::is_drill_key;
 use crate::runner::verdict::Failure;
@@ -121,7 +122,8 @@ impl Contents {
         let proposed = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed);
         shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
-        if self.has_any_command && !decoded.as_ref().is_some_and(is_modelled_entry) {
+        let has_any_command = self.has_any_command || entry.keys.iter().any(|it| is_actor_key(&it.key));
+        if has_any_command && !decoded.as_ref().is_some_and(is_modelled_entry) {
             shard.unmodelled.extend(entry.keys.iter().map(|changed| changed.key.clone()));
         }
         match (decoded, entry.decision) {

@@ -7,7 +7,7 @@
 //!
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
 //!   the model in `collections`), `lifetimes`, `users`. Two of them share `used_ids`. At
-//!   bootstrap: `one_cluster`. On every reply: `read_order`.
+//!   bootstrap: `one_cluster`. On every reply: `read_order`, `availability`.
 //! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, and `renewals` and
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
@@ -16,6 +16,7 @@
 //!
 //! Invariant: checking does not change the run.
 
+pub(crate) mod availability;
 mod bookkeeping;
 mod collections;
 mod commit_times;
@@ -52,6 +53,7 @@ use crate::world::{World, id_of};
 use checker::{Fate, History, OpName, Record, Status};
 use metadata::bootstrap::BootstrapSet;
 use node::core::Core;
+use node::group::applied_entry::AppliedEntry;
 use proto::ids::{GroupId, LogIndex};
 use proto::tentative::Dot;
 use std::collections::BTreeSet;
@@ -86,6 +88,7 @@ pub struct Checkers {
     pub(crate) users: users::UserHistory,
     pub(crate) writes: watches::CommittedWrites,
     pub(crate) watched_changes: u64,
+    availability: Option<availability::Availability>,
 }
 
 /// How much was checked. A run in which one of these stays 0 proves less than it seems.
@@ -126,6 +129,7 @@ impl Checkers {
             users: users::UserHistory::default(),
             writes: watches::CommittedWrites::default(),
             watched_changes: 0,
+            availability: None,
         }
     }
 
@@ -208,8 +212,14 @@ impl Checkers {
         self.fates.all()
     }
 
-    fn look(&mut self, node: usize, core: &mut Core, now: Instant) -> Result<(), Failure> {
-        for mut entry in core.take_applied() {
+    fn look(
+        &mut self,
+        node: usize,
+        core: &mut Core,
+        applied: Vec<AppliedEntry>,
+        now: Instant,
+    ) -> Result<(), Failure> {
+        for mut entry in applied {
             self.changed_keys.extend(entry.keys.iter().map(|it| it.key.clone()));
             self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
             self.records.applied(node, &entry);
@@ -240,7 +250,8 @@ impl World {
         let machine = &mut self.machines[node];
         let Some(process) = &mut machine.process else { return };
         let crate::world::machine::Program::Core(core) = &mut process.program else { return };
-        let mut seen = core.node.0.iter_mut().try_for_each(|core| self.checkers.look(node, core, now));
+        let mut seen =
+            core.take_applied().try_for_each(|(core, applied)| self.checkers.look(node, core, applied, now));
         seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
         if machine.disk.bytes() > MAX_DISK_BYTES {
             seen = Err(Failure::safety(
@@ -266,6 +277,7 @@ impl World {
 
     /// Whether the cluster is quiescent after healing. An error names what is missing.
     pub fn is_converged(&self) -> Result<(), Failure> {
+        self.tasks.are_idle()?;
         convergence::check(self)?;
         self.are_watchers_current()?;
         self.are_offline_clients_done()?;

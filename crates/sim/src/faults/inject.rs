@@ -317,6 +317,7 @@ impl World {
             self.start_after(node, length_ns);
         }
         self.update_links();
+        self.reset_connections(node);
         for client in clients {
             self.workload.disconnected(client);
             self.schedule_client(client);

@@ -10,7 +10,7 @@
 //! Invariant: the aim is drawn from a separate random stream, so a seed has the same world whether
 //! it draws its aim or is given that aim.
 
-use crate::params::{Params, worlds};
+use crate::params::{Params, actor_worlds, worlds};
 use crate::world::random::Random;
 use std::fmt;
 
@@ -47,6 +47,14 @@ macro_rules! aims {
 }
 
 aims! {
+    /// One actor, under any two kinds of fault.
+    Applications: "applications", 12, actor_worlds::applications;
+    /// Actors without any fault, whose requests must all succeed.
+    Healthy: "healthy", 4, actor_worlds::healthy;
+    /// Actors on both sides of outages of up to minutes, with slow links and second faults.
+    Shops: "shops", 4, actor_worlds::shops;
+    /// Actors beside commands that take seconds.
+    SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
     /// The strong levels, under any two kinds of fault.
     Strong: "strong", 7, worlds::strong;
     /// Frequent restarts, with unsynced data and short logs.

@@ -9,11 +9,13 @@
 //! Invariant: the parameters are drawn from one fork of the seed, and depend only on the seed and
 //! the options of the run.
 
+mod actor_worlds;
 pub mod aims;
 pub mod overrides;
 pub(crate) mod scripted;
 mod worlds;
 
+use crate::actors::ActorParams;
 use crate::disasters::DisasterParams;
 use crate::drills::Drill;
 use crate::faults::membership::MemberParams;
@@ -189,6 +191,8 @@ pub struct Params {
     pub budget_per_shard_bytes: Option<u64>,
     /// The clients that write keys with short expiries, if the world has them.
     pub offline: Option<OfflineParams>,
+    /// The applications that check their own replies.
+    pub actors: ActorParams,
     /// The kind of world.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -278,6 +282,7 @@ impl Params {
             small_value_bytes: *draw.pick(&[0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES]),
             budget_per_shard_bytes: draw.chance(1, 7).then(|| *draw.pick(&BUDGET_PER_SHARD_BYTES)),
             offline: None,
+            actors: ActorParams::default(),
             watch_history_bytes: None,
             checks_traffic: false,
             aim: Aim::Strong,
@@ -440,6 +445,9 @@ impl fmt::Display for Params {
         )?;
         if let Some(family) = work.focus {
             write!(f, ", mostly {family:?}")?;
+        }
+        if !self.actors.actors.is_empty() {
+            write!(f, "\n  actors: {}", self.actors)?;
         }
         if let Some(offline) = self.offline {
             write!(f, "\n  offline clients: {offline}")?;

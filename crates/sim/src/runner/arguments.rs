@@ -56,6 +56,9 @@ struct Arguments {
     /// Run worlds of this kind, instead of the seed's choice
     #[arg(long)]
     aim: Option<Aim>,
+    /// Fail on this expected failure, instead of counting it
+    #[arg(long, value_name = "NAME", value_parser = super::expected::Expected::named)]
+    strict: Option<super::expected::Expected>,
     /// Give each node up to N cores, instead of the seed's choice
     #[arg(long, value_name = "N", value_parser = number)]
     cores: Option<u64>,
@@ -164,6 +167,7 @@ impl Invocation {
                 filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 aim: arguments.aim,
+                strict: arguments.strict,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),
             },

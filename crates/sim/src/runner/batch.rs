@@ -7,6 +7,7 @@
 use crate::coverage::Coverage;
 use crate::drills::DrillCounts;
 use crate::params::aims::Aim;
+use crate::runner::expected::ExpectedCounts;
 use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
 use std::collections::BTreeMap;
@@ -84,6 +85,9 @@ pub struct Summary {
     batches: Vec<u64>,
     contended: u64,
     drills: DrillCounts,
+    actor_commands: u64,
+    actor_successes: u64,
+    expected: ExpectedCounts,
     user_changes: Vec<u64>,
     watched_changes: Vec<u64>,
     healing_ns: Vec<u64>,
@@ -116,6 +120,9 @@ impl Summary {
         self.weak_replies += result.checked.weak_replies;
         self.batches.push(stats.batches);
         self.contended += u64::from(stats.has_contended);
+        self.actor_commands += result.usage.commands;
+        self.actor_successes += result.usage.successes;
+        self.expected.add(result.expected);
         self.drills.add(stats.drills);
         self.user_changes.push(result.evidence.user_changes);
         self.watched_changes.push(result.evidence.watched_changes);
@@ -179,6 +186,8 @@ impl fmt::Display for Summary {
             self.batches.iter().filter(|batches| **batches > 0).count(),
             self.contended
         )?;
+        writeln!(f, "  actors: {} commands, {} successful calls", self.actor_commands, self.actor_successes)?;
+        writeln!(f, "  expected failures: {}", self.expected)?;
         let DrillCounts { large_values, outages, lost_shards, full_memory, migrations } = self.drills;
         writeln!(
             f,

@@ -8,7 +8,7 @@
 //! disaster (`disasters`) or a check of the traffic after them.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
-//! * `verdict`: classes of failure and their exit codes.
+//! * `verdict`: classes of failure and their exit codes. `expected`: those that are known.
 //! * `batch`: many seeds on several threads. `progress`: resumes such a batch.
 //! * `shrink`: minimizes a failing world.
 //! * `arguments`: the command line of `sim`.
@@ -21,6 +21,7 @@
 pub mod arguments;
 pub mod batch;
 pub(crate) mod catch_up;
+pub mod expected;
 pub mod progress;
 #[cfg(feature = "planted")]
 pub mod search;
@@ -31,11 +32,13 @@ pub mod verdict;
 pub mod write_gaps;
 
 use crate::checkers::{CheckedCounts, Evidence, as_far_as_known, check_history};
+use crate::clients::tasks::Usage;
 use crate::coverage::Coverage;
 use crate::params::Params;
 use crate::params::aims::Aim;
 use crate::params::overrides::Overrides;
 use crate::runner::catch_up::{Deadline, unshared_lead_ms};
+use crate::runner::expected::{Expected, ExpectedCounts};
 use crate::runner::verdict::Failure;
 use crate::trace::{Filter, TraceParams};
 use crate::workload::stats::WorkloadStats;
@@ -74,6 +77,10 @@ pub struct RunResult {
     pub stats: WorkloadStats,
     /// Counts of what the run has reached.
     pub coverage: Coverage,
+    /// What the actors have sent.
+    pub usage: Usage,
+    /// Counts of the expected failures.
+    pub expected: ExpectedCounts,
     /// How much the checkers had to check.
     pub evidence: Evidence,
     /// Counts of what was checked of the history.
@@ -119,6 +126,8 @@ pub struct Options {
     pub max_cores: Option<u8>,
     /// Overrides the aim.
     pub aim: Option<Aim>,
+    /// The expected failure that fails the run nevertheless.
+    pub strict: Option<Expected>,
     /// The bug that is planted.
     #[cfg(feature = "planted")]
     pub planted: node::planted::Planted,
@@ -139,6 +148,7 @@ impl Options {
         let arguments = [
             self.max_cores.map(|cores| format!(" --cores {cores}")),
             self.aim.map(|aim| format!(" --aim {aim}")),
+            self.strict.map(|expected| format!(" --strict {}", expected.name)),
             #[cfg(feature = "planted")]
             (self.planted != node::planted::Planted::Nothing)
                 .then(|| format!(" --planted {:?}", self.planted)),
@@ -173,6 +183,7 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     {
         world.planted = options.planted;
     }
+    world.strict = options.strict;
     let mut checked = CheckedCounts::default();
     let mut healing_ns = 0;
     // After a panic only the trace and the counts of a world are read.
@@ -200,6 +211,8 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
         virtual_ns,
         stats: world.workload.stats,
         coverage: world.coverage,
+        usage: world.tasks.usage(),
+        expected: world.expected,
         evidence,
         checked,
         healing_ns,
@@ -212,6 +225,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     if world.params.limits.only_clients.is_none() && world.params.has_transactors {
         world.begin_transacting();
     }
+    world.begin_actors(&world.params.actors.clone());
     world.begin_administrators();
     world.begin_watchers();
     world.begin_offline_clients();
@@ -229,6 +243,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         let settles_at = world.now();
         run_until_quiescent(world, settles_at);
     }
+    world.verify_tasks();
     let is_timed = world.params.has_contention || !world.params.drills.is_empty();
     let is_undisturbed = is_timed && world.params.shards > 1 && check_waiting_times(world);
     world.await_bookkeeping();

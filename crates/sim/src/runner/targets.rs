@@ -10,6 +10,9 @@ use node::planted::Planted;
 
 /// Each bug, with its kind of world and its budget of seeds.
 const TARGETS: &[(Planted, Aim, u64)] = &[
+    (Planted::OversizedCommandSkipped, Aim::Healthy, 500),
+    (Planted::ReplicaKeepsDeadline, Aim::SlowCommands, 500),
+    (Planted::WaitingStepNotExtended, Aim::SlowCommands, 500),
     (Planted::ReadBeforeApplied, Aim::Strong, 500),
     (Planted::SessionNotAwaited, Aim::Strong, 500),
     (Planted::SafeTimeByClock, Aim::Strong, 500),

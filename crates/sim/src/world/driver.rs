@@ -12,7 +12,6 @@ use crate::coverage::FrameOutcome;
 use crate::coverage::Incident;
 use crate::runner::verdict::Failure;
 use crate::trace::describe;
-use crate::workload::transacting::Scripts;
 use crate::world::bootstrap;
 use crate::world::happenings::Happening;
 use crate::world::machine::{Crash, Process, Program, lane_index};
@@ -86,10 +85,9 @@ impl World {
         let clocks_now = self.machines[node].clocks.now(self.now());
         let mut random = self.machines[node].random.fork("cores", self.processes);
         let config = self.config(node, identity, set, &mut random);
-        let mut cores = Core::start_all(&config, &mut self.machines[node].disk, clocks_now)
+        let cores = Core::start_all(&config, &mut self.machines[node].disk, clocks_now)
             .map_err(|error| error.to_string())?;
-        cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
-        let cores = self.timing.schedule_cores(cores, random);
+        let cores = self.timing.schedule_cores(cores, clocks_now, random);
         self.machines[node].is_misdirected = false;
         self.checkers.started(node, &cores.node);
         self.begin_process(node, Program::Core(Box::new(cores)));
@@ -187,7 +185,8 @@ impl World {
         for input in inputs {
             core.step(clocks_now, input);
         }
-        let mut outputs = core.flush(drained_at);
+        let mut outputs = core.flush(clocks_now, drained_at);
+        let (has_written, is_busy) = (core.has_written(), core.take_busy_notice());
         let deadline = core.next_deadline();
         let reads_by_lease = core.needs_lease_recheck();
         let dies = machine.dies_among_outputs.filter(|_| !outputs.is_empty());
@@ -204,8 +203,11 @@ impl World {
             self.crash(node, power_lost);
             return;
         }
-        let replies =
-            || reads_by_lease || outputs.iter().any(|output| matches!(output, Output::Answer { .. }));
+        let replies = || {
+            reads_by_lease
+                || has_written
+                || outputs.iter().any(|output| matches!(output, Output::Answer { .. }))
+        };
         match self.machines[node].pauses_before_reply_ns.take_if(|_| replies()) {
             None => self.carry_out(node, process, outputs),
             Some(span_ns) => {
@@ -218,7 +220,19 @@ impl World {
         } else {
             self.wake_at_mono(node, deadline);
         }
+        if is_busy {
+            self.send_busy_notices(node);
+        }
         self.poll_user_commands(node);
+    }
+
+    /// The watchdog tells the peers that a worker runs a slow command.
+    fn send_busy_notices(&mut self, from: usize) {
+        for to in 0..self.nodes() {
+            if self.machines[from].connection(to).is_some() && !self.network.is_cut(from, to) {
+                self.schedule.after(self.network.latency_ns(from, to), Event::BusyNoticeArrives { to, from });
+            }
+        }
     }
 
     /// The core must read the clock again before it replies to lease reads. The process may be
@@ -239,6 +253,10 @@ impl World {
     }
 
     pub(super) fn carry_out(&mut self, node: usize, process: u64, outputs: Vec<Output>) {
+        if let Some(Process { program: Program::Core(cores), .. }) = self.machines[node].process(process) {
+            let written = cores.take_written();
+            self.write_to_clients(written);
+        }
         for output in outputs {
             if self.machines[node].process(process).is_none() {
                 // The process crashed during a pause, or after sending a vote (`voter_dies`).

@@ -25,6 +25,7 @@ impl World {
 
     /// Something changed that links depend on: each end whose link is wrong will notice it.
     pub(crate) fn update_links(&mut self) {
+        self.observe_presence();
         for at in 0..self.nodes() {
             for peer in 0..self.nodes() {
                 let Some(process) = &self.machines[at].process else { continue };

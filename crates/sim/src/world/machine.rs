@@ -212,6 +212,14 @@ impl Machine {
         Some((process.number, process.links[peer]?))
     }
 
+    /// The workers that serve here.
+    pub(crate) fn cores(&mut self) -> Option<&mut Cores> {
+        match &mut self.process.as_mut()?.program {
+            Program::Core(cores) => Some(cores),
+            Program::Bootstrapping(_) => None,
+        }
+    }
+
     /// The cores that serve here.
     pub fn core(&self) -> Option<&Node> {
         self.process.as_ref()?.core()

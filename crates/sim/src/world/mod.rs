@@ -22,7 +22,9 @@ pub mod clocks;
 pub mod cores;
 pub mod disk;
 pub(crate) mod driver;
+pub(crate) mod frontend;
 pub(crate) mod happenings;
+mod host;
 #[cfg(test)]
 mod idle;
 pub(crate) mod links;
@@ -33,10 +35,13 @@ pub(crate) mod rules;
 pub mod schedule;
 mod scripted;
 mod settings;
+mod slow_commands;
 pub(crate) mod timing;
 pub mod wires;
 
 use crate::checkers::Checkers;
+use crate::clients::sockets::Sockets;
+use crate::clients::tasks::Tasks;
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
 use crate::drills::callers::Callers;
@@ -45,6 +50,7 @@ use crate::faults::outages::{Outages, Stage};
 use crate::faults::silent_links::SilentLinkFaults;
 use crate::faults::{Fault, Plan};
 use crate::params::Params;
+use crate::runner::expected::{Expected, ExpectedCounts};
 use crate::runner::verdict::Failure;
 use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
@@ -57,6 +63,7 @@ use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
 use crate::world::clocks::Clocks;
+use crate::world::frontend::Written;
 use crate::world::happenings::{Happening, Happenings};
 use crate::world::machine::Machine;
 use crate::world::network::{Network, PartitionId};
@@ -101,6 +108,16 @@ pub(crate) enum Event {
     LinkNotice { at: usize, peer: usize },
     /// A machine starts its process.
     Starts { node: usize },
+    /// The watchdog of a busy process reaches a peer.
+    BusyNoticeArrives { to: usize, from: usize },
+    /// Bytes reach clients.
+    ClientsReceive(Vec<Written>),
+    /// A task begins, or has slept long enough.
+    TaskWakes { task: usize },
+    /// A task may have waited too long for a reply.
+    TaskTimesOut { task: usize },
+    /// The checker of availability notes which nodes are absent.
+    PresencePolled,
     /// A client may send a request.
     Asks { client: usize },
     /// A client tries to connect.
@@ -194,6 +211,8 @@ pub struct World {
     pub(crate) happenings: Happenings,
     pub(crate) link_faults: SilentLinkFaults,
     pub(crate) outages: Outages,
+    pub(crate) sockets: Sockets,
+    pub(crate) tasks: Tasks,
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
@@ -227,6 +246,9 @@ pub struct World {
     /// The tentative writes that had been acknowledged before healing.
     pub(crate) owed: Vec<Dot>,
     pub(crate) failure: Option<Failure>,
+    pub(crate) expected: ExpectedCounts,
+    /// The expected failure that fails this run nevertheless.
+    pub(crate) strict: Option<Expected>,
     #[cfg(feature = "planted")]
     pub(crate) planted: node::planted::Planted,
 }
@@ -290,6 +312,10 @@ impl World {
             pace: (0, 0),
             owed: Vec::new(),
             failure: None,
+            expected: ExpectedCounts::default(),
+            strict: None,
+            sockets: Sockets::default(),
+            tasks: Tasks::default(),
             params,
             #[cfg(feature = "planted")]
             planted: node::planted::Planted::default(),
@@ -371,11 +397,14 @@ impl World {
         }
     }
 
-    /// Records that the run has failed. The first failure counts.
+    /// Records that the run has failed, unless this failure is expected. The first one counts.
     pub(crate) fn fail(&mut self, failure: Failure) {
         let line = failure.to_string();
         self.trace.add(self.schedule.now(), None, "FAILS", &[], || line);
-        self.failure.get_or_insert(failure);
+        let is_strict = self.strict.is_some_and(|strict| strict.invariant == failure.invariant);
+        if is_strict || !self.expected.count(failure.invariant) {
+            self.failure.get_or_insert(failure);
+        }
     }
 
     fn happen(&mut self, event: Event) {
@@ -390,6 +419,11 @@ impl World {
             Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),
             Event::LinkNotice { at, peer } => self.link_notice(at, peer),
             Event::Starts { node } => self.start(node),
+            Event::BusyNoticeArrives { to, from } => self.enqueue(to, Input::Busy(Busy::Peer(id_of(from)))),
+            Event::ClientsReceive(written) => written.into_iter().for_each(|it| self.client_receives(it)),
+            Event::TaskWakes { task } => self.task_wakes(task),
+            Event::TaskTimesOut { task } => self.check_task_timeout(task),
+            Event::PresencePolled => self.poll_presence(),
             Event::Asks { client } => self.client_asks(client),
             Event::Connects { client, node } => self.client_connects(client, node),
             Event::ReplyLeaves { node, process, answer } => self.reply_leaves(node, process, *answer),
@@ -423,6 +457,7 @@ impl World {
     /// Ends the safety phase: heals everything, starts all nodes, and lets clients finish.
     pub fn heal(&mut self) {
         self.plan = None;
+        self.tasks.stop();
         self.network.calm();
         self.link_faults.calm();
         self.end_outages();

@@ -13,6 +13,7 @@ use crate::world::network::Network;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use node::core::Core;
+use proto::time::Now;
 use storage::disk::{DiskJob, DiskOp};
 
 /// How long a disk job takes with exact timing, in nanoseconds.
@@ -50,6 +51,14 @@ impl Timing {
         match self {
             Timing::Drawn if limit_ns > 0 => random.below(limit_ns),
             Timing::Drawn | Timing::Exact => 0,
+        }
+    }
+
+    /// How long a reply takes from its node to its client.
+    pub(crate) fn client_latency_ns(self) -> u64 {
+        match self {
+            Timing::Drawn => MILLISECOND / 10,
+            Timing::Exact => 0,
         }
     }
 
@@ -92,10 +101,10 @@ impl Timing {
     }
 
     /// The scheduling of a new process's workers.
-    pub(crate) fn schedule_cores(self, cores: Vec<Core>, random: Random) -> Cores {
+    pub(crate) fn schedule_cores(self, cores: Vec<Core>, now: Now, random: Random) -> Cores {
         match self {
-            Timing::Drawn => Cores::new(cores, random),
-            Timing::Exact => Cores::new(cores, random).without_draws(),
+            Timing::Drawn => Cores::new(cores, now, random),
+            Timing::Exact => Cores::new(cores, now, random).without_draws(),
         }
     }
 }

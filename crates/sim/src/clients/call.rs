@@ -1,0 +1,199 @@
+//! A *call* is a command or a transaction with its options. It has one result, although it may take
+//! several lines on the wire.
+//!
+//! Each call takes the plainest form that can express its options: the bare command, a level
+//! suffix, `WITH`, or `CONSISTENCY` before it.
+
+use bytes::Bytes;
+use proto::commands::consistency::Consistency;
+use proto::commands::{Family, Row, resolve};
+use proto::level::{Ladder, Level};
+use proto::log_entry::ClientRequestId;
+use std::fmt;
+
+/// The name and the arguments of a command.
+pub type Argv = Vec<Bytes>;
+
+/// Traces show this much of an argument.
+const SHOWN_BYTES: usize = 60;
+
+/// Splits a line at its spaces.
+pub fn words(line: &str) -> Argv {
+    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+}
+
+/// A command or a transaction, with its options.
+#[derive(Clone, Debug, Default)]
+pub struct Call {
+    commands: Vec<Argv>,
+    is_transaction: bool,
+    /// The ladder, deadline, staleness bound and number of acks.
+    pub consistency: Consistency,
+    /// The request ID.
+    pub id: Option<ClientRequestId>,
+    /// The token of its session, unless that is the connection's.
+    pub token: Option<Bytes>,
+    /// Whether it asks for the reply metadata, which has the new token.
+    pub wants_meta: bool,
+}
+
+impl Call {
+    /// A command whose arguments contain no spaces.
+    pub fn new(line: impl AsRef<str>) -> Call {
+        Call::of(words(line.as_ref()))
+    }
+
+    /// Any command.
+    pub fn of(argv: Argv) -> Call {
+        Call { commands: vec![argv], ..Call::default() }
+    }
+
+    /// `EVAL` of a script with these keys.
+    pub fn script(source: &str, keys: &[&str]) -> Call {
+        let call = Call::new("EVAL").arg(source.to_owned()).arg(keys.len().to_string());
+        keys.iter().fold(call, |call, key| call.arg(key.to_string()))
+    }
+
+    /// A transaction of the commands of these calls.
+    pub fn transaction(calls: impl IntoIterator<Item = Call>) -> Call {
+        let commands = calls.into_iter().flat_map(|call| call.commands).collect();
+        Call { commands, is_transaction: true, ..Call::default() }
+    }
+
+    /// Appends an argument to the last command.
+    pub fn arg(mut self, argument: impl Into<Bytes>) -> Call {
+        self.commands.last_mut().expect("a call has a command").push(argument.into());
+        self
+    }
+
+    /// Sets the level. A linearizable call names none, like that of a Redis client.
+    pub fn at(mut self, level: Level) -> Call {
+        self.consistency.ladder = (level != Level::Linearizable).then(|| Ladder::of(level));
+        self
+    }
+
+    /// Its command, or those of its transaction.
+    pub fn commands(&self) -> &[Argv] {
+        &self.commands
+    }
+
+    /// Whether it is a transaction.
+    pub fn is_transaction(&self) -> bool {
+        self.is_transaction
+    }
+
+    /// The weakest level that it allows.
+    pub fn weakest(&self) -> Level {
+        let last = self.consistency.ladder.and_then(|ladder| ladder.steps().last().map(|step| step.level));
+        last.unwrap_or(Level::Linearizable)
+    }
+
+    /// The rows of its commands in the command table.
+    pub fn rows(&self) -> impl Iterator<Item = &'static Row> {
+        self.commands.iter().filter_map(|argv| resolve(argv).ok())
+    }
+
+    /// The keys of its commands.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.commands.iter().flat_map(|argv| {
+            let positions = resolve(argv).map(|row| row.key_positions(argv));
+            positions.unwrap_or_default().into_iter().map(|at| &argv[at])
+        })
+    }
+
+    /// Its lines on a connection with these defaults, which it updates. The reply to the last line
+    /// is its result.
+    pub(super) fn lines(&self, defaults: &mut Consistency) -> Vec<Argv> {
+        let none = Consistency::default();
+        let is_data = || !self.is_transaction && self.rows().any(|row| matches!(row.family, Family::Data(_)));
+        let (needed, mut lines) = match self.consistency.ladder {
+            _ if self.id.is_some() || self.token.is_some() || self.wants_meta => (none, vec![self.with()]),
+            Some(ladder) if none == Consistency { ladder: None, ..self.consistency } && is_data() => {
+                let mut argv = self.commands[0].clone();
+                argv[0] = format!("{}@{ladder}", argv[0].escape_ascii()).into();
+                (none, vec![argv])
+            }
+            _ if self.is_transaction => {
+                (self.consistency, [&[words("MULTI")], &self.commands[..], &[words("EXEC")]].concat())
+            }
+            _ => (self.consistency, self.commands.clone()),
+        };
+        if std::mem::replace(defaults, needed) != needed {
+            lines.insert(0, words(&format!("CONSISTENCY {needed}")));
+        }
+        lines
+    }
+
+    /// The call as one `WITH` command.
+    fn with(&self) -> Argv {
+        let key = self.keys().next().unwrap_or_else(|| panic!("the options of {self} need a key"));
+        let mut argv = vec![Bytes::from_static(b"WITH"), key.clone()];
+        argv.extend(words(&self.consistency.to_string().replace(", ", ",")));
+        if let Some(token) = &self.token {
+            argv.extend([Bytes::from_static(b"AFTER"), token.clone()]);
+        }
+        if let Some(ClientRequestId { client, number }) = &self.id {
+            argv.extend([
+                Bytes::from_static(b"ID"),
+                [client, format!(":{number}").as_bytes()].concat().into(),
+            ]);
+        }
+        argv.extend(words(if self.wants_meta { "META DO" } else { "DO" }));
+        argv.extend(self.is_transaction.then(|| Bytes::from_static(b"MULTI")));
+        for command in &self.commands {
+            argv.extend(self.is_transaction.then(|| command.len().to_string().into()));
+            argv.extend_from_slice(command);
+        }
+        argv
+    }
+}
+
+impl fmt::Display for Call {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |word: &Bytes| match word.get(..SHOWN_BYTES) {
+            Some(start) => format!("{}… ({} bytes)", start.escape_ascii(), word.len()),
+            None => word.escape_ascii().to_string(),
+        };
+        let line = |argv: &Argv| argv.iter().map(shown).collect::<Vec<_>>().join(" ");
+        let lines: Vec<String> = self.commands.iter().map(line).collect();
+        write!(
+            f,
+            "{}{} [{}",
+            if self.is_transaction { "MULTI " } else { "" },
+            lines.join("; "),
+            self.consistency
+        )?;
+        if let Some(id) = &self.id {
+            write!(f, " ID {}:{}", id.client.escape_ascii(), id.number)?;
+        }
+        f.write_str("]")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on_wire(calls: &[Call]) -> String {
+        let mut defaults = Consistency::default();
+        let lines = calls.iter().flat_map(|call| call.lines(&mut defaults));
+        lines.map(|argv| String::from_utf8(argv.join(&b' ')).unwrap()).collect::<Vec<_>>().join("; ")
+    }
+
+    #[test]
+    fn the_level_of_a_transaction_does_not_outlast_it() {
+        let incr = Call::new("INCR k");
+        let weak = Call::transaction([incr.clone()]).at(Level::Causal);
+        assert_eq!(
+            on_wire(&[incr.clone().at(Level::Eventual), weak, incr]),
+            "INCR@eventual k; CONSISTENCY causal; MULTI; INCR k; EXEC; CONSISTENCY linearizable; INCR k"
+        );
+    }
+
+    #[test]
+    fn a_transaction_with_a_request_id_is_one_command() {
+        let mut call = Call::transaction([Call::new("INCR k"), Call::new("EXPIRE k 9")]);
+        call.id = Some(ClientRequestId { client: "web".into(), number: 7 });
+        assert_eq!(on_wire(&[call]), "WITH k linearizable ID web:7 DO MULTI 2 INCR k 3 EXPIRE k 9");
+    }
+}

@@ -1,0 +1,18 @@
+//! The client layer. Every simulated client sends Redis commands through it to a node's real
+//! frontend, and gets the bytes that the frontend writes.
+//!
+//! * `call`: a command or transaction with its options, and its lines on the wire.
+//! * `sockets`: connections, and the calls that wait for their replies.
+//! * `replies`: reads replies, whichever version of RESP has encoded them.
+//! * `tasks`: runs `async` functions in virtual time.
+//! * `client`: the library that such a function uses. Its `style` adds pools, pipelines, retries,
+//!   levels and large values to any program.
+//!
+//! Not here: what clients send and expect (`actors`, `workload`, `stories`).
+
+pub mod call;
+pub mod client;
+pub mod replies;
+pub(crate) mod sockets;
+pub mod style;
+pub mod tasks;

@@ -1,0 +1,67 @@
+//! The kinds of world whose only clients are `actors`. `aims` describes them.
+
+use crate::actors::{Actor, ActorParams};
+use crate::faults::Kind;
+use crate::params::Params;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
+
+const APPLICATIONS: [Actor; 6] =
+    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache];
+
+pub(super) fn applications(params: &mut Params, random: &mut Random) {
+    // Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
+    for kind in params.faults.kinds.iter_mut().filter(|it| matches!(it, Kind::ClockJump | Kind::WallFarAhead))
+    {
+        *kind = Kind::CutOff;
+    }
+    use_actors(params, &[*random.pick(&APPLICATIONS)], 60, random);
+}
+
+pub(super) fn healthy(params: &mut Params, random: &mut Random) {
+    let actors = [*random.pick(&[Actor::Session, Actor::Bank]), *random.pick(&APPLICATIONS)];
+    use_actors(params, &actors, 70, random);
+    require_availability(params, &[]);
+    params.safety_ns = 2 * SECOND;
+}
+
+pub(super) fn shops(params: &mut Params, random: &mut Random) {
+    let second = *random.pick(&[Actor::Cart, Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank]);
+    let (span_s, think_ms) = if random.chance(1, 16) { (240, 2_000) } else { (9, 250) };
+    use_actors(params, &[Actor::Cart, second], think_ms, random);
+    let first = if span_s > 60 { Kind::Outage } else { Kind::SecondFault };
+    require_availability(params, &[first, Kind::SecondFault, Kind::SlowLink]);
+    (params.warm_up_ns, params.faults.length_ns) = (SECOND, 2 * SECOND);
+    params.faults.calm_ns = span_s * SECOND / 12;
+    params.shards = params.shards.max(2);
+    params.inject_faults_for(span_s * SECOND);
+}
+
+pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {
+    use_actors(params, &[Actor::Report, Actor::Cart, *random.pick(&APPLICATIONS)], 200, random);
+    require_availability(params, &[]);
+    params.inject_faults_for(7 * SECOND);
+}
+
+fn use_actors(params: &mut Params, actors: &[Actor], think_ms: u64, random: &mut Random) {
+    let mut actors = actors.to_vec();
+    actors.dedup();
+    let is_uneven = random.chance(1, 4);
+    params.actors =
+        ActorParams { actors, think_ns: think_ms * MILLISECOND, is_uneven, requires_availability: false };
+    params.workload.clients = 0;
+    params.nodes = *random.pick(&[3, 3, 3, 3, 5]);
+    params.shards = *random.pick(&[1, 2, 2, 3]);
+    params.max_cores = *random.pick(&[1, 1, 1, 3]);
+    // With a tiny budget, false matches would supersede writes that have no rival.
+    params.budget_per_shard_bytes = None;
+}
+
+/// Gives a world only these faults, and links that behave like TCP.
+fn require_availability(params: &mut Params, faults: &[Kind]) {
+    params.actors.requires_availability = true;
+    params.faults.kinds = faults.to_vec();
+    let network = &mut params.network;
+    (network.loss_ppm, network.duplication_ppm, network.reordering_ppm) = (0, 0, 0);
+    network.notice_ns = 500 * MILLISECOND;
+}

@@ -1,0 +1,69 @@
+//! Expected failures: what users expect, and the product does not yet provide.
+//!
+//! A violation of one of these invariants is counted, and the run continues. `sim --strict NAME`
+//! makes it a failure. A test searches for each, so the change that corrects the product must also
+//! delete its row.
+
+use crate::params::aims::Aim;
+use std::fmt;
+
+/// A strong request waits for weak writes that only an absent node can resolve.
+pub(crate) const STRONG_NEEDS_ONLY_QUORUM: &str = "a client that uses only strong levels needs only a quorum";
+/// `SET k a` and then `SET@eventual k b` end as `a`.
+pub(crate) const WEAK_FOLLOWS_STRONG: &str = "a weak write follows the strong writes through its node";
+/// After `SET@eventual k a`, `GET k` on the same connection does not return `a`.
+pub(crate) const STRONG_FOLLOWS_WEAK: &str = "a strong request follows the weak writes through its node";
+/// `HSET p price 2` supersedes `HSET@causal p shelf 2`.
+pub(crate) const FIELDS_MERGE: &str = "a weak write does not lose to a strong write of another field";
+/// A node that reaches no replica acknowledges an assignment that cannot win.
+pub(crate) const HINTS_WIN: &str = "a weak write through a node without a replica loses only to a rival";
+
+/// An invariant that the product is known to violate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expected {
+    /// The value for `--strict`.
+    pub name: &'static str,
+    /// The invariant.
+    pub invariant: &'static str,
+    /// The kind of world that finds it.
+    pub aim: Aim,
+}
+
+impl Expected {
+    pub(super) fn named(name: &str) -> Result<Expected, String> {
+        let names = || EXPECTED.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
+        EXPECTED.iter().copied().find(|it| it.name == name).ok_or_else(|| format!("use one of {}", names()))
+    }
+}
+
+/// All of them.
+pub const EXPECTED: &[Expected] = &[
+    Expected { name: "absent-origin", invariant: STRONG_NEEDS_ONLY_QUORUM, aim: Aim::Shops },
+    Expected { name: "weak-after-strong", invariant: WEAK_FOLLOWS_STRONG, aim: Aim::Healthy },
+    Expected { name: "strong-after-weak", invariant: STRONG_FOLLOWS_WEAK, aim: Aim::Healthy },
+    Expected { name: "other-field", invariant: FIELDS_MERGE, aim: Aim::Shops },
+    Expected { name: "no-replica", invariant: HINTS_WIN, aim: Aim::Shops },
+];
+
+/// How often each was seen.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExpectedCounts([u64; EXPECTED.len()]);
+
+impl ExpectedCounts {
+    /// Counts a violation of this invariant if it is expected. Returns whether it is.
+    pub(crate) fn count(&mut self, invariant: &str) -> bool {
+        EXPECTED.iter().position(|it| it.invariant == invariant).map(|at| self.0[at] += 1).is_some()
+    }
+
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: ExpectedCounts) {
+        self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
+    }
+}
+
+impl fmt::Display for ExpectedCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = EXPECTED.iter().zip(self.0).map(|(it, count)| format!("{} {count}", it.name));
+        f.write_str(&counts.collect::<Vec<_>>().join(", "))
+    }
+}

@@ -1,0 +1,84 @@
+//! Commands that take virtual time.
+//!
+//! A real slow command needs millions of elements, and as much CPU time in the simulator as in
+//! production. So here its key says how long it takes: a write of `slow:3s` or `slow:3s:anything`
+//! occupies every worker that applies it for three seconds. A script that declares such a key
+//! occupies the worker that runs it.
+//!
+//! As in production, the outputs of that turn wait for its end, and a watchdog reports the worker
+//! as busy meanwhile.
+
+use super::host::SimHost;
+use bytes::Bytes;
+use node::io::Output;
+use proto::level::milliseconds;
+use proto::limits::MAX_BUSY_MS;
+use proto::reply::Reply;
+use proto::script::{Data, Interpreter, Script};
+use proto::time::Mono;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval of the watchdog. Its first notice follows its second check.
+const NOTICE_INTERVAL: Duration = Duration::from_millis(40);
+
+/// How long a command on these keys takes.
+pub(super) fn time_for<'a>(keys: impl Iterator<Item = &'a Bytes>) -> Duration {
+    let spans =
+        keys.filter_map(|key| milliseconds(key.strip_prefix(b"slow:")?.split(|byte| *byte == b':').next()?));
+    Duration::from_millis(spans.sum())
+}
+
+/// An interpreter whose scripts take the time that their keys name.
+pub(super) struct Timed(pub(super) Box<dyn Interpreter>, pub(super) Arc<SimHost>);
+
+impl Interpreter for Timed {
+    fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
+        if script.source.iter().all(u8::is_ascii_alphanumeric) {
+            return crate::workload::transacting::Scripts.run(script, data);
+        }
+        self.1.spend(time_for(script.keys.iter()));
+        self.0.run(script, data)
+    }
+
+    fn budget_units(&self) -> u64 {
+        self.0.budget_units()
+    }
+}
+
+/// A turn of a worker that has not ended yet.
+pub(super) struct LongTurn {
+    outputs: Vec<Output>,
+    ends: Mono,
+    next_notice: Mono,
+    /// From then on the worker counts as stuck, and the watchdog is silent.
+    stuck_at: Mono,
+}
+
+impl LongTurn {
+    pub(super) fn new(outputs: Vec<Output>, now: Mono, span: Duration) -> LongTurn {
+        let stuck_at = now + Duration::from_millis(MAX_BUSY_MS);
+        LongTurn { outputs, ends: now + span, next_notice: now + 2 * NOTICE_INTERVAL, stuck_at }
+    }
+
+    pub(super) fn next_deadline(&self) -> Mono {
+        self.ends.min(self.next_notice)
+    }
+
+    /// Whether the watchdog reports the worker now.
+    pub(super) fn poll_notice(&mut self, now: Mono) -> bool {
+        if now < self.next_notice {
+            return false;
+        }
+        self.next_notice = now + NOTICE_INTERVAL;
+        now < self.stuck_at
+    }
+
+    pub(super) fn has_ended(&self, now: Mono) -> bool {
+        now >= self.ends
+    }
+
+    pub(super) fn into_outputs(self) -> Vec<Output> {
+        self.outputs
+    }
+}
