@@ -3,7 +3,9 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
+use crate::rules::{only_without, reply_of};
 use node::io::{Busy, Input};
+use node::planted::Planted;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
@@ -17,7 +19,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 fn settled(nodes: u16, shards: u32) -> Cluster {
-    let mut cluster = Cluster::new(nodes, shards).upgraded();
+    settled_with(nodes, shards, Planted::Nothing)
+}
+
+fn settled_with(nodes: u16, shards: u32, planted: Planted) -> Cluster {
+    let mut cluster = Cluster::with_bug(nodes, shards, planted).upgraded();
     cluster.pass(5_000);
     cluster
 }
@@ -218,8 +224,8 @@ fn lose_appends_to(cluster: &mut Cluster, follower: usize) {
 
 /// Also returns a follower whose session is ahead of its replica of the key `a`, and stays so while
 /// messages are lost.
-fn with_lagging_follower() -> (Cluster, usize) {
-    let mut cluster = settled(3, 1);
+fn with_lagging_follower(planted: Planted) -> (Cluster, usize) {
+    let mut cluster = settled_with(3, 1, planted);
     let follower = (leader(&cluster) + 1) % 3;
     lose_appends_to(&mut cluster, follower);
     assert_eq!(cluster.call(follower, "SET a 1"), Reply::OK);
@@ -230,7 +236,7 @@ fn with_lagging_follower() -> (Cluster, usize) {
 fn causal_requests_wait_for_a_replica_that_a_busy_node_delays() {
     for is_own_node_busy in [false, true] {
         for (line, reply) in [("GET@causal a", text("1")), ("INCR@causal a", Reply::Int(2))] {
-            let (mut cluster, at) = with_lagging_follower();
+            let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
             let busy = if is_own_node_busy { at } else { leader(&cluster) };
             let request = cluster.send(at, line);
             cluster.pass(10);
@@ -244,20 +250,27 @@ fn causal_requests_wait_for_a_replica_that_a_busy_node_delays() {
 #[test]
 fn pipelined_causal_writes_wait_for_a_replica_that_a_busy_node_delays() {
     for is_own_node_busy in [false, true] {
-        let (mut cluster, at) = with_lagging_follower();
-        let busy = if is_own_node_busy { at } else { leader(&cluster) };
-        let requests = ["x", "y", "z"].map(|value| cluster.send(at, &format!("SET@causal a {value}")));
-        cluster.pass(10);
-        stall(&mut cluster, &[busy], 6_000, 6_000);
-        cluster.lost = None;
-        assert_eq!(requests.map(|request| cluster.reply_to(at, request)), [Reply::OK; 3]);
-        assert_eq!(cluster.call(at, "GET a"), text("z"));
+        only_without(Planted::ReplicaKeepsDeadline, |planted| {
+            let (mut cluster, at) = with_lagging_follower(planted);
+            let busy = if is_own_node_busy { at } else { leader(&cluster) };
+            let requests = ["x", "y", "z"].map(|value| cluster.send(at, &format!("SET@causal a {value}")));
+            cluster.pass(10);
+            stall(&mut cluster, &[busy], 6_000, 6_000);
+            cluster.lost = None;
+            requests.map(|request| reply_of(&mut cluster, at, request)) == [Reply::OK; 3].map(Some)
+                && cluster.call(at, "GET a") == text("z")
+        });
     }
 }
 
 /// Sends a causal write and then this request to a follower whose leader is busy.
-fn outcome_after_a_causal_write(line: &str, deadline_ms: Option<u64>, busy_ms: u64) -> Outcome {
-    let mut cluster = settled(3, 1);
+fn outcome_after_a_causal_write(
+    line: &str,
+    deadline_ms: Option<u64>,
+    busy_ms: u64,
+    planted: Planted,
+) -> Outcome {
+    let mut cluster = settled_with(3, 1, planted);
     let busy = leader(&cluster);
     let at = (busy + 1) % 3;
     cluster.send(at, "RPUSH@causal a x");
@@ -269,22 +282,24 @@ fn outcome_after_a_causal_write(line: &str, deadline_ms: Option<u64>, busy_ms: u
 
 #[test]
 fn a_strong_write_waits_for_a_causal_write_that_a_busy_leader_must_resolve() {
-    let cases = [(None, 4_000, true), (Some(2_000), 4_000, false), (None, MAX_BUSY_MS + 4_000, false)];
-    for (deadline_ms, busy_ms, succeeds) in cases {
-        let outcomes =
-            ["LPOP a", "BLPOP a 0"].map(|line| outcome_after_a_causal_write(line, deadline_ms, busy_ms));
-        let is_expected = |outcome: &Outcome| match outcome {
-            Outcome::Failed(failure) => !succeeds && failure.kind == ErrorKind::NoQuorum,
-            _ => succeeds,
-        };
-        assert!(outcomes.iter().all(is_expected), "{busy_ms} ms: {outcomes:?}");
+    let succeeds = |line, planted| {
+        matches!(outcome_after_a_causal_write(line, None, 4_000, planted), Outcome::Done { .. })
+    };
+    only_without(Planted::WaitingStepNotExtended, |planted| succeeds("LPOP a", planted));
+    assert!(succeeds("BLPOP a 0", Planted::Nothing));
+    for line in ["LPOP a", "BLPOP a 0"] {
+        for (deadline_ms, busy_ms) in [(Some(2_000), 4_000), (None, MAX_BUSY_MS + 4_000)] {
+            let outcome = outcome_after_a_causal_write(line, deadline_ms, busy_ms, Planted::Nothing);
+            let has_no_quorum = matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum);
+            assert!(has_no_quorum, "{line}, {busy_ms} ms: {outcome:?}");
+        }
     }
 }
 
 #[test]
 fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
     for busy_ms in [0, 40, 80, 120, 200, 280, 1_000] {
-        let (mut cluster, at) = with_lagging_follower();
+        let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
         let (busy, request) = (leader(&cluster), cluster.send(at, "INCR@causal a"));
         stall(&mut cluster, &[busy], busy_ms, busy_ms);
         let outcome = cluster.outcome_of(at, request, "INCR");
@@ -301,7 +316,7 @@ fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
 #[test]
 fn an_extension_does_not_reorder_causal_writes() {
     for gap_ms in [0, 1_000, 1_960, 1_990, 2_500] {
-        let (mut cluster, at) = with_lagging_follower();
+        let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
         let (busy, first) = (leader(&cluster), cluster.send(at, "SET@causal a first"));
         stall(&mut cluster, &[busy], gap_ms, gap_ms);
         let second = cluster.send(at, "SET@causal a second");
@@ -318,7 +333,7 @@ fn an_extension_does_not_revive_a_write_that_its_successor_has_passed() {
     let mut passed = 0;
     // The replica catches up at about the first write's deadline.
     for delay_ms in (0..60).step_by(6) {
-        let (mut cluster, at) = with_lagging_follower();
+        let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
         cluster.pass(delay_ms);
         let first = cluster.send(at, "SET@causal a first");
         cluster.pass(1_930 - delay_ms);

@@ -2,7 +2,9 @@
 
 use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
+use crate::rules::only_without;
 use node::core::inspect::whole_node::WholeNode;
+use node::planted::Planted;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
@@ -84,8 +86,8 @@ fn a_script_does_not_see_the_writes_of_a_duplicate_before_it() {
 
 /// Runs eventual writes of `k` on an isolated node, which returns three seconds later. The write
 /// that begins with `ID` has the same request ID each time.
-fn after_offline_writes(writes: &[&str]) -> Reply {
-    let mut cluster = Cluster::new(3, 1).upgraded();
+fn after_offline_writes(planted: Planted, writes: &[&str]) -> Reply {
+    let mut cluster = Cluster::with_bug(3, 1, planted).upgraded();
     cluster.part(&[2]);
     for write in writes {
         let (id, write) = write.strip_prefix("ID ").map_or(("", *write), |rest| ("ID retried:1 ", rest));
@@ -100,12 +102,18 @@ fn after_offline_writes(writes: &[&str]) -> Reply {
 #[test]
 fn a_renewal_reaches_the_first_attempt_of_a_retried_set() {
     let set = "ID SET k 16 EX 1";
-    assert_eq!(after_offline_writes(&[set, set, "INCR k", "EXPIRE k 60"]), text("17"));
-    assert_eq!(after_offline_writes(&[set, "INCR k", set, "EXPIRE k 60"]), text("17"));
+    only_without(Planted::RetryMovesLifetime, |planted| {
+        after_offline_writes(planted, &[set, set, "INCR k", "EXPIRE k 60"]) == text("17")
+    });
+    only_without(Planted::RetryMovesLifetime, |planted| {
+        after_offline_writes(planted, &[set, "INCR k", set, "EXPIRE k 60"]) == text("17")
+    });
 }
 
 #[test]
 fn a_retried_expiry_does_not_undo_a_later_renewal() {
     let expire = "ID EXPIRE k 1";
-    assert_eq!(after_offline_writes(&["SET k 16", expire, "EXPIRE k 60", expire]), text("16"));
+    only_without(Planted::RetryMovesLifetime, |planted| {
+        after_offline_writes(planted, &["SET k 16", expire, "EXPIRE k 60", expire]) == text("16")
+    });
 }

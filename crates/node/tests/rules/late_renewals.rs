@@ -1,6 +1,7 @@
 //! A renewal reaches the log only after the earlier writes of its value have expired there.
 
 use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, heal, lose_from};
+use super::only_without;
 use crate::cluster::Cluster;
 use node::planted::Planted;
 use proto::conflict_record::{ConflictRecord, Loss};
@@ -8,7 +9,11 @@ use proto::peer::Message;
 use proto::reply::Reply;
 
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::with(3, 1, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
+    cluster_with(Planted::Nothing)
+}
+
+fn cluster_with(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::with(3, 1, Some(LIMIT_BYTES), planted).upgraded();
     cluster.pass(1_200);
     cluster
 }
@@ -87,10 +92,14 @@ fn the_value_is_restored() {
 
 #[test]
 fn the_value_is_restored_although_other_keys_were_compacted() {
-    let cluster = &mut with_expired_cart();
-    assert!(delete_many(cluster));
-    catch_up(cluster);
-    assert_eq!(members_after_renewal(cluster), Reply::Int(1));
+    only_without(Planted::CompactionFreezesValues, |planted| {
+        let cluster = &mut cluster_with(planted);
+        strand_cart(cluster);
+        expire(cluster, 3);
+        assert!(delete_many(cluster));
+        catch_up(cluster);
+        members_after_renewal(cluster) == Reply::Int(1)
+    });
 }
 
 #[test]

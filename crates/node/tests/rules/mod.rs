@@ -38,7 +38,7 @@ fn group(node: usize) -> GroupId {
 }
 
 #[track_caller]
-fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
+pub(crate) fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
     assert!(ends_well(Planted::Nothing), "the rule is broken");
     assert!(!bug.is(bug) || !ends_well(bug), "{bug:?} is not caught");
 }
@@ -62,7 +62,7 @@ fn is_outcome(message: &Message) -> bool {
 }
 
 /// The reply to a request, unless it fails.
-fn reply_of(cluster: &mut Cluster, at: usize, request: u64) -> Option<Reply> {
+pub(crate) fn reply_of(cluster: &mut Cluster, at: usize, request: u64) -> Option<Reply> {
     match cluster.outcome_of(at, request, "a reply") {
         Outcome::Done { reply, .. } => Some(reply),
         Outcome::Failed(_) => None,

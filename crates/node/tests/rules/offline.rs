@@ -421,9 +421,11 @@ fn die_while_returning(cluster: &mut Cluster) {
 
 #[test]
 fn a_small_renewed_value_survives_if_its_origin_dies_while_it_returns() {
-    let cluster = &mut Cluster::new(3, 1).upgraded();
-    die_while_returning(cluster);
-    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(6));
+    only_without(Planted::NoSpareCopy, |planted| {
+        let cluster = &mut Cluster::with_bug(3, 1, planted).upgraded();
+        die_while_returning(cluster);
+        cluster.call(HOME, "HLEN cart") == Reply::Int(6)
+    });
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! An origin renews values in a partition that lasts until its replica is replaced.
 
-use super::group;
 use super::offline::{heal, pass_first_write, records_with};
+use super::{group, only_without};
 use crate::cluster::Cluster;
 use node::io::Input;
+use node::planted::Planted;
 use proto::conflict_record::Loss;
 use proto::limits::{MAX_SUMMARY_QUERY_BYTES, MIN_REPLACE_AFTER_MS};
 use proto::peer::Message;
@@ -11,8 +12,8 @@ use proto::reply::Reply;
 
 /// The origin has returned without a replica, and its renewals of these sets are still unresolved.
 /// Their committed TTL was `ttl_ms`. Returns another node and the origin.
-fn returned(keys: &[&str], ttl_ms: u64) -> (Cluster, usize, usize) {
-    let mut cluster = Cluster::new(5, 1).upgraded();
+fn returned(planted: Planted, keys: &[&str], ttl_ms: u64) -> (Cluster, usize, usize) {
+    let mut cluster = Cluster::with_bug(5, 1, planted).upgraded();
     let change = metadata::settings::change("replace-after", &format!("{}s", MIN_REPLACE_AFTER_MS / 1_000));
     cluster.inputs.push_back((0, Input::Change { change: change.expect("it is valid") }));
     cluster.pass(3_000);
@@ -48,26 +49,29 @@ fn recorded(cluster: &Cluster) -> Vec<String> {
 #[test]
 fn each_value_is_restored_or_recorded() {
     for restarts in [false, true] {
-        let (mut cluster, home, away) = returned(&["deleted", "untouched", "recreated"], 5_000);
-        cluster.call(home, "DEL deleted");
-        cluster.call(home, "SADD recreated coffee");
-        if restarts {
-            cluster.kill(away);
-            cluster.start(away);
-        }
-        cluster.lost = None;
-        heal(&mut cluster);
-        let has_tea = ["deleted", "untouched", "recreated"]
-            .map(|key| cluster.call(home, &format!("SISMEMBER {key} tea")));
-        assert_eq!(has_tea, [0, 1, 0].map(Reply::Int));
-        assert_eq!(recorded(&cluster), ["deleted", "recreated"], "{restarts}");
+        only_without(Planted::LeftValuesNotChecked, |planted| {
+            let (mut cluster, home, away) = returned(planted, &["deleted", "untouched", "recreated"], 5_000);
+            cluster.call(home, "DEL deleted");
+            cluster.call(home, "SADD recreated coffee");
+            if restarts {
+                cluster.kill(away);
+                cluster.start(away);
+            }
+            cluster.lost = None;
+            heal(&mut cluster);
+            let has_tea = ["deleted", "untouched", "recreated"]
+                .map(|key| cluster.call(home, &format!("SISMEMBER {key} tea")));
+            assert_eq!(has_tea, [0, 1, 0].map(Reply::Int));
+            recorded(&cluster) == ["deleted", "recreated"]
+        });
     }
 }
 
 #[test]
 fn each_value_is_recorded_once_if_it_takes_several_queries_and_replies_are_lost() {
     let keys: Vec<String> = (0..8).map(|key| key.to_string().repeat(MAX_SUMMARY_QUERY_BYTES / 2)).collect();
-    let (mut cluster, home, _) = returned(&keys.iter().map(String::as_str).collect::<Vec<_>>(), 5_000);
+    let (mut cluster, home, _) =
+        returned(Planted::Nothing, &keys.iter().map(String::as_str).collect::<Vec<_>>(), 5_000);
     for key in keys.iter().step_by(2) {
         cluster.call(home, &format!("DEL {key}"));
     }
@@ -84,7 +88,7 @@ fn each_value_is_recorded_once_if_it_takes_several_queries_and_replies_are_lost(
 
 #[test]
 fn a_value_that_was_renewed_in_time_and_then_deleted_is_not_recorded() {
-    let (mut cluster, home, _) = returned(&["cart"], 300_000);
+    let (mut cluster, home, _) = returned(Planted::Nothing, &["cart"], 300_000);
     cluster.lost = Some(Box::new(|it| matches!(it, Message::OriginState { .. })));
     cluster.pass(5_000);
     assert!(matches!(cluster.call(home, "TTL cart"), Reply::Int(600..)));
@@ -96,7 +100,7 @@ fn a_value_that_was_renewed_in_time_and_then_deleted_is_not_recorded() {
 
 #[test]
 fn a_record_has_the_writes_that_are_still_unresolved() {
-    let (mut cluster, home, _) = returned(&["cart"], 5_000);
+    let (mut cluster, home, _) = returned(Planted::Nothing, &["cart"], 5_000);
     cluster.call(home, "SADD cart coffee");
     cluster.lost = None;
     cluster.tampers = Some(Box::new(pass_first_write));
