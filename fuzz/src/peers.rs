@@ -1,21 +1,18 @@
 //! Fuzz targets for everything that peers send: frames and their messages, log entries, bootstrap
 //! messages, handshakes and fault injection commands. One target feeds frames to a core.
 
-use crate::cluster::MemoryDisk;
+use crate::cluster::Cluster;
 use bytes::Bytes;
-use metadata::address::Address;
-use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapMessage, BootstrapNode, BootstrapSet};
-use metadata::state::MetadataState;
-use node::config::Config;
-use node::core::Core;
-use node::io::{Input, Output};
+use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapMessage};
+use node::io::Input;
 use proto::frame::{Frame, FrameError, HEADER_BYTES};
-use proto::ids::{ClusterId, Incarnation, NodeId};
+use proto::ids::NodeId;
 use proto::log_entry::LogEntry;
-use proto::time::{Mono, Now};
 use proto::versions::Versions;
-use storage::identity::Identity;
 use storage::log::SegmentSizes;
+
+/// How many rounds of disk jobs may follow one input before the next arrives.
+const ROUNDS_PER_INPUT: usize = 64;
 
 /// A frame with this payload and a correct checksum.
 pub(crate) fn sealed(from: NodeId, to: NodeId, payload: &[u8]) -> Bytes {
@@ -64,78 +61,33 @@ pub fn log_entries(bytes: &[u8]) {
     }
 }
 
-/// The cluster of the core in `core_frames`: the one of the scenario tests, with three nodes.
-fn bootstrap_set() -> BootstrapSet {
-    let address = |port| Address::new("127.0.0.1", port);
-    let members = (1..=3_u16)
-        .map(|i| BootstrapNode {
-            id: u128::from(i),
-            peer: address(7200 + i),
-            resp: address(7000 + i),
-            http: address(7100 + i),
-        })
-        .collect();
-    BootstrapSet { cluster: ClusterId([7; 16]), token_key: [1; 32], members, replicas: 3, shards: 4 }
-}
-
 /// Frames from authenticated peers to a core. The input is split into payloads. Each is preceded by
 /// two bytes with its sender, its length, and the time that passes before it.
 pub fn core_frames(bytes: &[u8]) {
-    let set = bootstrap_set();
-    let identity = Identity {
-        cluster: set.cluster,
-        node: NodeId(1),
-        incarnation: Incarnation(1),
-        cores: 1,
-        bootstrap_record: Bytes::new(),
-    };
-    let mut member = MetadataState::genesis(&set).members[&NodeId(1)].clone();
-    member.incarnation = identity.incarnation;
-    let mut config = Config::new(identity, set, member, 42);
-    config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
-    let mut now = Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 };
-    let mut dir = MemoryDisk::default();
-    let mut core = Core::start(config, &mut dir, now).expect("a core starts on an empty directory");
-    for node in [2, 3] {
-        core.step(now, Input::LinkUp { node: NodeId(node) });
-    }
+    let mut cluster = Cluster::stopped(3, 4);
+    cluster.configure =
+        |config| config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
+    cluster.ignores_removal = true;
+    // Every frame that the node sends must decode for this filter, and then goes nowhere.
+    cluster.lost = Some(Box::new(|_| true));
+    cluster.cut = Some(0);
+    cluster.start(0);
+    cluster.inputs.extend([2, 3].map(|node| (0, Input::LinkUp { node: NodeId(node) })));
     let mut rest = bytes;
     while let Some((head, after)) = rest.split_first_chunk::<2>() {
         let length = (usize::from(head[0] & 0x0f) << 8 | usize::from(head[1])).min(after.len());
         let from = NodeId(2 + u64::from(head[0] >> 7));
         // Now and then enough time passes for elections, announcements and deadlines.
-        now.mono.0 += [1_000, 20_000_000, 400_000_000, 3_000_000_000][usize::from(head[0] >> 4 & 3)];
-        now.wall_ms += 1;
+        cluster.now.mono.0 += [1_000, 20_000_000, 400_000_000, 3_000_000_000][usize::from(head[0] >> 4 & 3)];
+        cluster.now.wall_ms += 1;
         let (payload, after) = after.split_at(length);
         rest = after;
-        core.step(now, Input::Frame { from, bytes: sealed(from, NodeId(1), payload) });
-        settle(&mut core, &mut dir, &mut now);
+        cluster.inputs.push_back((0, Input::Frame { from, bytes: sealed(from, NodeId(1), payload) }));
+        cluster.finish_work(ROUNDS_PER_INPUT);
     }
-    now.mono.0 += 1_000_000_000;
-    core.step(now, Input::Tick);
-    settle(&mut core, &mut dir, &mut now);
-}
-
-/// Runs the core's disk jobs until it has no more.
-fn settle(core: &mut Core, dir: &mut MemoryDisk, now: &mut Now) {
-    for _ in 0..64 {
-        let mut done = Vec::new();
-        for output in core.flush(*now) {
-            match output {
-                Output::Disk(job) => {
-                    let result = storage::disk::run(dir, &job.ops);
-                    done.push(Input::DiskDone { job: job.id, result });
-                }
-                Output::Fatal { message } => panic!("a peer message stopped the node: {message}"),
-                Output::Send { frame, .. } => assert!(Frame::decode(&frame).is_ok()),
-                _ => {}
-            }
-        }
-        if done.is_empty() {
-            return;
-        }
-        done.into_iter().for_each(|input| core.step(*now, input));
-    }
+    cluster.now.mono.0 += 1_000_000_000;
+    cluster.inputs.push_back((0, Input::Tick));
+    cluster.finish_work(ROUNDS_PER_INPUT);
 }
 
 /// Raw bootstrap messages, and payloads under a correct checksum.

@@ -49,11 +49,13 @@ fn many_clients_at_all_nodes_lose_no_update() {
 #[test]
 fn a_script_that_exceeds_a_limit_writes_nothing_and_does_not_affect_its_batch() {
     let mut cluster = Cluster::new(3, 4).upgraded();
-    let sources = ["INCR a;INCR b", "SET a 9;SET b 9;forever", "INCR b;INCR a"];
+    cluster.script_budget.set(proto::limits::MIN_SCRIPT_BUDGET);
+    let sources = ["INCR a;INCR b", "SET a 9;SET b 9;while true do end", "INCR b;INCR a"];
     let sent = [0, 1, 2]
         .map(|id| cluster.send_by(1, ConnectionId(id as u64), Request::new(script("a b", sources[id]))));
     let replies = sent.map(|request| cluster.reply_to(1, request));
-    assert_eq!(replies, [Reply::Int(1), Reply::error("ERR too long"), Reply::Int(2)]);
+    let [Reply::Int(1), Reply::Error(error), Reply::Int(2)] = &replies else { panic!("{replies:?}") };
+    assert!(error.contains("exceeded its budget"), "{error}");
     assert_eq!(cluster.call(0, "MGET a b"), all(&["2", "2"]));
 }
 
@@ -152,7 +154,8 @@ fn a_script_that_leaves_its_shard_is_never_overtaken_by_its_pipeline() {
         let pipelined = cluster.send_request(0, Request::new(script("d", source)));
         cluster.call(0, "SET {d}last later");
         cluster.reply_to(0, request);
-        assert_eq!(cluster.reply_to(0, pipelined), Reply::OK);
+        // A status that has passed between nodes has another variant.
+        assert_eq!(cluster.reply_to(0, pipelined), Reply::Status("OK".into()));
         assert_eq!(cluster.call(1, "DEL {2}"), Reply::Int(1));
         assert_eq!(cluster.call(1, "GET {d}last"), text("later"));
     }

@@ -13,16 +13,15 @@
 
 #![cfg(feature = "marks")]
 
+use crate::cluster::Cluster;
 use crate::cluster::lines::words;
-use crate::cluster::{Cluster, MemoryDisk};
-use node::config::Config;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::fast_paths::{FastPath, FastPaths};
-use node::io::{Input, Output};
+use node::io::Input;
 use node::marks::{self, Mark};
 use proto::command::{Command, Request};
-use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
+use proto::ids::{ConnectionId, GroupId, NodeId};
 use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
 use proto::outcome::{Achieved, Outcome};
@@ -351,66 +350,29 @@ fn a_direct_read_returns_what_the_general_path_returns_without_waiting() {
 }
 
 /// A cluster of one node with two workers, whose clients are at the first.
-struct TwoWorkers {
-    cores: Vec<Core>,
-    disk: MemoryDisk,
-    now: Now,
-    requests: u64,
-    replies: BTreeMap<RequestId, (Outcome, Achieved)>,
+fn two_workers(fast_paths: FastPaths) -> Cluster {
+    let mut cluster = Cluster::stopped(1, SHARDS);
+    cluster.fast_paths = fast_paths;
+    cluster.configure = |config| config.cores = 2;
+    cluster.start(0);
+    (0..200).for_each(|_| pass_10_ms(&mut cluster));
+    assert!(cluster.cores.iter().flatten().all(Core::is_ready));
+    cluster
 }
 
-impl TwoWorkers {
-    fn start(fast_paths: FastPaths) -> TwoWorkers {
-        let mut cluster = Cluster::new(1, SHARDS);
-        let config = Config { cores: 2, fast_paths, ..cluster.next_config(0) };
-        let (mut disk, now) = (MemoryDisk::default(), cluster.now);
-        let cores = Core::start_all(&config, &mut disk, now).expect("starts");
-        let mut node = TwoWorkers { cores, disk, now, requests: 0, replies: BTreeMap::new() };
-        (0..200).for_each(|_| node.run(Vec::new()));
-        assert!(node.cores[0].is_ready());
-        node
-    }
+fn pass_10_ms(cluster: &mut Cluster) {
+    let Now { mono, wall_ms } = cluster.now;
+    cluster.now = Now { mono: mono + Duration::from_millis(10), wall_ms: wall_ms + 10 };
+    assert!(cluster.finish_work(1_000));
+}
 
-    /// Lets 10 ms pass, steps the inputs at the first worker, and does all that follows from them.
-    fn run(&mut self, inputs: Vec<Input>) {
-        self.now = Now { mono: self.now.mono + Duration::from_millis(10), wall_ms: self.now.wall_ms + 10 };
-        for inputs in [Vec::new(), inputs] {
-            let mut queued = [inputs, Vec::new()];
-            loop {
-                for (at, core) in self.cores.iter_mut().enumerate() {
-                    queued[at].drain(..).for_each(|input| core.step(self.now, input));
-                    for output in core.flush(self.now) {
-                        match output {
-                            Output::WorkerBatch { to, batch } => {
-                                queued[to.index()].push(Input::WorkerBatch(batch))
-                            }
-                            Output::Disk(job) => {
-                                let result = storage::disk::run(&mut self.disk, &job.ops);
-                                queued[at].push(Input::DiskDone { job: job.id, result });
-                            }
-                            Output::Answer { request, outcome, achieved, .. } => {
-                                self.replies.insert(request, (outcome, achieved));
-                            }
-                            _ => {}
-                        }
-                    }
-                }
-                if queued.iter().all(Vec::is_empty) && !self.cores.iter().any(Core::needs_lease_recheck) {
-                    break;
-                }
-            }
-        }
+/// Lets 10 ms pass, sends the lines, and does all that follows from them.
+fn pipeline(cluster: &mut Cluster, connection: u64, lines: &[String]) {
+    pass_10_ms(cluster);
+    for line in lines {
+        cluster.send_by(0, ConnectionId(connection), Request { wants_token: true, ..parse(line) });
     }
-
-    fn pipeline(&mut self, connection: u64, lines: &[String]) {
-        let inputs = lines.iter().map(|line| {
-            self.requests += 1;
-            let body = Request { wants_token: true, ..parse(line) };
-            Input::Request { connection: ConnectionId(connection), request: RequestId(self.requests), body }
-        });
-        let inputs = inputs.collect();
-        self.run(inputs);
-    }
+    assert!(cluster.finish_work(1_000));
 }
 
 /// New sessions read a newer and then an older key, at each pair of levels and in each shard. The
@@ -425,14 +387,14 @@ fn compare_two_workers(stable_reads: &str) {
     let all = FastPaths::default();
     let [(fast, fast_state, taken), (general, general_state, not_taken)] =
         [all, all.without(FastPath::DirectReads)].map(|fast_paths| {
-            let mut node = TwoWorkers::start(fast_paths);
+            let mut node = two_workers(fast_paths);
             let change = metadata::settings::change("stable-reads", stable_reads).expect("it is valid");
-            node.run(vec![Input::Change { change }]);
-            (0..30).for_each(|_| node.run(Vec::new()));
+            node.inputs.push_back((0, Input::Change { change }));
+            (0..=30).for_each(|_| pass_10_ms(&mut node));
             let mut connection = 0;
             for tag in ["{a}", "{b}"] {
                 let list = format!("RPUSH {tag}list{}", " x".repeat(300));
-                node.pipeline(0, &[format!("SET {tag}old 1"), list, format!("SET {tag}new 2")]);
+                pipeline(&mut node, 0, &[format!("SET {tag}old 1"), list, format!("SET {tag}new 2")]);
                 for (first, second) in
                     Level::ALL.into_iter().flat_map(|first| Level::ALL.map(|second| (first, second)))
                 {
@@ -442,22 +404,25 @@ fn compare_two_workers(stable_reads: &str) {
                         [vec![new.clone(), old.clone()], vec![large, old], vec![new.clone(), write, new]]
                     {
                         connection += 1;
-                        node.pipeline(connection, &lines);
-                        node.pipeline(connection, &["SESSION TOKEN".to_owned()]);
+                        pipeline(&mut node, connection, &lines);
+                        pipeline(&mut node, connection, &["SESSION TOKEN".to_owned()]);
                     }
                 }
             }
-            assert_eq!(node.replies.len() as u64, node.requests);
+            let reply = |request| {
+                (request, (node.answers[&(0, request)].clone(), node.achieved_by[&(0, request)].clone()))
+            };
+            let mut replies: BTreeMap<_, _> = (1..node.next_request).map(reply).collect();
             // Which cut is published depends on the order in which the workers report.
-            for (outcome, achieved) in node.replies.values_mut().filter(|_| stable_reads == "on") {
+            for (outcome, achieved) in replies.values_mut().filter(|_| stable_reads == "on") {
                 achieved.age_ms = 0;
                 if let (Outcome::Done { certificate, .. }, Level::Causal) = (outcome, achieved.level) {
                     certificate.as_of = certificate.version;
                 }
             }
             let state = |core: &Core| core.views().map(|(group, ..)| core.digest(group)).collect::<Vec<_>>();
-            let lookups = WholeNode(node.cores.iter().collect()).info_stats(node.now).lookups;
-            (node.replies, (node.cores.iter().map(state).collect::<Vec<_>>(), lookups), marks::take().0)
+            let lookups = WholeNode(node.workers().collect()).info_stats(node.now).lookups;
+            (replies, (node.workers().map(state).collect::<Vec<_>>(), lookups), marks::take().0)
         });
     fast.iter().zip(&general).for_each(|(fast, general)| assert_eq!(fast, general));
     assert_eq!(fast_state, general_state);

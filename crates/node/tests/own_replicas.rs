@@ -3,15 +3,12 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::config::Config;
-use node::core::Core;
 use node::core::disk::recovery::StartError;
 use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::ops::{Read, StringRead};
 use proto::peer::Message;
 use proto::reply::Reply;
 use storage::disk::Disk;
-use storage::identity::Identity;
 use storage::log::{Log, LogOwner, Record, Recovered};
 
 const SHARD: GroupId = GroupId(1);
@@ -123,16 +120,7 @@ fn a_later_replica_without_a_state_does_not_start_from_the_bootstrap_state() {
     let gone = Record::ReplicaRemoved { group: SHARD, replica: replica(0, THIRD) };
     let born = Record::ReplicaCreated { group: SHARD, replica: replica(1, THIRD) };
     write(&mut cluster, &mut log, vec![gone, born]);
-    let identity = Identity {
-        cluster: cluster.set.cluster,
-        node: THIRD,
-        incarnation: Incarnation(9),
-        cores: 1,
-        bootstrap_record: Bytes::new(),
-    };
-    let member = cluster.cores[0].as_ref().expect("the node is running").metadata().members[&THIRD].clone();
-    let config = Config::new(identity, cluster.set.clone(), member, 42);
-    let started = Core::start(config, &mut cluster.data_dirs[2], cluster.now);
+    let started = cluster.begin(2);
     assert!(matches!(started, Err(StartError::Inconsistent(_))), "it would vote without a memory");
 }
 

@@ -8,6 +8,7 @@ use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::ids::{ConnectionId, NodeId};
 use proto::reply::Reply;
+use proto::resp::{Version, encode_to_bytes};
 use proto::sequencer::HOME;
 
 /// The leader of a key's shard.
@@ -218,10 +219,12 @@ fn check_described_versions(mut cluster: Cluster, key: &str, other: &str) {
         panic!("an array")
     };
     assert!(
-        matches!(&own[0], Reply::Map(fields) if fields.contains(&(text("version"), Reply::Nil))),
+        matches!(&own[0], Reply::Array(fields) if fields.chunks(2).any(|it| it == [text("version"), Reply::Nil])),
         "{own:?}"
     );
-    assert_eq!(eval(&mut cluster, &keys, &describe), cluster.call(0, &describe));
+    // Lua returns a map as RESP2 does.
+    let resp2 = |reply: Reply| encode_to_bytes(&reply, Version::Resp2);
+    assert_eq!(resp2(eval(&mut cluster, &keys, &describe)), resp2(cluster.call(0, &describe)));
 
     // The first entry of a batch may get the sandbox's own time, so another precedes the write.
     let sent = [format!("INCR {other}"), format!("INCR {key}"), describe.clone()]
@@ -229,7 +232,7 @@ fn check_described_versions(mut cluster: Cluster, key: &str, other: &str) {
         .zip(5..)
         .map(|(line, id)| cluster.send_by(0, ConnectionId(id), Request::new(script(&keys, &line))))
         .collect::<Vec<_>>();
-    assert_eq!(cluster.reply_to(0, sent[2]), cluster.call(0, &describe));
+    assert_eq!(resp2(cluster.reply_to(0, sent[2])), resp2(cluster.call(0, &describe)));
 }
 
 /// A reply as a client sees it: a status that has passed between nodes has another variant.

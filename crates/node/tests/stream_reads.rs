@@ -59,8 +59,23 @@ const WAYS: [fn(&str) -> Request; 3] =
     [request, |line| transaction(Vec::new(), &[line]), |line| Request::new(script("a", line))];
 
 fn run(cluster: &mut Cluster, request: Request) -> String {
+    let is_script = matches!(request.command, proto::command::Command::Script(_));
     let request = cluster.send_request(1, request);
-    shown(&cluster.reply_to(1, request))
+    let reply = cluster.reply_to(1, request);
+    shown(&if is_script { before_lua(reply) } else { reply })
+}
+
+/// Lua returns streams as an array of pairs, and has only one kind of nil.
+fn before_lua(reply: Reply) -> Reply {
+    let pair = |stream: Reply| match stream {
+        Reply::Array(pair) => <[Reply; 2]>::try_from(pair).expect("a name and its entries").into(),
+        other => panic!("{other:?}"),
+    };
+    match reply {
+        Reply::Array(streams) => Reply::ByKey(streams.into_iter().map(pair).collect()),
+        Reply::Nil => Reply::NilArray,
+        other => other,
+    }
 }
 
 const HISTORY: &str = "XREADGROUP GROUP g ann STREAMS a b c d 0 0 0 0";

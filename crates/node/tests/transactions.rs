@@ -1,12 +1,13 @@
 //! Single-shard transactions, watched keys and scripts in a small cluster.
 
-use crate::cluster::lines::words;
+use crate::cluster::lines::{lua, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::limits::{DEFAULT_SCRIPT_BUDGET, MAX_SCRIPT_EFFECT_BYTES, MIN_SCRIPT_BUDGET};
 use proto::log_entry::ClientRequestId;
 use proto::ops::Watch;
 use proto::outcome::Outcome;
@@ -53,12 +54,7 @@ pub(crate) fn exec(cluster: &mut Cluster, at: usize, watches: Vec<Watch>, lines:
 }
 
 fn eval(source: &str, database: Database) -> Command {
-    let source = source.replace(' ', "\u{1}");
-    let Ok(Command::Script(script)) = parse_in(database, &words(&format!("EVAL {source} 0"))) else {
-        panic!("a script")
-    };
-    let source = Bytes::from(String::from_utf8(script.source.to_vec()).expect("text").replace('\u{1}', " "));
-    Command::Script(Box::new(Script { source, ..*script }))
+    parse_in(database, &["EVAL".into(), lua(source), "0".into()]).expect("a script")
 }
 
 #[test]
@@ -177,9 +173,14 @@ fn scripts_lose_no_update_and_write_all_or_nothing() {
     assert_eq!(answers, (1..=60).collect::<Vec<i64>>());
 
     let one = Database::selected(1).expect("there is one");
-    let broken = reply(outcome(&mut cluster, 0, eval("SET a 1;SET b 1;forever", one)));
-    assert_eq!(broken, Reply::error("ERR too long"));
-    let Reply::Error(error) = reply(outcome(&mut cluster, 0, eval("SET b 1;much;SET c 1", one))) else {
+    cluster.script_budget.set(MIN_SCRIPT_BUDGET);
+    let broken = reply(outcome(&mut cluster, 0, eval("SET a 1;SET b 1;while true do end", one)));
+    assert!(matches!(&broken, Reply::Error(text) if text.contains("exceeded its budget")), "{broken:?}");
+    cluster.script_budget.set(DEFAULT_SCRIPT_BUDGET);
+    let megabytes = MAX_SCRIPT_EFFECT_BYTES >> 20;
+    let much = format!("for _ = 0, {megabytes} do redis.pcall('SET', 'much', string.rep('x', 2^20)) end");
+    let Reply::Error(error) = reply(outcome(&mut cluster, 0, eval(&format!("SET b 1;{much};SET c 1"), one)))
+    else {
         panic!("it wrote more than a script may")
     };
     assert!(error.contains("writes at most"), "{error}");

@@ -1,9 +1,10 @@
 //! Short commands that would cost minutes of CPU time or gigabytes of memory are rejected.
 
-use crate::cluster::lines::{script, transaction};
+use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use proto::command::Request;
 use proto::reply::Reply;
+use proto::script::{Data, Interpreter, Script};
 
 /// One string of 8 MiB, and a list whose 10,000 elements all name it.
 fn with_large_value(shards: u32) -> Cluster {
@@ -89,10 +90,21 @@ fn a_reply_that_fits_no_frame_becomes_an_error() {
     assert_eq!(replies.iter().filter(is_rejected).count(), 2, "only the leader's own client gets it");
 }
 
+/// An interpreter with a bug: it panics after a write.
+struct Panicking;
+
+impl Interpreter for Panicking {
+    fn run(&mut self, _: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
+        data.call(&words("SET k 1"));
+        panic!("a bug in the interpreter");
+    }
+}
+
 #[test]
 fn a_panic_in_a_script_costs_only_that_script() {
     let mut cluster = Cluster::new(3, 1).upgraded();
-    let request = cluster.send_request(1, Request::new(script("k", "SET k 1;panic")));
+    cluster.cores.iter_mut().flatten().for_each(|core| core.run_scripts_with(Box::new(Panicking)));
+    let request = cluster.send_request(1, Request::new(script("k", "SET k 1")));
     assert!(matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error")));
     assert_eq!(cluster.call(1, "INCR k"), Reply::Int(1));
 }

@@ -14,8 +14,8 @@ const LAYERS: &[(&str, u8)] = &[
     ("workload", 1),
     ("rdb", 1),
     ("datatypes", 2),
+    ("scripts", 2),
     ("node", 3),
-    ("scripts", 3),
     ("observe", 4),
     ("quartet-client", 4),
     ("resp", 5),
@@ -31,6 +31,9 @@ const NEVER: &[(&str, &str, &str)] = &[
     ("quartet-client", "node", "a client knows the protocol, never the core behind it"),
     ("resp", "tls", "the driver owns sockets"),
 ];
+
+/// Pairs that are allowed only as dev-dependencies, in the same form.
+const ONLY_IN_TESTS: &[(&str, &str, &str)] = &[("node", "scripts", "the driver provides the interpreter")];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -70,8 +73,11 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                     ),
                 ));
             }
-            if let Some((.., why)) =
-                NEVER.iter().find(|(who, other, _)| *who == package.name && other == whom)
+            let outside_tests = ONLY_IN_TESTS.iter().filter(|_| dependency.kind != "dev");
+            if let Some((.., why)) = NEVER
+                .iter()
+                .chain(outside_tests)
+                .find(|(who, other, _)| *who == package.name && other == whom)
             {
                 found.push(Finding::new(
                     &manifest,
@@ -115,6 +121,14 @@ mod tests {
     #[test]
     fn the_client_never_imports_the_node() {
         assert_eq!(findings("quartet-client", &["proto", "node"]), 1);
+    }
+
+    #[test]
+    fn only_the_tests_of_the_node_import_lua() {
+        let mut tree = Tree::default().with_crate("node", &["scripts"]);
+        assert_eq!(check(&tree).len(), 1);
+        tree.workspace.members[0].dependencies[0].kind = "dev".into();
+        assert_eq!(check(&tree).len(), 0);
     }
 
     #[test]

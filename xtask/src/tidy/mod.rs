@@ -11,6 +11,7 @@ mod core_imports;
 mod dead_files;
 mod dependency_lines;
 mod determinism;
+mod drivers;
 mod file_size;
 mod headers;
 mod ignored_tests;
@@ -63,6 +64,7 @@ const RULES: &[(&str, Rule)] = &[
     ("determinism", determinism::check),
     ("library border", library_border::check),
     ("core imports", core_imports::check),
+    ("drivers", drivers::check),
     ("planted bugs", planted::check),
     ("ignored tests", ignored_tests::check),
     ("headers", headers::check),

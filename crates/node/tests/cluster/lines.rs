@@ -1,16 +1,11 @@
-//! The script language of these tests: commands on keys, separated by `;`. `?` in a command is
-//! replaced by the previous command's reply plus one.
+//! Builds commands, transactions and Lua scripts from lines of words.
 
 use bytes::Bytes;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::database::Database;
-use proto::limits::MAX_SCRIPT_EFFECT_BYTES;
 use proto::ops::Watch;
-use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
-
-pub(crate) struct Lines;
+use proto::script::Script;
 
 pub(crate) fn words(line: &str) -> Vec<Bytes> {
     // `<9B>` stands for a word of that many bytes.
@@ -21,34 +16,25 @@ pub(crate) fn words(line: &str) -> Vec<Bytes> {
         .collect()
 }
 
-impl Interpreter for Lines {
-    fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
-        let source = String::from_utf8(script.source.to_vec()).expect("text");
-        let mut last = Reply::Nil;
-        for line in source.split(';') {
-            if line == "forever" {
-                return Err(Reply::error("ERR too long"));
-            }
-            assert_ne!(line, "panic");
-            if line == "much" {
-                let set = [Bytes::from("SET"), Bytes::from("much"), Bytes::from(vec![b'x'; 1 << 20])];
-                last = (0..=MAX_SCRIPT_EFFECT_BYTES >> 20).map(|_| data.call(&set)).last().expect("answers");
-                continue;
-            }
-            let before = match &last {
-                Reply::Bulk(bytes) => std::str::from_utf8(bytes).expect("text").parse().unwrap_or(0),
-                Reply::Int(number) => *number,
-                _ => 0,
-            };
-            last = data.call(&words(&line.replace('?', &(before + 1).to_string())));
+/// Lua that runs commands, separated by `;`, and returns the last reply. `?` stands for the
+/// previous reply plus one. A part that begins with a lowercase letter is Lua already.
+pub(crate) fn lua(lines: &str) -> Bytes {
+    let argument = |word: &Bytes| {
+        let quoted = format!("{:?}", str::from_utf8(word).expect("text"));
+        quoted.replace('?', r#"" .. (tonumber(last) or 0) + 1 .. ""#)
+    };
+    let statement = |line: &str| {
+        if line.starts_with(char::is_lowercase) {
+            return format!("{line}\n");
         }
-        Ok(last)
-    }
+        format!("last = redis.pcall({})\n", words(line).iter().map(argument).collect::<Vec<_>>().join(", "))
+    };
+    format!("local last\n{}return last", lines.split(';').map(statement).collect::<String>()).into()
 }
 
-/// A script in database 0 that declares these keys.
-pub(crate) fn script(keys: &str, source: &str) -> Command {
-    let (source, keys) = (Bytes::copy_from_slice(source.as_bytes()), words(keys));
+/// A script in database 0 that declares these keys, and runs these lines as [`lua`] does.
+pub(crate) fn script(keys: &str, lines: &str) -> Command {
+    let (source, keys) = (lua(lines), words(keys));
     Command::Script(Box::new(Script {
         source,
         keys,

@@ -1,11 +1,13 @@
 //! A test cluster: several cores in one thread, with reliable disks and a reliable network that can
 //! be partitioned.
 //!
-//! The simulator (`crates/sim`) adds random faults.
+//! It is for tests that need single messages or inputs. All others use the world of the simulator
+//! (`crates/sim`), which has faults and checkers.
 
 #![allow(dead_code)] // the fuzz targets use only a part of it
 
 pub(crate) mod lines;
+mod workers;
 
 use bytes::Bytes;
 use metadata::address::Address;
@@ -23,13 +25,14 @@ use proto::command::Request;
 use proto::conflict_record::ConflictRecord;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
-use proto::ids::{ClusterId, ConnectionId, GroupId, Incarnation, NodeId, RequestId};
+use proto::ids::{ClusterId, ConnectionId, CoreId, GroupId, Incarnation, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
+use scripts::{BudgetSetting, LuaScripts};
 use std::collections::{BTreeMap, VecDeque};
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::{Disk, DiskError, DiskOp, Lane};
@@ -95,7 +98,15 @@ pub(crate) struct Cluster {
     pub(crate) set: BootstrapSet,
     pub(crate) data_dirs: Vec<MemoryDisk>,
     pub(crate) starts: Vec<u64>,
+    /// The first worker of each running node. It gets all `inputs`.
     pub(crate) cores: Vec<Option<Core>>,
+    other_workers: Vec<workers::Worker>,
+    /// Changes the settings of each node from its next start on.
+    pub(crate) configure: fn(&mut Config),
+    /// The setting `script-budget` of all nodes.
+    pub(crate) script_budget: BudgetSetting,
+    /// A node that learns of its removal keeps running, and does not fail the test.
+    pub(crate) ignores_removal: bool,
     pub(crate) inputs: VecDeque<(usize, Input)>,
     pub(crate) answers: BTreeMap<(usize, u64), Outcome>,
     pub(crate) next_request: u64,
@@ -182,6 +193,14 @@ impl Cluster {
         memory_limit_bytes: Option<u64>,
         planted: Planted,
     ) -> Cluster {
+        let mut cluster = Cluster::stopped(nodes, shards);
+        (cluster.memory_limit_bytes, cluster.planted) = (memory_limit_bytes, planted);
+        (0..cluster.cores.len()).for_each(|at| cluster.start(at));
+        cluster
+    }
+
+    /// A cluster in which no node has started yet.
+    pub(crate) fn stopped(nodes: u16, shards: u32) -> Cluster {
         let address = |port| Address::new("127.0.0.1", port);
         let members = (1..=nodes)
             .map(|i| BootstrapNode {
@@ -199,7 +218,7 @@ impl Cluster {
             shards,
         };
         let count = usize::from(nodes);
-        let mut cluster = Cluster {
+        Cluster {
             now: Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 },
             ahead_ms: vec![0; count],
             clock_events: Vec::new(),
@@ -207,6 +226,10 @@ impl Cluster {
             data_dirs: (0..count).map(|_| MemoryDisk::default()).collect(),
             starts: vec![0; count],
             cores: (0..count).map(|_| None).collect(),
+            other_workers: Vec::new(),
+            configure: |_| {},
+            script_budget: BudgetSetting::default(),
+            ignores_removal: false,
             inputs: VecDeque::new(),
             answers: BTreeMap::new(),
             next_request: 1,
@@ -222,26 +245,24 @@ impl Cluster {
             hanging: None,
             hung: Vec::new(),
             lost: None,
-            memory_limit_bytes,
+            memory_limit_bytes: None,
             startup_entry_bytes: None,
             largest_job_bytes: 0,
             speaks: vec![Versions::OURS.newest; count],
             upgrade_holder: None,
             fast_paths: FastPaths::default(),
-            planted,
+            planted: Planted::Nothing,
             tampers: None,
             is_measured: false,
-        };
-        for at in 0..count {
-            cluster.start(at);
         }
-        cluster
     }
 
     pub(crate) fn start(&mut self, at: usize) {
-        let mut core = self.begin(at).expect("starts");
-        core.run_scripts_with(Box::new(lines::Lines));
-        self.cores[at] = Some(core);
+        let mut cores = self.begin_workers(at).expect("starts");
+        for core in &mut cores {
+            core.run_scripts_with(Box::new(LuaScripts::new(self.script_budget.clone(), None)));
+        }
+        self.set_workers(at, cores);
         let node = NodeId(at as u64 + 1);
         for other in 0..self.cores.len() {
             if other != at && self.cores[other].is_some() {
@@ -253,12 +274,16 @@ impl Cluster {
 
     /// Starts a core on this node's data directory.
     pub(crate) fn begin(&mut self, at: usize) -> Result<Core, StartError> {
+        Ok(self.begin_workers(at)?.remove(0))
+    }
+
+    fn begin_workers(&mut self, at: usize) -> Result<Vec<Core>, StartError> {
         let (config, now) = (self.next_config(at), self.clocks_of(at));
-        Core::start(config, &mut self.data_dirs[at], now)
+        Core::start_all(&config, &mut self.data_dirs[at], now)
     }
 
     /// The settings for this node's next start.
-    pub(crate) fn next_config(&mut self, at: usize) -> Config {
+    fn next_config(&mut self, at: usize) -> Config {
         self.starts[at] += 1;
         let node = NodeId(at as u64 + 1);
         let identity = Identity {
@@ -277,6 +302,7 @@ impl Cluster {
         config.planted = self.planted;
         config.speaks = self.speaks[at];
         config.holds_upgrade = self.upgrade_holder == Some(at);
+        (self.configure)(&mut config);
         config
     }
 
@@ -287,7 +313,7 @@ impl Cluster {
     }
 
     pub(crate) fn kill(&mut self, at: usize) {
-        self.cores[at] = None;
+        self.set_workers(at, Vec::new());
         for other in 0..self.cores.len() {
             self.inputs.push_back((other, Input::LinkDown { node: NodeId(at as u64 + 1) }));
         }
@@ -331,76 +357,81 @@ impl Cluster {
                 // The clock counts the rounds.
                 core.sample_invariants(self.now.mono.0 / 1_000_000);
             }
-            for output in outputs {
-                match output {
-                    Output::Answer { connection: _, request, outcome, achieved, .. } => {
-                        self.answers.insert((at, request.0), outcome);
-                        if !self.is_measured {
-                            self.achieved_by.insert((at, request.0), achieved.clone());
-                        }
-                        self.achieved = achieved;
-                    }
-                    Output::Send { to, frame } | Output::Relay { to, frame } => {
-                        let to = to.0 as usize - 1;
-                        let frame = match &mut self.lost {
-                            Some(lost) => without(&frame, lost),
-                            None => frame,
-                        };
-                        let frame = match &mut self.tampers {
-                            Some(tampers) => tampered(&frame, to, tampers),
-                            None => frame,
-                        };
-                        if self.cut.is_none_or(|cut| at != cut && to != cut)
-                            && self.apart.contains(&at) == self.apart.contains(&to)
-                        {
-                            let input = Input::Frame { from: NodeId(at as u64 + 1), bytes: frame };
-                            match self.delay_ms {
-                                0 => self.inputs.push_back((to, input)),
-                                ms => self.delayed.push_back((self.now.wall_ms + ms, to, input)),
-                            }
-                        }
-                    }
-                    Output::Disk(job) if self.hanging == Some(at) => self.hung.push(job),
-                    Output::Disk(job) => {
-                        if job.lane == Lane::Bulk {
-                            let written = job.ops.iter().map(|op| match op {
-                                DiskOp::Write { data, .. } => data.len(),
-                                _ => 0,
-                            });
-                            self.largest_job_bytes = self.largest_job_bytes.max(written.sum());
-                        }
-                        let result = storage::disk::run(&mut self.data_dirs[at], &job.ops);
-                        self.inputs.push_back((at, Input::DiskDone { job: job.id, result }));
-                    }
-                    Output::Fatal { message } | Output::Forgotten { message } => {
-                        panic!("node {} failed: {message}", at + 1)
-                    }
-                    Output::Admin { .. } => {}
-                    Output::Conflicts { records } => {
-                        self.conflicts.extend(records.into_iter().map(|it| (at, it)))
-                    }
-                    Output::StartAgain { .. } => again.push(at),
-                    Output::Event(event @ (Event::ClockChecked { .. } | Event::ClocksDisputed { .. })) => {
-                        self.clock_events.push((at, event));
-                    }
-                    Output::Push { to, message, .. } => {
-                        self.pushed.extend(to.into_iter().map(|client| (at, client.0, message.clone())));
-                    }
-                    Output::Changed { changes } => {
-                        self.changed.extend(changes.into_iter().map(|change| (at, change)));
-                    }
-                    Output::Event(_)
-                    | Output::MembersChanged
-                    | Output::WorkerBatch { .. }
-                    | Output::Stopped => {}
-                }
-            }
+            self.carry_out(at, CoreId::FIRST, outputs, &mut again);
         }
+        self.run_other_workers(&mut again);
         for at in again {
             self.kill(at);
             // Inputs in flight are lost with the process.
             self.inputs.retain(|(to, _)| *to != at);
             self.start(at);
+        }
+    }
+
+    /// Carries out the outputs of a worker. Adds its node to `again` if that must restart.
+    fn carry_out(&mut self, at: usize, worker: CoreId, outputs: Vec<Output>, again: &mut Vec<usize>) {
+        for output in outputs {
+            match output {
+                Output::Answer { connection: _, request, outcome, achieved, .. } => {
+                    self.answers.insert((at, request.0), outcome);
+                    if !self.is_measured {
+                        self.achieved_by.insert((at, request.0), achieved.clone());
+                    }
+                    self.achieved = achieved;
+                }
+                Output::Send { to, frame } | Output::Relay { to, frame } => {
+                    let to = to.0 as usize - 1;
+                    let frame = match &mut self.lost {
+                        Some(lost) => without(&frame, lost),
+                        None => frame,
+                    };
+                    let frame = match &mut self.tampers {
+                        Some(tampers) => tampered(&frame, to, tampers),
+                        None => frame,
+                    };
+                    if self.cut.is_none_or(|cut| at != cut && to != cut)
+                        && self.apart.contains(&at) == self.apart.contains(&to)
+                    {
+                        let input = Input::Frame { from: NodeId(at as u64 + 1), bytes: frame };
+                        match self.delay_ms {
+                            0 => self.inputs.push_back((to, input)),
+                            ms => self.delayed.push_back((self.now.wall_ms + ms, to, input)),
+                        }
+                    }
+                }
+                Output::Disk(job) if self.hanging == Some(at) => self.hung.push(job),
+                Output::Disk(job) => {
+                    if job.lane == Lane::Bulk {
+                        let written = job.ops.iter().map(|op| match op {
+                            DiskOp::Write { data, .. } => data.len(),
+                            _ => 0,
+                        });
+                        self.largest_job_bytes = self.largest_job_bytes.max(written.sum());
+                    }
+                    let result = storage::disk::run(&mut self.data_dirs[at], &job.ops);
+                    self.enqueue(at, worker, Input::DiskDone { job: job.id, result });
+                }
+                Output::WorkerBatch { to, batch } => self.enqueue(at, to, Input::WorkerBatch(batch)),
+                Output::Forgotten { .. } if self.ignores_removal => {}
+                Output::Fatal { message } | Output::Forgotten { message } => {
+                    panic!("node {} failed: {message}", at + 1)
+                }
+                Output::Admin { .. } => {}
+                Output::Conflicts { records } => {
+                    self.conflicts.extend(records.into_iter().map(|it| (at, it)))
+                }
+                Output::StartAgain { .. } => again.push(at),
+                Output::Event(event @ (Event::ClockChecked { .. } | Event::ClocksDisputed { .. })) => {
+                    self.clock_events.push((at, event));
+                }
+                Output::Push { to, message, .. } => {
+                    self.pushed.extend(to.into_iter().map(|client| (at, client.0, message.clone())));
+                }
+                Output::Changed { changes } => {
+                    self.changed.extend(changes.into_iter().map(|change| (at, change)));
+                }
+                Output::Event(_) | Output::MembersChanged | Output::Stopped => {}
+            }
         }
     }
 
@@ -519,7 +550,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if !self.is_measured && !std::thread::panicking() {
-            self.cores.iter().flatten().for_each(Core::check_invariants);
+            self.workers().for_each(Core::check_invariants);
         }
     }
 }
