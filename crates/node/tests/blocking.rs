@@ -62,6 +62,28 @@ fn the_first_blocked_client_gets_the_first_element_at_any_node() {
     assert_eq!(cluster.call(0, "LRANGE q 0 -1"), Reply::Array(vec![text("g")]));
 }
 
+/// The Redis frontend holds such commands back itself, so its tests cannot show that the core does.
+#[test]
+fn commands_wait_behind_a_blocking_one_until_it_has_an_element_or_times_out() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    let send = |cluster: &mut Cluster, line| cluster.send_by(1, ConnectionId(7), request(line));
+    let [first, pipelined] = ["BLPOP q 0", "INCR n"].map(|line| send(&mut cluster, line));
+    cluster.pass(300);
+    assert_eq!(cluster.call(0, "GET n"), Reply::Nil);
+    cluster.call(0, "RPUSH q x");
+    assert_eq!([first, pipelined].map(|it| cluster.reply_to(1, it)), [element("q", "x"), Reply::Int(1)]);
+
+    // A command that arrives later finds an empty queue, and must not take a fast path.
+    for (line, reply) in [("INCR n", Reply::Int(2)), ("GET n", text("2"))] {
+        let pop = send(&mut cluster, "BLPOP q 1");
+        cluster.pass(300);
+        let later = send(&mut cluster, line);
+        cluster.pass(300);
+        assert!(cluster.answers.is_empty(), "{line} has not waited");
+        assert_eq!([pop, later].map(|it| cluster.reply_to(1, it)), [Reply::NilArray, reply]);
+    }
+}
+
 #[test]
 fn a_distant_waiter_keeps_its_place() {
     for delay_ms in [10, 40, 100] {

@@ -126,17 +126,25 @@ fn send_newer_commands(cluster: &mut Cluster, at: usize) -> Vec<u64> {
 
 #[test]
 fn a_new_cluster_serves_every_command_although_an_initial_member_died_at_once() {
-    let mut cluster = Cluster::new(3, 4);
-    cluster.kill(2);
-    for request in send_newer_commands(&mut cluster, 0) {
-        let reply = cluster.reply_to(0, request);
-        assert!(!reply.is_error(), "{reply:?}");
+    // The third node's version is known only if it has offered one during bootstrap.
+    for (has_offered, version) in [(false, OLD), (true, NEW)] {
+        let mut cluster = Cluster::stopped(3, 4);
+        if has_offered {
+            cluster.configure =
+                |config| config.initial_versions = (1..=3).map(|id| (NodeId(id), NEW)).collect();
+        }
+        (0..3).for_each(|at| cluster.start(at));
+        cluster.kill(2);
+        for request in send_newer_commands(&mut cluster, 0) {
+            let reply = cluster.reply_to(0, request);
+            assert!(!reply.is_error(), "{reply:?}");
+        }
+        cluster.ready();
+        cluster.pass(2_000);
+        assert_eq!(protocols(&cluster), [version; 2]);
+        cluster.start(2);
+        cluster.until("all use the newest version", |cluster| protocols(cluster) == [NEW; 3]);
     }
-    cluster.ready();
-    cluster.pass(2_000);
-    assert_eq!(protocols(&cluster), [OLD; 2], "the third node's version is unknown");
-    cluster.start(2);
-    cluster.until("all use the newest version", |cluster| protocols(cluster) == [NEW; 3]);
 }
 
 #[test]
