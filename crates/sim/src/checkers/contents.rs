@@ -165,7 +165,9 @@ impl Contents {
                     shard.collections.allow_partial(&operation.write);
                 }
                 let checked = shard.collections.tentative(shard.last, &operation, decision.verdict);
-                if single_key(&operation.write).is_some_and(|key| shard.unmodelled.contains(key)) {
+                if single_key(&operation.write)
+                    .is_some_and(|key| Excuse::UnmodelledCommand.applies(shard.unmodelled.contains(key)))
+                {
                     return Ok(());
                 }
                 checked.map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index)))
@@ -178,7 +180,7 @@ impl Contents {
     pub(super) fn look(&mut self, node: usize, core: &Core) -> Result<(), Failure> {
         for group in std::mem::take(&mut self.moved) {
             let Some(shard) = self.shards.get_mut(&group).filter(|shard| !shard.is_lost) else { continue };
-            let is_checked = |key: &Bytes| !shard.unmodelled.contains(key);
+            let is_checked = |key: &Bytes| !Excuse::UnmodelledCommand.applies(shard.unmodelled.contains(key));
             for key in std::mem::take(&mut shard.appended).into_iter().filter(is_checked) {
                 let group = Bytes::from_static(b"group");
                 let read = Read::Stream(StreamRead::PendingSummary { key: key.clone(), group });

@@ -60,6 +60,13 @@ excuses! {
     /// A renewed value was recorded, because an unseen write of another origin was compacted.
     CompactedRival "compacted-rival" = CONSISTENCY =>
         "After compaction, an assignment loses to an unseen write of the same key or field by others",
+    /// The first writes of a private key had expired in the log, and its origin lost its replica.
+    FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
+        "they can remain only in the conflict file: when the node's replica moves away",
+    /// An origin without a replica did not record a value that was restored in part.
+    PartlyRestored "partly-restored" = CONSISTENCY => "so it can miss the record of a partly restored value",
+    /// The reply to a retry of an unresolved write was not compared.
+    NewEstimate "new-estimate" = CONSISTENCY => "a weak write gets a new estimate while it is unresolved",
     /// A renewed value had expired all the same when its origin learned the verdict.
     RenewalExpired "renewal-expired" = CONSISTENCY => "A write expires with the value that it changed",
     /// A write of several fields may have lost some of them to compacted writes.
@@ -89,6 +96,8 @@ excuses! {
     NoVersion "no-version",
     /// The verdicts did not show what remained of a collection or a member.
     UnsureContents "unsure-contents",
+    /// A story changed a collection with a command that the model lacks.
+    UnmodelledCommand "unmodelled-command",
     /// A client never learned whether its write of a private key or limiter took effect.
     UnknownOutcome "unknown-outcome",
     /// A reply did not show which attempt of a write took effect, so its order was not checked.

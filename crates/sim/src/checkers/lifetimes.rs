@@ -14,7 +14,9 @@ use super::resolved::Resolved;
 use super::used_ids::{Attempt, UsedIds};
 use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
-use crate::workload::offline::elements::{Element, elements_in, elements_of, is_offline_key};
+use crate::workload::offline::elements::{
+    Element, elements_in, elements_of, elements_of_item, is_offline_key,
+};
 use bytes::Bytes;
 use node::group::applied_entry::{AppliedEntry, Decision};
 use node::state_machine::arbitration::Verdict;
@@ -24,7 +26,7 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
-use storage::state::{Item, Value, encode_item};
+use storage::state::{Item, Value};
 
 const ONCE: &str = "a request takes effect at most once";
 const NO_RETURN: &str = "nothing returns over a removal or an unseen strong write";
@@ -40,7 +42,7 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn of(key: &[u8], item: &Item) -> Contents {
-        let mut elements = elements_in(&encode_item(key, item));
+        let mut elements = elements_of_item(key, item);
         if !matches!(item.value, Value::String(_) | Value::List(_)) {
             elements.sort_unstable();
         }

@@ -289,7 +289,6 @@ impl World {
         durability::check(self)?;
         let mut running = (0..self.nodes()).filter(|node| self.machines[*node].core().is_some());
         running.try_for_each(|node| self.checkers.records.check(node))?;
-        self.check_offline_clients()?;
         self.checkers.contents.acknowledged(self.workload.pushes())
     }
 }

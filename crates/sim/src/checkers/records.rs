@@ -8,7 +8,7 @@
 //! Not here: whether the records have all lost elements and values (`lifetimes`).
 
 use crate::runner::verdict::Failure;
-use crate::workload::offline::elements::{Element, elements_in, elements_of, is_offline_key};
+use crate::workload::offline::elements::{Element, elements_of, elements_of_item, is_offline_key};
 use crate::world::id_of;
 use bytes::Bytes;
 use node::group::applied_entry::{AppliedEntry, Decision};
@@ -16,6 +16,7 @@ use node::state_machine::arbitration::Verdict;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::tentative::Dot;
 use std::collections::{BTreeMap, BTreeSet};
+use storage::state::decode_item;
 
 pub(super) const INVARIANT: &str = "an acknowledged write is applied or recorded";
 
@@ -65,7 +66,9 @@ impl Records {
             Loss::Superseded(writes, _) | Loss::Expired(writes) | Loss::Duplicate(writes) => {
                 writes.iter().flat_map(elements_of).collect()
             }
-            Loss::LateExpiry(item) | Loss::NotRestored(item) => elements_in(item),
+            Loss::LateExpiry(item) | Loss::NotRestored(item) => {
+                elements_of_item(&record.key, &decode_item(item).expect("a record has a valid item"))
+            }
         };
         self.elements.extend(&elements);
         if matches!(record.loss, Loss::NotRestored(_)) {

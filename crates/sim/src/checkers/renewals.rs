@@ -19,14 +19,16 @@ pub(crate) struct Renewal {
     pub(crate) key: Bytes,
     pub(crate) dot: Dot,
     pub(crate) found: Vec<Element>,
-    /// No wall clock was later when its origin's replica resolved it.
+    /// No wall clock was later when its origin learned the verdict.
     pub(crate) resolved_by_ms: u64,
+    /// Whether its origin had lost its replica by then.
+    pub(crate) lost_replica: bool,
 }
 
 impl Renewal {
     /// Checks it after quiescence.
     pub(crate) fn check(&self, lifetimes: &Lifetimes, records: &Records) -> Result<(), Failure> {
-        let Renewal { key, dot, found, resolved_by_ms } = self;
+        let Renewal { key, dot, found, resolved_by_ms, lost_replica } = self;
         let is_incomplete = Excuse::MissedEntry.applies(lifetimes.is_incomplete);
         let Some(resolved) = lifetimes.resolved(*dot).filter(|_| !is_incomplete) else { return Ok(()) };
         // An origin can show a value that has expired by an expiry of which it did not know, or
@@ -49,7 +51,25 @@ impl Renewal {
         }
         let since = lost.iter().map(|it| last(it).0).min().unwrap_or_default();
         let invariant = if !lost.iter().all(|it| records.has_element(*it)) {
-            "a renewed value is restored or recorded"
+            let creation = lifetimes.writes_of(key).filter(|it| it.at <= resolved.at && it.creates()).last();
+            let birth_ms = |it: &Resolved| it.found.map(|found| found.born_ms);
+            if Excuse::PartlyRestored
+                .applies(*lost_replica && creation.is_some_and(|it| birth_ms(it) == birth_ms(resolved)))
+            {
+                return Ok(());
+            }
+            let is_of_other_side = |element: &Element| {
+                let has_it =
+                    |it: &&Resolved| it.contents.as_ref().is_some_and(|it| it.elements.contains(element));
+                lifetimes
+                    .writes_of(key)
+                    .find(has_it)
+                    .is_some_and(|it| it.dot.origin != dot.origin && it.at > resolved.seen)
+            };
+            match lost.iter().filter(|it| !records.has_element(**it)).all(is_of_other_side) {
+                true => "what the other side has added to a renewed value is restored or recorded",
+                false => "a renewed value is restored or recorded",
+            }
         } else if self.record_suffices(lifetimes, resolved, since) {
             return Ok(());
         } else {

@@ -4,8 +4,9 @@
 //! commands. A write runs at the time that its origin logged. Any other command runs between the
 //! clock readings of its request and its reply. All replies and the final value must agree.
 //!
-//! A difference is excused only after a filter may have matched by mistake, or after a value that
-//! is too large for a spare copy was recorded.
+//! A difference is excused only after a filter may have matched by mistake, after a value that is
+//! too large for a spare copy was recorded, or if the origin has lost its replica and the log has
+//! resolved writes as expired.
 
 use super::lifetimes::{Contents, Lifetimes};
 use super::records::Records;
@@ -13,6 +14,7 @@ use super::resolved::Supply;
 use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
+use node::state_machine::arbitration::Verdict;
 use node::state_machine::query;
 use proto::command::Command;
 use proto::hlc::Timestamp;
@@ -32,26 +34,30 @@ pub(crate) struct Exchange {
     pub(crate) command: Command,
     pub(crate) reply: Reply,
     pub(crate) dot: Option<Dot>,
+    /// Whether an earlier attempt was acknowledged, so that this one must have no effect.
+    pub(crate) is_retry: bool,
     /// The bounds of the node's clock when it ran the command.
     pub(crate) earliest_ms: u64,
     pub(crate) latest_ms: u64,
 }
 
-/// All requests for one key, of which each has ended before the next.
+/// All requests for one key, in the order in which they were sent.
 pub(crate) struct PrivateKey {
     key: Bytes,
     exchanges: Vec<Exchange>,
     /// Whether no other write of the key can have followed them.
     is_complete: bool,
+    lost_replica: bool,
 }
 
 impl PrivateKey {
     pub(crate) fn new(key: Bytes) -> PrivateKey {
-        PrivateKey { key, exchanges: Vec::new(), is_complete: true }
+        PrivateKey { key, exchanges: Vec::new(), is_complete: true, lost_replica: false }
     }
 
-    pub(crate) fn key(&self) -> &Bytes {
-        &self.key
+    /// Records that the origin no longer has the replica that accepted the writes.
+    pub(crate) fn lose_replica(&mut self) {
+        self.lost_replica = true;
     }
 
     /// Adds a request. Returns `false` if another origin has accepted it, which ends the checks.
@@ -74,19 +80,25 @@ impl PrivateKey {
         }
         let mut lacked_large_copy = false;
         let compared = self.compare(lifetimes, &mut lacked_large_copy);
-        let mut writes = self.exchanges.iter().filter_map(|exchange| lifetimes.resolved(exchange.dot?));
-        let differs = compared.is_err();
-        let is_excused = Excuse::LargeValue
-            .applies(differs && lacked_large_copy && records.has_value_of(&self.key))
-            || Excuse::FalseMatch.applies(differs && writes.any(|write| write.had_short_hashes));
-        if is_excused { Ok(()) } else { compared }
+        let (key, differs) = (&self.key, compared.is_err());
+        let has_expired_write = || lifetimes.writes_of(key).any(|it| it.verdict == Verdict::Expired);
+        if Excuse::LargeValue.applies(differs && lacked_large_copy && records.has_value_of(key))
+            || Excuse::FirstWritesExpired.applies(differs && self.lost_replica && has_expired_write())
+            || Excuse::FalseMatch.applies(differs && lifetimes.writes_of(key).any(|it| it.had_short_hashes))
+        {
+            return Ok(());
+        }
+        compared.map_err(|why| Failure::safety(INVARIANT, why + &lifetimes.describe(key)))
     }
 
     /// Finds the first difference from the reference.
-    fn compare(&self, lifetimes: &Lifetimes, lacked_large_copy: &mut bool) -> Result<(), Failure> {
+    fn compare(&self, lifetimes: &Lifetimes, lacked_large_copy: &mut bool) -> Result<(), String> {
         let key = &self.key;
         let (mut item, mut written_ms, mut last) = (None, 0, None);
-        for Exchange { command, reply, dot, earliest_ms, latest_ms } in &self.exchanges {
+        for Exchange { command, reply, dot, is_retry, earliest_ms, latest_ms } in &self.exchanges {
+            if Excuse::NewEstimate.applies(*is_retry) {
+                continue;
+            }
             let resolved = dot.and_then(|dot| lifetimes.resolved(dot));
             let times_ms = match resolved {
                 // The origin's clock was so far ahead that the leader has replaced the time.
@@ -104,7 +116,7 @@ impl PrivateKey {
                 let explanation = format!(
                     "{command:?} ({dot:?}) got {reply:?} within {times_ms:?}, instead of {early:?} or {late:?}"
                 );
-                return Err(Failure::safety(INVARIANT, explanation));
+                return Err(explanation);
             }
             if resolved.is_some() {
                 (item, written_ms, last) = (after, times_ms[0], resolved);
@@ -114,7 +126,7 @@ impl PrivateKey {
         let expected = item.map(|item| Contents::of(key, &item)).filter(|it| it.lives_at(last.at));
         if expected != last.contents {
             let explanation = format!("{key:?} ends as {:?} instead of {expected:?}", last.contents);
-            return Err(Failure::safety(INVARIANT, explanation));
+            return Err(explanation);
         }
         Ok(())
     }

@@ -10,7 +10,7 @@
 //! Invariant: the aim is drawn from a separate random stream, so a seed has the same world whether
 //! it draws its aim or is given that aim.
 
-use crate::params::{Params, actor_worlds, worlds};
+use crate::params::{Params, actor_worlds, offline_worlds, worlds};
 use crate::world::random::Random;
 use std::fmt;
 
@@ -84,7 +84,13 @@ aims! {
     /// Several cores in each node.
     Cores: "cores", 3, worlds::cores;
     /// Weak writes of keys with short expiries, partitions that outlast them, and small budgets.
-    Offline: "offline", 6, worlds::offline;
+    Offline: "offline", 3, worlds::offline;
+    /// A node that returns with such writes, often on a slow link, and fails again at once.
+    Returns: "returns", 2, offline_worlds::returns;
+    /// Outages of up to minutes, in which the replicas of such a node are replaced.
+    Outages: "outages", 1, offline_worlds::outages;
+    /// Writes that take longer to reach the log than their keys live, with a small budget.
+    LateWrites: "late-writes", 1, offline_worlds::late_writes;
     /// Cross-shard transactions and scripts.
     Transactions: "transactions", 8, worlds::transactions;
     /// Waiting times while transactions keep two keys locked.

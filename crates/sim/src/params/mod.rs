@@ -11,6 +11,7 @@
 
 mod actor_worlds;
 pub mod aims;
+mod offline_worlds;
 pub mod overrides;
 pub(crate) mod scripted;
 mod worlds;

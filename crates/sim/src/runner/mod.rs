@@ -252,6 +252,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     {
         world.fail(failure);
     }
+    world.check_offline_clients();
     if world.failure.is_none() {
         world.end_watchers();
     }

@@ -1,7 +1,12 @@
 //! Draws the commands for one key, as lines. Several lines are a transaction.
 
+use super::OfflineParams;
 use super::elements::{Element, text_of};
 use crate::world::random::Random;
+use proto::level::Level;
+use proto::log_entry::ClientRequestId;
+use proto::slots::slot_of;
+use std::collections::BTreeMap;
 
 /// The type of a key's value. It never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,18 +23,63 @@ impl ValueType {
         [ValueType::Hash, ValueType::List, ValueType::Set, ValueType::SortedSet, ValueType::String];
 }
 
+/// The source of all commands, levels and request IDs.
+pub(super) struct Source {
+    pub(super) params: OfflineParams,
+    pub(super) random: Random,
+    last_number: u64,
+    last_element: Element,
+    sent: BTreeMap<String, Vec<Element>>,
+}
+
+impl Source {
+    pub(super) fn new(params: OfflineParams, random: Random) -> Source {
+        Source { params, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
+    }
+
+    /// A new number for a connection, a key or a request ID.
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    pub(super) fn new_id(&mut self, client: &str) -> ClientRequestId {
+        ClientRequestId { client: client.to_owned().into(), number: self.next_number() }
+    }
+
+    pub(super) fn weak_level(&mut self) -> Level {
+        if self.random.chance(1, 5) { Level::Causal } else { Level::Eventual }
+    }
+
+    pub(super) fn any_level(&mut self) -> Level {
+        if self.random.chance(1, 8) { Level::Linearizable } else { self.weak_level() }
+    }
+
+    pub(super) fn commands<'a>(&'a mut self, key: &'a str, wall_ms: Option<u64>) -> Commands<'a> {
+        Commands {
+            ttl_ms: self.params.ttl_ms(),
+            value_type: ValueType::ALL[usize::from(slot_of(key.as_bytes()).0) % ValueType::ALL.len()],
+            random: &mut self.random,
+            key,
+            last_element: &mut self.last_element,
+            sent: self.sent.entry(key.to_owned()).or_default(),
+            wall_ms,
+        }
+    }
+}
+
 /// What is needed to draw commands for one key.
 pub(super) struct Commands<'a> {
     pub(super) random: &'a mut Random,
-    pub(super) key: &'a str,
+    key: &'a str,
     pub(super) value_type: ValueType,
     /// The world's newest element.
-    pub(super) last_element: &'a mut Element,
+    last_element: &'a mut Element,
     /// The elements that were sent to this key.
-    pub(super) sent: &'a mut Vec<Element>,
-    pub(super) ttl_ms: u64,
+    sent: &'a mut Vec<Element>,
+    ttl_ms: u64,
     /// The node's wall clock, if expiries are to be absolute times.
-    pub(super) wall_ms: Option<u64>,
+    wall_ms: Option<u64>,
 }
 
 impl Commands<'_> {
@@ -97,7 +147,7 @@ impl Commands<'_> {
         }
     }
 
-    fn expire(&self, ttl_ms: u64) -> String {
+    pub(super) fn expire(&self, ttl_ms: u64) -> String {
         match self.wall_ms {
             Some(wall_ms) => format!("PEXPIREAT {} {}", self.key, wall_ms + ttl_ms),
             None => format!("PEXPIRE {} {ttl_ms}", self.key),
@@ -113,6 +163,23 @@ impl Commands<'_> {
             4 | 5 => vec![self.expire(self.ttl_ms), self.read()],
             _ => vec![self.add(), self.expire(self.ttl_ms), self.read()],
         }
+    }
+
+    /// A request that renews the key.
+    pub(super) fn of_sliding(&mut self) -> Vec<String> {
+        let renewal = self.expire(self.ttl_ms);
+        match self.random.below(8) {
+            0..4 => vec![self.add(), renewal],
+            4 | 5 => vec![renewal],
+            _ => vec![renewal, self.read()],
+        }
+    }
+
+    /// A request that adds an element of this size, which no command removes by name.
+    pub(super) fn of_large_value(&mut self, bytes: usize) -> Vec<String> {
+        let line = self.add() + &"_".repeat(bytes);
+        self.sent.pop();
+        vec![line, self.expire(self.ttl_ms)]
     }
 
     /// Any request that the weak levels support.
