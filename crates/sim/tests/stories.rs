@@ -267,6 +267,7 @@ stories! {
     }
     tentative {
         a_reply_that_lacks_acknowledgements_is_dropped_after_its_deadline
+        a_retried_expiry_whose_time_has_passed_ends_no_later_value
         a_retry_waits_for_its_acknowledgements_like_the_first_attempt
         a_deletion_holds_after_its_tombstone_was_dropped
         a_graceful_stop_fails_no_forwarded_weak_write

@@ -17,7 +17,7 @@
 //!
 //! A retry of an applied request gets the stored reply. If it asks for more copies than a commit
 //! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
-//! counted.
+//! counted. A retry of one of this origin's unresolved writes is marked as a repeat too.
 
 use super::at_cut::Scene;
 use super::drafts::Draft;
@@ -310,6 +310,9 @@ impl Tentative {
                 details: Some(Box::new(draft.details)),
                 write: draft.write,
             });
+            if shard.holdings.is_retry(&operation) {
+                operation.edit().details.iter_mut().for_each(|details| details.is_repeat = true);
+            }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             shard.holdings.reserve(dot, draft.extra_bytes);

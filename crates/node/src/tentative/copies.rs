@@ -112,7 +112,7 @@ fn will_need_copy(
             .is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
     };
     let previous =
-        || holdings.of_origin(key, origin, machine.arbitration.mark(origin), number - 1).next_back();
+        || holdings.first_attempts(key, origin, machine.arbitration.mark(origin), number - 1).next_back();
     forecast(machine, at, operation, lifetime) == Forecast::NeedsCopy
         && !previous().is_some_and(|held| has_effect(&held.operation))
 }

@@ -102,11 +102,13 @@ impl KeptValue {
         }
     }
 
-    /// The state before a write that found no value or replaces it. `None` for any other write.
+    /// The state before a write that found no value or replaces it. `None` for any other write, and
+    /// for a repeat.
     pub(crate) fn before(first: &Operation) -> Option<KeptValue> {
         let mut includes = first.held.clone();
         includes.add(Dot { origin: first.dot.origin, number: first.predecessor });
-        (first.details.is_some() && first.found().is_none()).then(|| KeptValue::absent(first.seen, includes))
+        let begins_value = first.details.as_ref().is_some_and(|it| it.found.is_none() && !it.is_repeat);
+        begins_value.then(|| KeptValue::absent(first.seen, includes))
     }
 
     pub(crate) fn item(&self) -> Option<&Item> {

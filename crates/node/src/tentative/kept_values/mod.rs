@@ -133,7 +133,7 @@ impl Keeper<'_> {
     fn needs(&self, key: &Bytes, value: &KeptValue) -> bool {
         let (holdings, now_ms) = (self.holdings, self.now.wall_ms);
         let is_live = |it: &Operation| holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(now_ms));
-        let mut own = holdings.of_origin(key, self.own, value.includes().of(self.own), u64::MAX);
+        let mut own = holdings.first_attempts(key, self.own, value.includes().of(self.own), u64::MAX);
         holdings.continues(key, value.includes(), now_ms)
             || own.any(|held| held.operation.is_renewal() && is_live(&held.operation))
     }
@@ -160,13 +160,13 @@ impl Keeper<'_> {
     ) -> Option<&SharedOperation> {
         let is_live =
             |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(time_ms(it)));
-        let mut own = self.holdings.of_origin(key, self.own, 0, up_to).map(|held| &held.operation);
+        let mut own = self.holdings.first_attempts(key, self.own, 0, up_to).map(|held| &held.operation);
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }
 
     /// Whether this origin's first renewal of a key after these marks can restore this value.
     fn can_restore(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
-        let mut own = self.holdings.of_origin(key, self.own, marks.of(self.own), u64::MAX);
+        let mut own = self.holdings.first_attempts(key, self.own, marks.of(self.own), u64::MAX);
         let found = own.find(|held| held.operation.is_renewal()).and_then(|held| held.operation.found());
         found.is_some_and(|found| Some(found.born_ms) == kept.born_ms())
             && kept.value.bytes(key) <= MAX_COPY_BYTES
@@ -236,7 +236,7 @@ impl KeptValues {
         journal: &mut Journal,
     ) {
         let unused = self.by_key.iter().filter(|(key, Kept { value, .. })| {
-            let first = holdings.of_origin(key, own, 0, u64::MAX).next();
+            let first = holdings.first_attempts(key, own, 0, u64::MAX).next();
             let new = first.and_then(|held| KeptValue::before(&held.operation));
             !holdings.has_more_of_key(key, 0) || new.is_some_and(|new| new.as_of() > value.as_of())
         });

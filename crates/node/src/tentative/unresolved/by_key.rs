@@ -24,6 +24,25 @@ impl Unresolved {
         held.filter(move |held| single_key(&held.operation.write) == Some(key))
     }
 
+    /// Those of them that are not retries.
+    pub(in crate::tentative) fn first_attempts<'a>(
+        &'a self,
+        key: &Bytes,
+        origin: Origin,
+        after: u64,
+        up_to: u64,
+    ) -> impl DoubleEndedIterator<Item = &'a UnresolvedWrite> {
+        self.of_origin(key, origin, after, up_to).filter(|held| !self.is_retry(&held.operation))
+    }
+
+    /// Whether a write's origin knows of an earlier attempt, so that this one has no effect.
+    pub(in crate::tentative) fn is_retry(&self, write: &Operation) -> bool {
+        let is_attempt = |dot| self.get(dot).is_some_and(|held| held.operation.client == write.client);
+        write.client.is_some()
+            && (write.details.as_ref().is_some_and(|details| details.is_repeat)
+                || self.retries.earlier(write).any(is_attempt))
+    }
+
     fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<Held<'a>> {
         let with_lifetime = |held: &'a UnresolvedWrite| Held {
             operation: &held.operation,
@@ -88,7 +107,10 @@ impl Unresolved {
     pub(in crate::tentative) fn continues(&self, key: &Bytes, after: &Dots, now_ms: u64) -> bool {
         let lives =
             |operation: &Operation| self.lifetime_of(operation).is_some_and(|it| !it.is_over_at(now_ms));
-        self.newest_after(key, after).any(|operation| operation.found().is_some() && lives(operation))
+        let newest = |origin| self.first_attempts(key, origin, after.of(origin), u64::MAX).next_back();
+        self.origins()
+            .filter_map(newest)
+            .any(|held| held.operation.found().is_some() && lives(&held.operation))
     }
 
     /// Whether any write found a value that expires, or renews one.

@@ -196,9 +196,9 @@ impl Unresolved {
     /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
     pub(super) fn renew(&mut self, dot: Dot, planted: Planted) {
         let is_retry =
-            |write: &Operation| self.retries.is_retry(write) && !planted.is(Planted::RetryMovesLifetime);
+            |all: &Self, write: &Operation| all.is_retry(write) && !planted.is(Planted::RetryMovesLifetime);
         let write = self.get(dot).map(|held| &held.operation);
-        let Some(renewal) = write.filter(|it| it.is_renewal() && !is_retry(it)).cloned() else {
+        let Some(renewal) = write.filter(|it| it.is_renewal() && !is_retry(self, it)).cloned() else {
             return;
         };
         let (Some(key), mut renewals) = (single_key(&renewal.write), std::mem::take(&mut self.renewals))
@@ -208,7 +208,7 @@ impl Unresolved {
         for origin in self.origins() {
             let latest = |up_to| {
                 let mut writes = self.of_origin(key, origin, 0, up_to).map(|held| &*held.operation);
-                writes.rfind(|write| !is_retry(write))
+                writes.rfind(|write| !is_retry(self, write))
             };
             if renewals.renew(key, &renewal, origin, latest) {
                 reached(Mark::LifetimeMoved);

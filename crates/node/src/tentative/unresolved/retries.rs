@@ -1,19 +1,23 @@
-//! Recognises the retries among the unresolved writes that begin or move a lifetime.
+//! Recognises the retries among the unresolved writes.
 //!
 //! Each attempt of a request is a write of its own, but only an origin's first can take effect. So
-//! a later one must neither move lifetimes nor stop a renewal (`renewals`).
+//! a later one must not move lifetimes, stop a renewal (`renewals`), or count as the beginning or
+//! end of a value. It need not resemble the first, because it was drafted for another state.
+//!
+//! An origin marks such a write as a repeat, which outlasts the first attempt. Earlier releases did
+//! not, so the writes of all origins are tracked.
 
 use proto::ops::single_key;
 use proto::tentative::{Dot, Operation};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Such writes of one shard, by the hash of their request ID and key.
+/// The writes of one shard that have request IDs, by the hash of their ID and key.
 #[derive(Debug, Default)]
 pub(super) struct Retries(BTreeSet<(u64, Dot)>);
 
 fn entry_of(write: &Operation) -> Option<(u64, Dot)> {
-    let id = write.client.as_ref().filter(|_| write.replaces_value() || write.is_renewal())?;
+    let id = write.client.as_ref()?;
     Some((xxh3_64_with_seed(single_key(&write.write)?, xxh3_64_with_seed(&id.client, id.number)), write.dot))
 }
 
@@ -30,11 +34,11 @@ impl Retries {
         }
     }
 
-    /// Whether the write's origin has an earlier unresolved attempt of it.
-    pub(super) fn is_retry(&self, write: &Operation) -> bool {
-        entry_of(write).is_some_and(|(hash, dot)| {
-            self.0.range((hash, Dot { number: 0, ..dot })..(hash, dot)).next().is_some()
-        })
+    /// The earlier writes of its origin whose request ID and key have the same hash.
+    pub(super) fn earlier(&self, write: &Operation) -> impl Iterator<Item = Dot> {
+        let range =
+            entry_of(write).map(|(hash, dot)| self.0.range((hash, Dot { number: 0, ..dot })..(hash, dot)));
+        range.unwrap_or_default().map(|(_, dot)| *dot)
     }
 
     /// About how much memory it occupies.
