@@ -24,7 +24,7 @@ pub(crate) fn catch(planted: Planted) -> (u64, Options) {
 fn the_exit_code_of_a_search_shows_whether_it_caught_its_bug() {
     let exit_code = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-        command.args(["--search", "WriteThroughLock", "--threads", "1"]).args(arguments);
+        command.args(["--search", "PreparedKeyRead", "--threads", "1"]).args(arguments);
         command.output().expect("the simulator starts").status.code()
     };
     assert_eq!(exit_code(&[]), Some(0));

@@ -41,6 +41,7 @@ stories! {
         a_new_leader_keeps_a_part_until_it_serves
         a_new_leader_takes_over_the_locks_of_a_batch
         a_script_on_a_large_remote_value_moves_few_bytes
+        a_step_that_ends_behind_a_returned_write_leaves_the_node_idle
         frozen_nodes_pause_bystanders_once
         lost_shards_delay_no_bystander
         the_outcome_of_an_earlier_batch_releases_no_lock

@@ -26,7 +26,9 @@ fn a_world_without_the_main_workload_commits_transactions() {
 
 #[test]
 fn a_drill_runs_without_contention() {
-    assert_some_world(Aim::Drills, |result| result.stats.drills.outages > 0 && !result.stats.has_contended);
+    assert_some_world(Aim::LostShards, |result| {
+        result.stats.drills.outages > 0 && !result.stats.has_contended
+    });
 }
 
 #[test]

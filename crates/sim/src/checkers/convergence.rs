@@ -1,6 +1,6 @@
 //! The state that the liveness phase must reach: every node serves, every group has one leader, all
-//! replicas have the same applied index and state, no tentative write is unresolved, all cores have
-//! the newest users, and leaders are balanced.
+//! replicas have the same applied index, no tentative write is unresolved, all cores have the
+//! newest users, and leaders are balanced. The states are compared once, when the wait is over.
 //!
 //! *Balanced* means that no leader's node leads two shards more than the node of another replica of
 //! that shard, so no leadership transfer would improve the balance. If leaders prefer some regions,
@@ -12,9 +12,16 @@ use crate::world::cores::Node;
 use crate::world::schedule::MILLISECOND;
 use crate::world::wires::PIECE_NS;
 use crate::world::{World, id_of, number_of};
-use node::core::inspect::report::Probe;
-use proto::ids::GroupId;
+use node::consensus::View;
+use proto::ids::{GroupId, LogIndex};
 use std::collections::BTreeMap;
+
+/// Where a replica is in its log.
+#[derive(Debug)]
+struct Position {
+    view: View,
+    applied: LogIndex,
+}
 
 pub(super) fn check(world: &World) -> Result<(), Failure> {
     if world.now() < world.link_faults.unclogged_at {
@@ -33,7 +40,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     if !world.administrators.are_idle() {
         return Err(Failure::liveness("user commands end", "an administrator is still waiting"));
     }
-    let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();
+    let mut groups: BTreeMap<GroupId, Vec<(usize, Position)>> = BTreeMap::new();
     if let Some(node) = world.operator.is_busy_with() {
         let metadata =
             world.machines.iter().find_map(|machine| machine.core()).map(|core| core.first().metadata());
@@ -58,30 +65,29 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
         settled(node, core)?;
         check_placement(&world.params, core.first().metadata())?;
         world.checkers.users.converged(node, core)?;
-        for probe in core.probes() {
-            // A digest is expensive, but the check comes here only once clients are done.
-            groups.entry(probe.group).or_default().push((node, probe));
+        for (group, view, applied) in core.views() {
+            groups.entry(group).or_default().push((node, Position { view, applied }));
         }
     }
     let mut leads = vec![0_i64; world.nodes()];
     let mut leaders = BTreeMap::new();
     for (group, replicas) in &groups {
-        let newest = replicas.iter().map(|(_, probe)| probe.view.term).max().unwrap_or_default();
-        let leader = replicas.iter().find(|(_, probe)| probe.view.leads && probe.view.term == newest);
+        let newest = replicas.iter().map(|(_, replica)| replica.view.term).max().unwrap_or_default();
+        let leader = replicas.iter().find(|(_, replica)| replica.view.leads && replica.view.term == newest);
         let Some((leader, of_leader)) = leader else {
             return Err(Failure::liveness(
                 "every group has a leader",
                 format!("group {group}: {replicas:?}"),
             ));
         };
-        for (node, probe) in replicas {
-            if (probe.applied, probe.digest) != (of_leader.applied, of_leader.digest) {
+        for (node, replica) in replicas {
+            if replica.applied != of_leader.applied {
                 let explanation = format!(
                     "group {group}: leader node {} applied {}, node {} applied {}",
                     id_of(*leader),
                     of_leader.applied,
                     id_of(*node),
-                    probe.applied
+                    replica.applied
                 );
                 return Err(Failure::liveness("replicas converge", explanation));
             }

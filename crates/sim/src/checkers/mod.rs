@@ -284,6 +284,19 @@ impl World {
         self.is_transacted()
     }
 
+    /// Fails the run if two replicas differ at the same index.
+    pub(crate) fn compare_replicas(&mut self) {
+        for node in 0..self.nodes() {
+            for probe in self.machines[node].core().map(Node::probes).unwrap_or_default() {
+                if let Err(failure) =
+                    self.checkers.replicas.look(node, probe.group, probe.applied, probe.digest)
+                {
+                    return self.fail(failure);
+                }
+            }
+        }
+    }
+
     /// Checks the contents of the nodes after quiescence.
     pub fn check_contents(&self) -> Result<(), Failure> {
         durability::check(self)?;

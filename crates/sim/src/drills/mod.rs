@@ -64,11 +64,6 @@ pub enum Drill {
     FullMemory,
 }
 
-impl Drill {
-    /// All drills.
-    pub const ALL: [Drill; 4] = [Drill::LargeValues, Drill::Outage, Drill::Migration, Drill::FullMemory];
-}
-
 type Experiment = fn(&mut World, &Layout, &mut Random) -> Result<(), Failure>;
 
 /// Runs the drills of a world in which no fault has effects any more.

@@ -18,9 +18,8 @@ const BACK_AT_ONCE_NS: u64 = 20 * MILLISECOND;
 /// accept.
 const MAX_BEHIND_MS: i64 = 480;
 
-/// A paused leader is isolated within this time, in nanoseconds: about as long as an election
-/// takes.
-const EARLY_NS: u64 = 500 * MILLISECOND;
+/// A paused leader is isolated within this time, in nanoseconds: about one election timeout.
+const EARLY_NS: u64 = 300 * MILLISECOND;
 /// How long a candidate's frames are dropped after its voter crashes, in nanoseconds: several
 /// elections.
 const MUTED_NS: u64 = 1_500 * MILLISECOND;
@@ -41,7 +40,8 @@ impl World {
                 (Some(_), Some(only)) if !only.contains(&fault.number) => continue,
                 _ => {}
             }
-            let calm_ns = left.calm_ns.unwrap_or(calm_ns);
+            // The warm-up is calm already.
+            let calm_ns = left.calm_ns.unwrap_or(if fault.number == 1 { calm_ns / 4 } else { calm_ns });
             let calm_ns = calm_ns + self.params.warm_up_ns.saturating_sub(self.schedule.now().0);
             return self.schedule.after(calm_ns, Event::FaultBegins(Box::new(fault)));
         }

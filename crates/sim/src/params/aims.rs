@@ -56,9 +56,17 @@ aims! {
     /// Actors beside commands that take seconds.
     SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
     /// The strong levels, under any two kinds of fault.
-    Strong: "strong", 7, worlds::strong;
+    Strong: "strong", 5, worlds::strong;
+    /// Pipelined reads and writes of one key, on links that reorder frames.
+    Pipelines: "pipelines", 2, worlds::pipelines;
+    /// Many writes in each step of a node.
+    Bursts: "bursts", 2, worlds::bursts;
+    /// Replicas that apply late, and sessions that move between them.
+    Lagging: "lagging", 3, worlds::lagging;
+    /// Nodes that stay away until they need a snapshot.
+    Snapshots: "snapshots", 3, worlds::snapshots;
     /// Frequent restarts, with unsynced data and short logs.
-    Crashes: "crashes", 5, worlds::crashes;
+    Crashes: "crashes", 4, worlds::crashes;
     /// Disks that fail, fill up or lose data.
     Disks: "disks", 4, worlds::disks;
     /// Elections with several candidates, late votes, and voters that die after they have voted.
@@ -70,15 +78,23 @@ aims! {
     /// Links that are broken in part, so that frames are relayed.
     PartialCuts: "partial-cuts", 2, worlds::partial_cuts;
     /// Sessions that go from a node whose clock is ahead to one whose clock is behind.
-    SkewedSessions: "skewed-sessions", 4, worlds::skewed_sessions;
+    SkewedSessions: "skewed-sessions", 3, worlds::skewed_sessions;
     /// One wall clock at a time that is hours or years off, and keys that expire.
     WrongClocks: "wrong-clocks", 2, worlds::wrong_clocks;
+    /// Wall clocks that stay ahead until the cluster follows them.
+    ClockSteps: "clock-steps", 1, worlds::clock_steps;
     /// All levels, under any kind of fault and one that delays tentative writes.
-    Weak: "weak", 7, worlds::weak;
+    Weak: "weak", 6, worlds::weak;
     /// Concurrent weak and strong writes of very few keys.
-    Conflicts: "conflicts", 5, worlds::conflicts;
+    Conflicts: "conflicts", 4, worlds::conflicts;
+    /// The same with hashes, sets and lists.
+    Collections: "collections", 3, worlds::collections;
+    /// Weak writes at nodes that reach no replica.
+    Hints: "hints", 2, worlds::hints;
     /// Causal sessions that change nodes faster than their writes are replicated.
-    Sessions: "sessions", 5, worlds::sessions;
+    Sessions: "sessions", 3, worlds::sessions;
+    /// Purely causal sessions that cross a partition.
+    Causal: "causal", 2, worlds::causal;
     /// Origins of tentative writes that lose power.
     Origins: "origins", 3, worlds::origins;
     /// Several cores in each node.
@@ -92,10 +108,14 @@ aims! {
     /// Writes that take longer to reach the log than their keys live, with a small budget.
     LateWrites: "late-writes", 1, offline_worlds::late_writes;
     /// Cross-shard transactions and scripts.
-    Transactions: "transactions", 8, worlds::transactions;
+    Transactions: "transactions", 6, worlds::transactions;
+    /// Sequencers that fail while batches are in flight.
+    Sequencers: "sequencers", 3, worlds::sequencers;
     /// Waiting times while transactions keep two keys locked.
     Contention: "contention", 2, worlds::contention;
-    /// One of the drills.
+    /// The drill in which several shards lose their quorum.
+    LostShards: "lost-shards", 1, worlds::lost_shards;
+    /// One of the other drills.
     Drills: "drills", 2, worlds::drills;
     /// A low memory limit, mostly with evictable keys.
     Cache: "cache", 2, worlds::cache;

@@ -47,17 +47,27 @@ pub struct DiskParams {
     pub operation_ns: u64,
 }
 
+/// How the clients of the main workload use their connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientStyle {
+    /// Of every four clients, one roams and one pipelines.
+    Mixed,
+    /// They carry their sessions from node to node.
+    Roaming,
+    /// They keep several requests in flight.
+    Pipelining,
+}
+
 /// How the clients of the main workload behave.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadParams {
     /// Clients, each with one connection at a time. With 0, the world has no main workload.
     pub clients: usize,
-    /// Whether every client that does not pipeline carries its session between nodes. Otherwise
-    /// every fourth client does.
-    pub all_carry_sessions: bool,
+    /// How they use their connections.
+    pub style: ClientStyle,
     /// The family of keys that gets most operations.
     pub focus: Option<KeyFamily>,
-    /// How many requests a pipelining client keeps in flight. Every fourth client pipelines.
+    /// How many requests a pipelining client keeps in flight.
     pub pipeline: usize,
     /// A usual time between a reply and the next request, in nanoseconds.
     pub think_ns: u64,
@@ -92,7 +102,7 @@ impl WorkloadParams {
     fn draw(random: &mut Random) -> WorkloadParams {
         WorkloadParams {
             clients: random.between(4, 6) as usize,
-            all_carry_sessions: false,
+            style: ClientStyle::Mixed,
             focus: None,
             pipeline: random.between(1, 6) as usize,
             think_ns: *random.pick(&[15, 25, 40]) * MILLISECOND,
@@ -172,6 +182,8 @@ pub struct Params {
     pub workload: WorkloadParams,
     /// Whether the world has the clients of `workload::transacting`.
     pub has_transactors: bool,
+    /// Whether they mostly use their counters, on which any lost or repeated request shows.
+    pub prefers_counters: bool,
     /// Whether it has those of `workload::pinned`, if its levels and replicas allow that.
     pub pins_sessions: bool,
     /// Whether the transactors contend for two keys after healing.
@@ -275,6 +287,7 @@ impl Params {
             disasters: DisasterParams::NONE,
             workload: WorkloadParams::draw(&mut draw),
             has_transactors: false,
+            prefers_counters: false,
             pins_sessions: false,
             has_contention: false,
             drills: Vec::new(),
@@ -432,8 +445,9 @@ impl fmt::Display for Params {
         let work = &self.workload;
         write!(
             f,
-            "  clients: {}, pipelines of {}, think {} ms, {} % reads, {} % sequential, {} hot and {} cold keys, values up to {} B, deadline {} ms, moves 1 in {}",
+            "  clients: {} ({:?}), pipelines of {}, think {} ms, {} % reads, {} % sequential, {} hot and {} cold keys, values up to {} B, deadline {} ms, moves 1 in {}",
             work.clients,
+            work.style,
             work.pipeline,
             work.think_ns / MILLISECOND,
             work.reads_percent,

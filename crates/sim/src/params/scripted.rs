@@ -2,7 +2,7 @@
 
 use super::aims::Aim;
 use super::overrides::Limits;
-use super::{DiskParams, Params, WorkloadParams};
+use super::{ClientStyle, DiskParams, Params, WorkloadParams};
 use crate::disasters::DisasterParams;
 use crate::faults::FaultParams;
 use crate::faults::membership::MemberParams;
@@ -60,7 +60,7 @@ impl Params {
             disasters: DisasterParams::NONE,
             workload: WorkloadParams {
                 clients: 0,
-                all_carry_sessions: false,
+                style: ClientStyle::Mixed,
                 focus: None,
                 pipeline: 1,
                 think_ns: 0,
@@ -77,6 +77,7 @@ impl Params {
                 starts_after_disaster: false,
             },
             has_transactors: false,
+            prefers_counters: false,
             pins_sessions: false,
             has_contention: false,
             drills: Vec::new(),

@@ -10,7 +10,7 @@ use crate::faults::regions::Layout;
 use crate::faults::replica_moves::MoveParams;
 use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind, draw_of_disks};
-use crate::params::{BUDGET_PER_SHARD_BYTES, Params};
+use crate::params::{BUDGET_PER_SHARD_BYTES, ClientStyle, Params};
 use crate::workload::offline::OfflineParams;
 use crate::workload::operations::KeyFamily;
 use crate::workload::tentative_mix::WeakParams;
@@ -23,6 +23,50 @@ const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
 pub(super) fn strong(params: &mut Params, random: &mut Random) {
     if random.chance(1, 4) {
         (params.nodes, params.replicas) = *random.pick(&[(1, 1), (2, 1), (2, 2), (3, 1), (3, 2), (4, 3)]);
+    }
+}
+
+pub(super) fn pipelines(params: &mut Params, random: &mut Random) {
+    (params.network.latency_ns, params.network.reordering_ppm) = (5 * MILLISECOND, 200_000);
+    params.inject_faults_for(SECOND);
+    params.max_cores = *random.pick(&[1, 2]);
+    let work = &mut params.workload;
+    (work.clients, work.style, work.pipeline) = (3, ClientStyle::Pipelining, random.between(3, 6) as usize);
+    (work.focus, work.hot_keys, work.think_ns) = (Some(KeyFamily::Counters), 1, 5 * MILLISECOND);
+    (work.reads_percent, work.sequential_percent, work.moves_one_in) = (80, 0, 100);
+}
+
+pub(super) fn bursts(params: &mut Params, random: &mut Random) {
+    params.batch_ns = 20 * MILLISECOND;
+    params.network.reordering_ppm = 100_000;
+    params.faults.kinds[0] = Kind::LossStorm;
+    params.inject_faults_for(SECOND);
+    let work = &mut params.workload;
+    (work.clients, work.think_ns, work.reads_percent, work.deadline_ms) = (16, MILLISECOND, 10, 2_000);
+    (work.focus, work.cold_value_bytes) = (Some(KeyFamily::Cold), *random.pick(&[16, 4_096]));
+}
+
+pub(super) fn lagging(params: &mut Params, random: &mut Random) {
+    params.faults.kinds = vec![Kind::SlowDisk, *random.pick(&[Kind::LateReplica, Kind::Clog])];
+    (params.shards, params.disk.sync_ns) = (1, 2 * MILLISECOND);
+    let work = &mut params.workload;
+    (work.style, work.moves_one_in, work.deadline_ms) = (ClientStyle::Roaming, 2, 200);
+    (work.focus, work.hot_keys) = (Some(KeyFamily::Counters), 1);
+    (work.reads_percent, work.sequential_percent) = (70, 50);
+}
+
+pub(super) fn snapshots(params: &mut Params, random: &mut Random) {
+    any_clients(params, random);
+    params.faults.kinds[0] = *random.pick(&[Kind::Kill, Kind::PowerLoss, Kind::GracefulStop]);
+    (params.faults.calm_ns, params.faults.length_ns) = (SECOND, SECOND);
+    (params.snapshot_log_bytes, params.segment_bytes) = (1_024, 64 << 10);
+    params.workload.cold_value_bytes = 4_096;
+    if random.chance(1, 3) {
+        // Transfers take long enough to be interrupted, and the run outlasts their timeout.
+        params.faults.kinds[1] = Kind::HalfDead;
+        (params.network.latency_ns, params.workload.think_ns) = (20 * MILLISECOND, 200 * MILLISECOND);
+        params.faults.length_ns = 2 * SECOND;
+        params.inject_faults_for(12 * SECOND);
     }
 }
 
@@ -44,7 +88,7 @@ pub(super) fn disks(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn elections(params: &mut Params, random: &mut Random) {
-    params.nodes = *random.pick(&[3, 3, 5]);
+    params.nodes = *random.pick(&[3, 5, 5]);
     (params.replicas, params.shards) = (params.nodes, 6);
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     params.faults.kinds = vec![Kind::PowerLossOfAll, Kind::VoterDies, Kind::LateVotes];
@@ -55,15 +99,18 @@ pub(super) fn elections(params: &mut Params, random: &mut Random) {
 
 pub(super) fn stale_leaders(params: &mut Params, random: &mut Random) {
     params.shards = 1;
+    // The other two nodes need time to elect a leader and to acknowledge writes.
     params.faults.kinds[0] = Kind::WakesCutOff;
-    params.faults.calm_ns = SECOND;
+    params.faults.kinds.truncate(*random.pick(&[1, 1, 2]));
+    (params.faults.calm_ns, params.faults.length_ns) = (2 * SECOND, 600 * MILLISECOND);
+    params.network.notice_ns = 4 * SECOND;
     params.inject_faults_for(4 * SECOND);
     let work = &mut params.workload;
     // Clients switch nodes often. Some requests then reach a paused leader after its successor has
     // acknowledged a write.
-    (work.clients, work.think_ns, work.moves_one_in) = (8, 80 * MILLISECOND, *random.pick(&[2, 3, 5]));
+    (work.clients, work.think_ns, work.moves_one_in) = (16, 160 * MILLISECOND, *random.pick(&[2, 3]));
     (work.focus, work.hot_keys) = (Some(KeyFamily::Counters), 1);
-    (work.reads_percent, work.sequential_percent) = (70, 0);
+    (work.reads_percent, work.sequential_percent) = (75, 0);
     params.lease = false;
 }
 
@@ -72,7 +119,7 @@ pub(super) fn leases(params: &mut Params, random: &mut Random) {
     params.lease = true;
     // Two clocks may then be 40 parts per thousand apart. The lease allows for 50.
     params.drift_ppm = *random.pick(&[200, 5_000, 20_000]);
-    params.workload.deadline_ms = *random.pick(&[2_000, 4_000]);
+    params.workload.deadline_ms = 4_000;
 }
 
 pub(super) fn partial_cuts(params: &mut Params, random: &mut Random) {
@@ -82,13 +129,20 @@ pub(super) fn partial_cuts(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn skewed_sessions(params: &mut Params, random: &mut Random) {
-    (params.nodes, params.replicas, params.shards) = *random.pick(&[(3, 1, 3), (3, 1, 3), (4, 3, 4)]);
+    // Replication passes a leader's time on, so clocks stay furthest apart without it.
+    (params.nodes, params.replicas, params.shards) = (4, *random.pick(&[1, 1, 1, 3]), 4);
     params.wall_offset_ms = 240;
     params.network.latency_ns = *random.pick(&[50, 500]) * 1_000;
-    params.workload.sequential_percent = *random.pick(&[50, 80]);
-    params.faults.kinds[0] = Kind::PartialPartition;
+    params.disk.sync_ns = 2 * MILLISECOND;
+    params.faults.kinds = vec![Kind::Clog, Kind::HalfDead];
     params.use_weak_levels(random);
-    params.workload.weak.percent = *random.pick(&[20, 50]);
+    let work = &mut params.workload;
+    (work.clients, work.style, work.think_ns) =
+        (4, ClientStyle::Roaming, params.replicas as u64 * 8 * MILLISECOND);
+    (work.focus, work.hot_keys, work.deadline_ms) = (Some(KeyFamily::Counters), 6, 200);
+    (work.reads_percent, work.sequential_percent) = (20, *random.pick(&[50, 80]));
+    work.weak =
+        WeakParams { percent: 50, eventual_percent: 0, ladder_percent: 0, hops_one_in: 3, ..work.weak };
 }
 
 pub(super) fn wrong_clocks(params: &mut Params, random: &mut Random) {
@@ -101,6 +155,16 @@ pub(super) fn wrong_clocks(params: &mut Params, random: &mut Random) {
     if random.chance(1, 2) {
         params.use_weak_levels(random);
     }
+}
+
+pub(super) fn clock_steps(params: &mut Params, random: &mut Random) {
+    (params.nodes, params.replicas) = *random.pick(&[(1, 1), (3, 3)]);
+    params.faults.kinds[0] = Kind::WallFarAhead;
+    params.faults.kinds.truncate(random.between(1, 2) as usize);
+    (params.faults.calm_ns, params.faults.length_ns) = (2 * SECOND, 4 * SECOND);
+    params.inject_faults_for(10 * SECOND);
+    params.use_weak_levels(random);
+    (params.workload.focus, params.workload.think_ns) = (Some(KeyFamily::Expiring), 200 * MILLISECOND);
 }
 
 pub(super) fn weak(params: &mut Params, random: &mut Random) {
@@ -116,9 +180,24 @@ pub(super) fn conflicts(params: &mut Params, random: &mut Random) {
     params.faults.kinds[0] = *random.pick(&[Kind::CutOff, Kind::Clog]);
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     let work = &mut params.workload;
-    let families = [KeyFamily::Registers, KeyFamily::Numbers, KeyFamily::Collections];
+    let families = [KeyFamily::Registers, KeyFamily::Numbers];
     (work.focus, work.hot_keys, work.reads_percent) = (Some(*random.pick(&families)), 1, 25);
     (work.weak.percent, work.weak.eventual_percent, work.deadline_ms) = (80, 90, 200);
+}
+
+pub(super) fn collections(params: &mut Params, random: &mut Random) {
+    conflicts(params, random);
+    (params.workload.focus, params.workload.reads_percent) = (Some(KeyFamily::Collections), 10);
+}
+
+pub(super) fn hints(params: &mut Params, random: &mut Random) {
+    conflicts(params, random);
+    (params.nodes, params.replicas) = *random.pick(&[(3, 1), (3, 1), (5, 3)]);
+    (params.faults.kinds[0], params.faults.calm_ns) = (Kind::CutOff, 2 * SECOND);
+    (params.faults.length_ns, params.network.notice_ns) = (800 * MILLISECOND, 200 * MILLISECOND);
+    params.inject_faults_for(5 * SECOND);
+    // Keys stay unwritten for long enough to lose their histories.
+    (params.workload.hot_keys, params.workload.think_ns) = (20, 100 * MILLISECOND);
 }
 
 pub(super) fn sessions(params: &mut Params, random: &mut Random) {
@@ -127,9 +206,19 @@ pub(super) fn sessions(params: &mut Params, random: &mut Random) {
     params.faults.kinds = vec![Kind::LossStorm, *random.pick(&[Kind::Clog, Kind::HalfDead, Kind::CutOff])];
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     let work = &mut params.workload;
-    (work.focus, work.deadline_ms, work.all_carry_sessions) = (Some(KeyFamily::Registers), 200, true);
+    (work.focus, work.deadline_ms) = (Some(KeyFamily::Registers), 200);
+    work.style = *random.pick(&[ClientStyle::Mixed, ClientStyle::Roaming]);
+    (work.clients, work.hot_keys, work.reads_percent) = (6, 2, 60);
     work.weak =
         WeakParams { percent: 90, eventual_percent: 0, ladder_percent: 0, hops_one_in: 2, ..work.weak };
+}
+
+pub(super) fn causal(params: &mut Params, random: &mut Random) {
+    sessions(params, random);
+    (params.shards, params.network.latency_ns) = (1, MILLISECOND);
+    (params.faults.kinds, params.faults.calm_ns) = (vec![Kind::CutOff, Kind::HalfDead], SECOND);
+    (params.workload.focus, params.workload.weak.percent) = (Some(KeyFamily::Counters), 100);
+    params.workload.style = ClientStyle::Roaming;
 }
 
 pub(super) fn origins(params: &mut Params, random: &mut Random) {
@@ -142,7 +231,7 @@ pub(super) fn origins(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn cores(params: &mut Params, random: &mut Random) {
-    random.pick(&[origins, sessions, weak])(params, random);
+    random.pick(&[origins, origins, sessions, weak])(params, random);
     (params.max_cores, params.shards) = (*random.pick(&[2, 4]), 3);
 }
 
@@ -162,9 +251,21 @@ pub(super) fn transactions(params: &mut Params, random: &mut Random) {
     // With fewer replicas than nodes, the sequencer lacks some shards.
     (params.nodes, params.replicas) = *random.pick(&[(3, 3), (3, 3), (3, 1), (4, 3)]);
     params.shards = random.between(2, 3) as u32;
+    // A batch takes several rounds, so a slow or lossy network would leave time for very few.
+    params.network.latency_ns = params.network.latency_ns.min(5 * MILLISECOND);
+    params.network.loss_ppm = params.network.loss_ppm.min(10_000);
     if random.chance(1, 3) {
         params.use_weak_levels(random);
     }
+}
+
+pub(super) fn sequencers(params: &mut Params, random: &mut Random) {
+    (params.has_transactors, params.prefers_counters, params.workload.clients) = (true, true, 0);
+    (params.shards, params.scenario_ns) = (2, 40 * MILLISECOND);
+    params.network.latency_ns = *random.pick(&[2, 5]) * MILLISECOND;
+    params.faults.kinds = vec![Kind::Kill, *random.pick(&[Kind::GracefulStop, Kind::HalfDead, Kind::Pause])];
+    (params.faults.calm_ns, params.faults.length_ns) = (700 * MILLISECOND, 300 * MILLISECOND);
+    params.inject_faults_for(3 * SECOND);
 }
 
 pub(super) fn contention(params: &mut Params, random: &mut Random) {
@@ -173,11 +274,15 @@ pub(super) fn contention(params: &mut Params, random: &mut Random) {
     params.has_contention = true;
 }
 
-pub(super) fn drills(params: &mut Params, random: &mut Random) {
-    (params.nodes, params.replicas) = *random.pick(&[(3, 1), (3, 1), (5, 3)]);
-    (params.shards, params.workload.clients) = (params.nodes as u32, 0);
+pub(super) fn lost_shards(params: &mut Params, random: &mut Random) {
+    (params.nodes, params.replicas) = *random.pick(&[(3, 1), (3, 1), (3, 1), (5, 3)]);
+    (params.shards, params.workload.clients, params.drills) = (6, 0, vec![Drill::Outage]);
     params.inject_faults_for(0);
-    params.drills = vec![*random.pick(&Drill::ALL)];
+}
+
+pub(super) fn drills(params: &mut Params, random: &mut Random) {
+    lost_shards(params, random);
+    params.drills = vec![*random.pick(&[Drill::LargeValues, Drill::Migration, Drill::FullMemory])];
     if params.drills == [Drill::FullMemory] {
         limit_memory(params, random);
     }
@@ -225,6 +330,7 @@ pub(super) fn upgrade(params: &mut Params, random: &mut Random) {
 pub(super) fn backups(params: &mut Params, random: &mut Random) {
     any_clients(params, random);
     params.disasters.has_backups = true;
+    params.workload.reads_percent = 20;
     params.faults.calm_ns *= 2;
 }
 

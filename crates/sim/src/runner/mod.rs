@@ -241,7 +241,8 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     if world.failure.is_none() && world.params.workload.weak.is_on() && world.workload.clients() > 0 {
         world.settle();
         let settles_at = world.now();
-        run_until_quiescent(world, settles_at);
+        // The cluster has just rested, and these clients only read.
+        run_until_rested(world, settles_at, 0);
     }
     world.verify_tasks();
     let is_timed = world.params.has_contention || !world.params.drills.is_empty();
@@ -309,15 +310,21 @@ fn check_waiting_times(world: &mut World) -> bool {
 
 /// Runs the world until it is quiescent and stays so, or until it fails.
 pub(crate) fn run_until_quiescent(world: &mut World, since: Instant) {
+    run_until_rested(world, since, REST_NS);
+}
+
+fn run_until_rested(world: &mut World, since: Instant, rest_ns: u64) {
     let round_trip_ns = world.params.network.wide_round_trip_ns();
     let travel_ns = WIDE_ROUND_TRIPS * round_trip_ns;
-    let rest_ns = REST_NS + round_trip_ns;
+    let rest_ns = rest_ns + round_trip_ns;
     let mut rests_since = None;
     let mut deadline = Deadline::new(since, LIVENESS_NS + travel_ns, world.params.drift_ppm);
     while world.failure.is_none() {
         world.run_until(world.next_event_at().after(100 * MILLISECOND));
         match world.is_converged() {
-            Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + rest_ns) => break,
+            Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + rest_ns) => {
+                return world.compare_replicas();
+            }
             Ok(()) => {
                 rests_since.get_or_insert(world.now().0);
             }

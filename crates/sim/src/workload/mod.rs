@@ -34,7 +34,7 @@ pub(crate) mod watchers;
 
 use crate::checkers::read_order::ReadOrder;
 use crate::coverage::Coverage;
-use crate::params::WorkloadParams;
+use crate::params::{ClientStyle, WorkloadParams};
 use crate::workload::operations::{Chooser, ClientRequest};
 use crate::workload::stats::WorkloadStats;
 use crate::world::random::Random;
@@ -141,6 +141,9 @@ pub struct Workload {
 impl Workload {
     /// Clients without connections.
     pub fn new(params: WorkloadParams, nodes: usize, random: Random) -> Workload {
+        let has_style = |number: usize, style, remainder| {
+            params.style == style || params.style == ClientStyle::Mixed && number % 4 == remainder
+        };
         let clients = (0..params.clients)
             .map(|number| Client {
                 lives: 0,
@@ -150,12 +153,14 @@ impl Workload {
                 again: VecDeque::new(),
                 // A client that carries a token uses the newest. It never pipelines, because
                 // several requests in flight would bring several tokens.
-                pipeline: if number % 4 == 3 { params.pipeline } else { 1 },
-                uses_request_ids: number % 2 == 1,
+                pipeline: if has_style(number, ClientStyle::Pipelining, 3) { params.pipeline } else { 1 },
+                // Without IDs, pipelined writes of one key could join a batch. They would share a
+                // version, which the history cannot express. `transacting::pipelines` checks those.
+                uses_request_ids: number % 2 == 1 || params.style == ClientStyle::Pipelining,
                 request_ids: RequestIds::default(),
                 final_requests: VecDeque::new(),
                 pipelined: VecDeque::new(),
-                carries_session: number % 4 == 2 || params.all_carry_sessions && number % 4 != 3,
+                carries_session: has_style(number, ClientStyle::Roaming, 2),
                 token: None,
                 joins: Vec::new(),
                 home: None,

@@ -58,6 +58,8 @@ pub enum KeyFamily {
     Collections,
     /// Keys that add bulk to the state.
     Cold,
+    /// Keys whose expiries change.
+    Expiring,
 }
 
 /// The part of an operation that concerns one key, as the history records it.
@@ -216,7 +218,7 @@ impl Chooser {
             55..65 => self.on_list(format!("list-{epoch}-{hot}"), reads),
             65..80 => self.on_family(KeyFamily::Cold, &epoch, hot, reads),
             80..90 => self.on_several(&epoch, reads),
-            90..99 => self.on_expiring(format!("expiring-{hot}"), reads),
+            90..99 => self.on_family(KeyFamily::Expiring, &epoch, hot, reads),
             _ => {
                 let command =
                     if reads { Command::DbSize } else { Command::Keys { pattern: "counter-*".into() } };
@@ -231,6 +233,7 @@ impl Chooser {
             KeyFamily::Counters => self.on_counter(format!("counter-{epoch}-{hot}"), reads),
             KeyFamily::Numbers => self.on_mixed(format!("mixed-{epoch}-{hot}"), reads),
             KeyFamily::Collections => self.on_collection(hot, reads),
+            KeyFamily::Expiring => self.on_expiring(format!("expiring-{hot}"), reads),
             KeyFamily::Cold => {
                 let cold = self.random.below(self.params.cold_keys);
                 self.on_cold(format!("cold-{cold}"), reads)

@@ -215,6 +215,7 @@ impl World {
                 }
                 cache::draw
             }
+            None if self.params.prefers_counters && all.random.chance(7, 8) => counters::draw,
             None => SCENARIOS[all.scenario],
         };
         all.count += 1;
