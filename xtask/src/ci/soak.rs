@@ -251,8 +251,8 @@ fn three_cores() -> Vec<Step> {
 /// Any change of timing gives a seed a different run, so these steps cannot assess a single change.
 fn simulation() -> Vec<Step> {
     vec![
-        // From 2,000 seeds on, the simulator also checks its coverage expectations.
-        Step { name: "coverage", commands: &["{target}/soak/sim --seeds 2000"], ..OPTIMISED },
+        // From 3,000 seeds on, the simulator also checks its coverage expectations.
+        Step { name: "coverage", commands: &["{target}/soak/sim --seeds 3000"], ..OPTIMISED },
         Step {
             name: "planted-seeds",
             commands: &["{target}/soak/sim --search all --starts {seed}"],

@@ -7,14 +7,14 @@ use super::Family;
 
 /// A batch of this many seeds must have reached all kinds that are not listed here. The soak runs
 /// as many.
-pub(super) const COMMON_SEEDS: u64 = 2_000;
+pub(super) const COMMON_SEEDS: u64 = 3_000;
 /// A batch of this many seeds must have reached the rare kinds too.
-const SOAK_SEEDS: u64 = 20_000;
+const SOAK_SEEDS: u64 = 30_000;
 /// A batch of this many seeds must have reached even the rarest: branches that only repair the
 /// damage of two or three losses in a row.
-const LONG_SOAK_SEEDS: u64 = 200_000;
+const LONG_SOAK_SEEDS: u64 = 300_000;
 
-/// Kinds that a batch of a few thousand seeds may miss.
+/// Kinds that a batch of `SOAK_SEEDS` may miss.
 const RAREST: &[(Family, &str, &str)] = &[
     (
         Family::Messages,
@@ -32,7 +32,6 @@ const RAREST: &[(Family, &str, &str)] = &[
         "only the first start on a data directory needs space",
     ),
     (Family::Messages, "summaries", "as summaries-wanted"),
-    (Family::Messages, "region", "only `--aim regions` has regions"),
     (Family::Events, "node marked as slow or unmarked", "as slow-peers, for a majority at once"),
     (
         Family::Branches,
@@ -79,7 +78,7 @@ const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "a key was not evicted because it had changed or was locked",
-        "one world in sixteen has eviction",
+        "few worlds have eviction",
     ),
     (
         Family::Verdicts,

@@ -136,7 +136,7 @@ aims! {
     /// Regions that vote and sites that do not, on such links.
     Regions: "regions", 1, worlds::regions;
     /// Up to seven nodes and eight shards, with many kinds of client and fault, and every phase.
-    Large: "large", 5, worlds::large;
+    Large: "large", 7, worlds::large;
     /// The same with a minute of sparser and longer faults.
     Long: "long", 0, worlds::long;
 }

@@ -130,19 +130,19 @@ pub(super) fn partial_cuts(params: &mut Params, random: &mut Random) {
 
 pub(super) fn skewed_sessions(params: &mut Params, random: &mut Random) {
     // Replication passes a leader's time on, so clocks stay furthest apart without it.
-    (params.nodes, params.replicas, params.shards) = (4, *random.pick(&[1, 1, 1, 3]), 4);
+    (params.nodes, params.replicas, params.shards) = (3, 1, 3);
     params.wall_offset_ms = 240;
-    params.network.latency_ns = *random.pick(&[50, 500]) * 1_000;
-    params.disk.sync_ns = 2 * MILLISECOND;
+    // A request often overtakes the messages that would have advanced its leader's clock.
+    (params.network.latency_ns, params.network.reordering_ppm) = (3 * MILLISECOND, 400_000);
+    params.disk.sync_ns = MILLISECOND / 10;
     params.faults.kinds = vec![Kind::Clog, Kind::HalfDead];
     params.use_weak_levels(random);
     let work = &mut params.workload;
-    (work.clients, work.style, work.think_ns) =
-        (4, ClientStyle::Roaming, params.replicas as u64 * 8 * MILLISECOND);
+    (work.clients, work.style, work.think_ns) = (3, ClientStyle::Roaming, 3 * MILLISECOND);
     (work.focus, work.hot_keys, work.deadline_ms) = (Some(KeyFamily::Counters), 6, 200);
     (work.reads_percent, work.sequential_percent) = (20, *random.pick(&[50, 80]));
     work.weak =
-        WeakParams { percent: 50, eventual_percent: 0, ladder_percent: 0, hops_one_in: 3, ..work.weak };
+        WeakParams { percent: 50, eventual_percent: 0, ladder_percent: 0, hops_one_in: 10, ..work.weak };
 }
 
 pub(super) fn wrong_clocks(params: &mut Params, random: &mut Random) {
