@@ -25,7 +25,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::VoteCountedTwice, Aim::Elections, 500),
     (Planted::VoteForgotten, Aim::Elections, 500),
     (Planted::ReadWithoutRound, Aim::StaleLeaders, 500),
-    (Planted::LeaseByAnEarlierClock, Aim::Leases, 1_000),
+    (Planted::LeaseByAnEarlierClock, Aim::Leases, 500),
     (Planted::LeaseTooLong, Aim::Leases, 200),
     (Planted::SessionNotMerged, Aim::SkewedSessions, 200),
     (Planted::FoldAfterProposal, Aim::SkewedSessions, 500),

@@ -128,7 +128,8 @@ impl Together {
         shards: u32,
     ) -> Request {
         let is_strong = body.ladder.steps().iter().all(|step| step.level == Level::Linearizable);
-        let number = body.client.as_ref().map_or(request.0, |client| client.number);
+        // Clients that change nodes often must not begin every connection with the same form.
+        let number = body.client.as_ref().map_or(connection.0 + request.0, |client| client.number);
         let is_one = matches!(body.command, Command::Read { .. } | Command::Write { .. });
         if !is_strong || !is_one {
             return body;
