@@ -6,7 +6,7 @@ use sim::runner::search::{Finding, search};
 use sim::runner::shrink::shrink;
 use sim::runner::targets::Target;
 use sim::runner::verdict::Failure;
-use sim::runner::{Options, run, run_with_overrides};
+use sim::runner::{Options, run_with_overrides};
 use std::process::Command;
 
 /// Searches for a seed that catches this bug. Returns it with the options of its run.
@@ -34,11 +34,14 @@ fn the_exit_code_of_a_search_shows_whether_it_caught_its_bug() {
 #[test]
 #[ignore = "soak: slow"]
 fn a_shrunk_world_fails_the_same_way_and_is_reproducible() {
-    let (seed, options) = catch(Planted::TombstonesDropped);
-    let before = run(seed, options);
+    // Only the history shows this bug, so a run does not end early.
+    let (seed, options) = catch(Planted::SessionNotAwaited);
+    // Startup and healing are half of a small world, so this one is extended first.
+    let longer = Overrides::parse("--until 15s").expect("the override is valid");
+    let before = run_with_overrides(seed, &longer, options);
     let tries = std::cell::Cell::new(0);
-    let is_over = || tries.replace(tries.get() + 1) >= 40;
-    let found = shrink(seed, Overrides::default(), options, 1, &is_over).expect("the seed fails");
+    let is_over = || tries.replace(tries.get() + 1) >= 12;
+    let found = shrink(seed, longer, options, 1, &is_over).expect("the seed fails");
     let alike = |failure: Option<&Failure>| failure.map(|failure| (failure.class, failure.invariant));
     assert_eq!(alike(found.result.failure.as_ref()), alike(before.failure.as_ref()));
     assert!(found.result.events * 2 < before.events, "{} events of {}", found.result.events, before.events);
