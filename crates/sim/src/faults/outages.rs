@@ -10,7 +10,7 @@
 use crate::faults::{Fault, Kind};
 use crate::world::network::PartitionId;
 use crate::world::random::Random;
-use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
 
 /// The rates of a slow link. The lowest still carries the heartbeats of a few shards.
@@ -19,6 +19,8 @@ const SLOW_BITS_PER_SECOND: [u64; 4] = [128_000, 256_000, 1_000_000, 4_000_000];
 const POLL_NS: u64 = MILLISECOND;
 /// A second fault begins within this time after the links are back, plus a few round trips.
 const MAX_DELAY_NS: u64 = 400 * MILLISECOND;
+/// Or it waits at most this long until a part of the backlog has arrived.
+const BACKLOG_TIMEOUT_NS: u64 = 1_500 * MILLISECOND;
 
 /// A scheduled step of these faults.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,8 @@ pub(crate) enum Stage {
     Returns(PartitionId),
     /// The returning node may have its links by now.
     Reconnects,
+    /// A peer may have received this many of its unresolved writes by now.
+    SendsBacklog { writes: u64, until: Instant },
     /// The second fault begins.
     FailsAgain,
     /// The second fault is over.
@@ -138,12 +142,18 @@ impl World {
                 self.node_returns();
             }
             (Stage::Reconnects, Some((node, fault))) => self.await_links(node, fault),
+            (Stage::SendsBacklog { writes, until }, Some((node, _))) => {
+                let has_arrived =
+                    (0..self.nodes()).any(|peer| peer != node && self.unresolved_at(peer) >= writes);
+                let is_due = has_arrived || self.now() >= until;
+                self.schedule_stage(POLL_NS, if is_due { Stage::FailsAgain } else { stage });
+            }
             (Stage::FailsAgain, Some((node, fault))) => self.fail_again(node, fault),
             (Stage::Recovers, Some(_)) => {
                 self.outages.present.iter_mut().for_each(|outage| outage.second_fault = None);
                 self.node_returns();
             }
-            (Stage::Reconnects | Stage::FailsAgain | Stage::Recovers, None) => {}
+            (_, None) => {}
         }
     }
 
@@ -168,10 +178,19 @@ impl World {
         if self.machines[node].core().is_some() && (0..self.nodes()).any(is_missing) {
             return self.schedule_stage(POLL_NS, Stage::Reconnects);
         }
-        // Short delays are as likely as long ones, because the first frames decide the most.
         let mut random = Random::new(fault.detail).fork("delay", 0);
+        let writes = self.unresolved_at(node) * random.between(2, 6) / 8;
+        if writes > 0 && random.chance(2, 3) {
+            let until = self.now().after(BACKLOG_TIMEOUT_NS);
+            return self.schedule_stage(0, Stage::SendsBacklog { writes, until });
+        }
+        // Short delays are as likely as long ones, because the first frames decide the most.
         let longest_ns = (MAX_DELAY_NS >> random.below(6)) + 4 * self.params.network.latency_ns;
         self.schedule_stage(random.below(longest_ns), Stage::FailsAgain);
+    }
+
+    fn unresolved_at(&self, node: usize) -> u64 {
+        self.machines[node].core().map_or(0, |core| core.unresolved_writes())
     }
 
     fn fail_again(&mut self, node: usize, fault: Fault) {

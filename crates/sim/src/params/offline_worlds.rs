@@ -11,11 +11,14 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 pub(super) fn returns(params: &mut Params, random: &mut Random) {
     let clients = only_offline_clients(params, random);
     (clients.turn_ns, clients.ttl_turns, clients.focus) = (80 * MILLISECOND, 8, None);
+    // Most keys then get their last renewal during the outage in which the log expires them.
+    (clients.private_keys, clients.key_turns) = (4, 7);
+    params.faults.calm_ns = 200 * MILLISECOND;
     params.network.latency_ns = *random.pick(&[5, 20, 40]) * MILLISECOND;
     params.faults.kinds = vec![Kind::SecondFault];
-    params.faults.kinds.extend(random.chance(2, 3).then_some(Kind::SlowLink));
+    params.faults.kinds.extend(random.chance(1, 3).then_some(Kind::SlowLink));
     params.warm_up_ns = 1_500 * MILLISECOND;
-    params.inject_faults_for(5 * SECOND);
+    params.inject_faults_for(6 * SECOND);
 }
 
 pub(super) fn outages(params: &mut Params, random: &mut Random) {

@@ -414,7 +414,9 @@ fn all_clients(params: &mut Params, random: &mut Random) {
     if random.chance(4, 5) {
         params.use_weak_levels(random);
         params.faults.kinds.extend(WeakParams::draw_faults(random));
-        params.offline = random.chance(1, 4).then(|| OfflineParams::draw(random));
+        params.offline = random
+            .chance(1, 4)
+            .then(|| OfflineParams { turn_ns: 100 * MILLISECOND, ..OfflineParams::draw(random) });
         params.pins_sessions = true;
     }
 }

@@ -41,6 +41,8 @@ pub struct OfflineParams {
     pub(crate) ttl_turns: u64,
     /// How many private keys a node uses at a time.
     pub(crate) private_keys: usize,
+    /// A private key has up to this many turns.
+    pub(crate) key_turns: u64,
     /// How many neighbouring nodes usually share a key.
     pub(crate) sharers: usize,
     /// The kind of shared key that gets most requests. With `None`, all keys are private.
@@ -54,6 +56,7 @@ impl OfflineParams {
             turn_ns: 50 * MILLISECOND,
             ttl_turns: *random.pick(&[4, 8, 8, 20]),
             private_keys: random.between(2, 4) as usize,
+            key_turns: 30,
             sharers: *random.pick(&[1, 2, 2, 3]),
             focus: Some(*random.pick(&SharedKind::ALL)),
         }

@@ -1,6 +1,6 @@
 //! The keys that only one node writes, and that `checkers::single_origin` compares with one server.
 //!
-//! Each node uses several in turn, for a few dozen requests each. A key gets any commands, or is a
+//! Each node uses several in turn, for up to a few dozen requests. A key gets any commands, or is a
 //! *sliding* one that every request renews. Most are renewed for a day in the end, so their values
 //! must outlast any outage. Requests come in pipelines, and acknowledged writes are sent again with
 //! their request IDs, as by a client that has missed the reply.
@@ -67,7 +67,7 @@ impl Key {
             is_sliding: is_large || random.chance(1, 2),
             has_ids: random.chance(1, 2),
             large_bytes: is_large.then(|| *random.pick(&LARGE_BYTES)),
-            turns_left: random.between(3, 30),
+            turns_left: random.between(3, source.params.key_turns),
             in_flight: 0,
             is_abandoned: false,
             token: None,
