@@ -24,7 +24,7 @@ use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::{Forecast, forecast};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::lifetime::{Supplied, ValueCopy};
+use proto::lifetime::{Lifetime, Supplied, ValueCopy};
 use proto::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES, MAX_SPARE_COPY_BYTES};
 use proto::ops::single_key;
 use proto::peer::Message;
@@ -41,6 +41,12 @@ const LOOK_AHEAD: usize = 8 * MAX_COPIES_WANTED;
 const REPLY_BYTES: usize = 1024 * 1024;
 /// After this many requests while the origin is silent, the writes go ahead.
 const TRIES_WITHOUT_ORIGIN: u32 = 2;
+/// A write that is sent this long after it was accepted may be slow to arrive. It gets a spare copy
+/// if its value expires within `TRANSIT_MS`.
+const LATE_MS: u64 = 250;
+const TRANSIT_MS: u64 = 1_000;
+/// Up to this many writes of a key count as having been in transit when a link broke.
+const WRITES_IN_TRANSIT: usize = 16;
 
 /// How long an origin waits for its replica before it replies with the copies that it has.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -90,26 +96,27 @@ pub(super) struct Proposer<'a> {
 
 impl Proposer<'_> {
     fn foresees_need(&self, operation: &Operation) -> bool {
-        will_need_copy(self.machine, self.holdings, self.at, operation)
+        will_need_copy(self.machine, self.holdings, self.at, operation, |earlier| {
+            self.holdings.lifetime_of(earlier)
+        })
     }
 }
 
 /// Whether the log will probably need a copy for an unresolved write at this time. It will not if
-/// the write before brings the value back.
+/// the write before brings the value back, with the lifetime that the log gets for it.
 fn will_need_copy(
     machine: &ShardMachine,
     holdings: &Unresolved,
     at: Timestamp,
     operation: &Operation,
+    logged_lifetime: impl Fn(&Operation) -> Option<Lifetime>,
 ) -> bool {
     let (Some(key), Some(lifetime)) = (single_key(&operation.write), operation.lifetime()) else {
         return false;
     };
     let Dot { origin, number } = operation.dot;
     let has_effect = |earlier: &Operation| {
-        holdings
-            .lifetime_of(earlier)
-            .is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
+        logged_lifetime(earlier).is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
     };
     let previous =
         || holdings.first_attempts(key, origin, machine.arbitration.mark(origin), number - 1).next_back();
@@ -122,12 +129,13 @@ fn spare_copy(operation: &Operation) -> Option<&Supplied> {
 }
 
 impl Shard {
-    /// A write of this origin as it is sent to a replica: with a spare copy, if the log will need a
-    /// small one.
+    /// A write of this origin as it is sent to a replica: with a spare copy, if the log may need a
+    /// small one. Its stream began after the number `resumed`.
     pub(super) fn with_spare_copy(
         &self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
+        resumed: u64,
         operation: SharedOperation,
     ) -> SharedOperation {
         if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime))
@@ -135,9 +143,20 @@ impl Shard {
         {
             return operation;
         }
+        // A replica keeps the first form of a write that it gets. The log may thus have let that
+        // expire, although a renewal has moved its lifetime here.
+        let logged_lifetime = |earlier: &Operation| match self.may_have_arrived(earlier, resumed) {
+            true => earlier.lifetime(),
+            false => self.holdings.lifetime_of(earlier),
+        };
+        let now = ctx.clock.peek(ctx.now.wall_ms);
+        let is_late = operation.time.wall_ms() + LATE_MS < ctx.now.wall_ms;
+        let arrival = is_late.then(|| Timestamp::from_wall_ms(now.wall_ms() + TRANSIT_MS));
         let needs_copy = |machine: &&ShardMachine| {
             operation.dot.number > machine.arbitration.mark(operation.dot.origin)
-                && will_need_copy(machine, &self.holdings, ctx.clock.peek(ctx.now.wall_ms), &operation)
+                && std::iter::once(now)
+                    .chain(arrival)
+                    .any(|at| will_need_copy(machine, &self.holdings, at, &operation, logged_lifetime))
         };
         let machine = ctx.groups.shard(id).filter(needs_copy);
         let copy = machine.and_then(|machine| self.kept.copy_for(Some(machine), &self.holdings, &operation));
@@ -145,6 +164,17 @@ impl Shard {
             Supplied::Nothing => operation,
             copy => with_copy(operation, copy),
         }
+    }
+
+    /// Whether a replica may have got a write before its stream began after the number `resumed`.
+    /// The writes just after that may have lost only their acknowledgements.
+    fn may_have_arrived(&self, write: &Operation, resumed: u64) -> bool {
+        let Dot { origin, number } = write.dot;
+        let first = self.holdings.next(origin, resumed);
+        let is_among_first =
+            |key| self.holdings.of_origin(key, origin, resumed, number).nth(WRITES_IN_TRANSIT).is_none();
+        first.is_some_and(|first| write.time.wall_ms() <= first.operation.time.wall_ms() + TRANSIT_MS)
+            && single_key(&write.write).is_some_and(is_among_first)
     }
 }
 

@@ -184,10 +184,14 @@ impl Tentative {
                 continue;
             }
             let holdings = |group| self.shards.get(&group).map(|shard| &shard.holdings);
-            let prepare = |StreamId { origin, group, .. }, operation: &SharedOperation| {
+            let prepare = |StreamId { origin, group, .. }, resumed, operation: &SharedOperation| {
                 let shard = &self.shards[&group];
                 let current = shard.holdings.current(operation);
-                if origin == own.origin { shard.with_spare_copy(ctx, group, current) } else { current }
+                if origin == own.origin {
+                    shard.with_spare_copy(ctx, group, resumed, current)
+                } else {
+                    current
+                }
             };
             for (StreamId { origin, group, .. }, operations) in
                 self.streams.take(next, room, ctx.now.mono, holdings, prepare)

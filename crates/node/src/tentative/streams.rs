@@ -37,6 +37,8 @@ struct Stream {
     /// The writes up to this number were sent, or the peer has them.
     sent: u64,
     sent_at: Mono,
+    /// The number after which it last began. The peer has had the earlier writes for some time.
+    resumed: u64,
     /// The writes up to this number have left the link.
     delivered: u64,
     /// An earlier `sent` and `sent_at`, so that `delivered` advances while writes keep being sent.
@@ -62,6 +64,7 @@ impl Stream {
 
     fn continue_after(&mut self, number: u64) {
         (self.sent, self.delivered, self.checkpoint) = (number, number, None);
+        self.resumed = number;
     }
 }
 
@@ -167,14 +170,14 @@ impl Streams {
     }
 
     /// Takes the next writes for a peer, up to about `room` bytes, and returns those of each
-    /// stream as `prepare` has left them.
+    /// stream as `prepare` has left them, which also gets the number after which the stream began.
     pub(super) fn take<'a>(
         &mut self,
         peer: NodeId,
         mut room: usize,
         now: Mono,
         holdings: impl Fn(GroupId) -> Option<&'a Unresolved>,
-        prepare: impl Fn(StreamId, &SharedOperation) -> SharedOperation,
+        prepare: impl Fn(StreamId, u64, &SharedOperation) -> SharedOperation,
     ) -> Vec<(StreamId, Vec<SharedOperation>)> {
         let ready = self.ready.remove(&peer).unwrap_or_default();
         let run_of =
@@ -188,7 +191,7 @@ impl Streams {
             && let Some(Reverse((_, at))) = next.pop()
             && let Some(operation) = runs[at].1.next()
         {
-            let operation = prepare(runs[at].0, operation);
+            let operation = prepare(runs[at].0, self.streams[&runs[at].0].resumed, operation);
             room = room.saturating_sub(operation.weight_bytes());
             taken[at].1.push(operation);
             next.extend(runs[at].1.peek().map(|operation| Reverse((operation.dot, at))));
@@ -271,7 +274,7 @@ mod tests {
     fn take(streams: &mut Streams, shards: &[Unresolved], room: usize, now: Mono) -> Vec<u64> {
         (1..).zip(shards).for_each(|(group, _)| streams.wake(stream(group), u64::MAX, now));
         let taken =
-            streams.take(PEER, room, now, |group| shards.get(group.0 as usize - 1), |_, it| it.clone());
+            streams.take(PEER, room, now, |group| shards.get(group.0 as usize - 1), |_, _, it| it.clone());
         taken.iter().flat_map(|(_, operations)| operations).map(|operation| operation.dot.number).collect()
     }
 

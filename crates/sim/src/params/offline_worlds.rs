@@ -22,8 +22,8 @@ pub(super) fn returns(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn outages(params: &mut Params, random: &mut Random) {
-    // Everything is in proportion to the length, which is five minutes in some worlds.
-    let length_ns = if random.chance(1, 8) { 300 } else { 20 } * SECOND;
+    // Everything is in proportion to the length, which is four minutes in some worlds.
+    let length_ns = if random.chance(1, 10) { 240 } else { 20 } * SECOND;
     let clients = only_offline_clients(params, random);
     (clients.turn_ns, clients.ttl_turns) = (length_ns / 80, 12);
     (clients.focus, clients.sharers) = (Some(SharedKind::Cart), 1);
