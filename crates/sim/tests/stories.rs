@@ -114,6 +114,12 @@ stories! {
         every_write_of_a_pipeline_through_a_follower_gets_oom
         the_dedup_table_survives_a_power_loss_of_all_nodes
     }
+    frontend {
+        a_pipelined_request_waits_out_a_slow_command
+        a_rejected_command_aborts_its_transaction
+        a_request_waits_out_a_slow_command
+        a_script_runs_once_across_a_failover
+    }
     lease {
         a_lease_in_use_is_renewed_before_it_ends
         a_leader_that_began_a_transfer_has_no_lease_again_in_that_term

@@ -60,7 +60,7 @@ impl World {
         let (level, writes, value_bytes) = burst;
         let is_backlog = number == BURSTS.len();
         let serving: Vec<usize> =
-            (0..self.nodes()).filter(|node| self.machines[*node].core().is_some()).collect();
+            (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
         let node = *self.random.pick(&serving);
         let place = if is_backlog { "the isolated node" } else { "node" };
         let what = format!("{writes} {level} writes of {value_bytes} bytes at {place} {}", id_of(node));
@@ -72,8 +72,9 @@ impl World {
             self.update_links();
             self.run_until(self.now().after(2 * self.params.network.notice_ns + SECOND));
         }
-        let bulk = Bulk { writes, value_bytes, level, window: 100, deadline_ms: DEADLINE_MS };
-        let writer = self.write_bulk(node, BulkWriter::new(number as u64, bulk));
+        let bulk = Bulk { writes, value_bytes, level, window: 100, deadline_ms: Some(DEADLINE_MS) };
+        let mut writer = BulkWriter::connect(self, node, number as u64, bulk).expect("the node serves");
+        self.write_bulk(&mut writer);
         if writer.acknowledged() < writes {
             let explanation =
                 format!("{} of {what} succeeded: {:?}", writer.acknowledged(), writer.failures().first());
@@ -103,20 +104,17 @@ impl World {
     }
 
     /// Runs a writer until it is done, or has had no reply for longer than its deadline.
-    fn write_bulk(&mut self, node: usize, mut writer: BulkWriter) -> BulkWriter {
+    fn write_bulk(&mut self, writer: &mut BulkWriter) {
         let mut sent_at = self.now();
         while self.failure.is_none()
             && !writer.is_done()
             && self.now() < sent_at.after(2 * DEADLINE_MS * MILLISECOND)
         {
-            while let Some(input) = writer.next_request() {
-                self.enqueue(node, input);
+            while writer.send(self) {
                 sent_at = self.now();
             }
-            self.bulk_writer = Some(writer);
             self.run_until(self.next_event_at().after(MILLISECOND));
-            writer = self.bulk_writer.take().expect("nothing else takes the writer");
+            writer.receive(self);
         }
-        writer
     }
 }

@@ -5,8 +5,9 @@
 //! suffix, `WITH`, or `CONSISTENCY` before it.
 
 use bytes::Bytes;
+use proto::command::Command;
 use proto::commands::consistency::Consistency;
-use proto::commands::{Family, Row, resolve};
+use proto::commands::{Family, Row, inner_command, parse, resolve};
 use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
 use std::fmt;
@@ -23,7 +24,7 @@ pub fn words(line: &str) -> Argv {
 }
 
 /// A command or a transaction, with its options.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Call {
     commands: Vec<Argv>,
     is_transaction: bool,
@@ -60,6 +61,37 @@ impl Call {
         Call { commands, is_transaction: true, ..Call::default() }
     }
 
+    /// A transaction of these command lines.
+    pub fn multi(lines: &[String]) -> Call {
+        Call::transaction(lines.iter().map(Call::new))
+    }
+
+    /// One line as a command, or several as a transaction.
+    pub fn of_lines(lines: &[String]) -> Call {
+        if let [line] = lines { Call::new(line) } else { Call::multi(lines) }
+    }
+
+    /// The same commands with the options of another call.
+    pub fn with_options_of(self, other: Call) -> Call {
+        Call { commands: self.commands, is_transaction: self.is_transaction, ..other }
+    }
+
+    /// Sets the request ID.
+    pub fn with_id(self, id: ClientRequestId) -> Call {
+        Call { id: Some(id), ..self }
+    }
+
+    /// Sets or removes the session token.
+    pub fn after(self, token: Option<String>) -> Call {
+        Call { token: token.map(Bytes::from), ..self }
+    }
+
+    /// Sets the deadline.
+    pub fn within_ms(mut self, deadline_ms: u64) -> Call {
+        self.consistency.deadline_ms = Some(deadline_ms);
+        self
+    }
+
     /// Appends an argument to the last command.
     pub fn arg(mut self, argument: impl Into<Bytes>) -> Call {
         self.commands.last_mut().expect("a call has a command").push(argument.into());
@@ -80,6 +112,41 @@ impl Call {
     /// Whether it is a transaction.
     pub fn is_transaction(&self) -> bool {
         self.is_transaction
+    }
+
+    /// What it asks of the shards, for a check.
+    ///
+    /// # Panics
+    /// Unless all its commands are valid data commands.
+    pub fn parsed(&self) -> Command {
+        let parsed = |argv: &Argv| parse(argv).unwrap_or_else(|error| panic!("{self}: {error:?}"));
+        match self.is_transaction {
+            true => Command::Transaction {
+                watches: Vec::new(),
+                commands: self.commands.iter().map(parsed).collect(),
+            },
+            false => parsed(&self.commands[0]),
+        }
+    }
+
+    /// Whether it is a single command that only reads.
+    pub fn is_read(&self) -> bool {
+        !self.is_transaction && self.rows().all(|row| row.flags.contains(&"readonly"))
+    }
+
+    /// Whether it has options that only `WITH` can express.
+    pub fn needs_with(&self) -> bool {
+        self.id.is_some() || self.token.is_some() || self.wants_meta
+    }
+
+    /// Whether its reply has metadata, also if its own words ask for that.
+    pub(super) fn has_meta(&self) -> bool {
+        let asks = |argv: &Argv| {
+            let options = inner_command(argv).map_or(&[][..], |inner| &argv[3..argv.len() - inner.len()]);
+            options.iter().any(|word| word.eq_ignore_ascii_case(b"META"))
+        };
+        self.wants_meta
+            || self.commands.iter().any(|argv| argv[0].eq_ignore_ascii_case(b"WITH") && asks(argv))
     }
 
     /// The weakest level that it allows.
@@ -104,14 +171,17 @@ impl Call {
     /// Its lines on a connection with these defaults, which it updates. The reply to the last line
     /// is its result.
     pub(super) fn lines(&self, defaults: &mut Consistency) -> Vec<Argv> {
-        let none = Consistency::default();
+        // A connection keeps its deadline while the levels of its calls vary.
+        let timed = Consistency { deadline_ms: self.consistency.deadline_ms, ..Consistency::default() };
         let is_data = || !self.is_transaction && self.rows().any(|row| matches!(row.family, Family::Data(_)));
         let (needed, mut lines) = match self.consistency.ladder {
-            _ if self.id.is_some() || self.token.is_some() || self.wants_meta => (none, vec![self.with()]),
-            Some(ladder) if none == Consistency { ladder: None, ..self.consistency } && is_data() => {
+            _ if self.needs_with() => {
+                (if *defaults == timed { timed } else { Consistency::default() }, vec![self.with()])
+            }
+            Some(ladder) if timed == Consistency { ladder: None, ..self.consistency } && is_data() => {
                 let mut argv = self.commands[0].clone();
                 argv[0] = format!("{}@{ladder}", argv[0].escape_ascii()).into();
-                (none, vec![argv])
+                (timed, vec![argv])
             }
             _ if self.is_transaction => {
                 (self.consistency, [&[words("MULTI")], &self.commands[..], &[words("EXEC")]].concat())

@@ -3,6 +3,7 @@
 //!
 //! * `call`: a command or transaction with its options, and its lines on the wire.
 //! * `sockets`: connections, and the calls that wait for their replies.
+//! * `outcomes`: finds the core's outcome behind each reply, for the checkers.
 //! * `replies`: reads replies, whichever version of RESP has encoded them.
 //! * `tasks`: runs `async` functions in virtual time.
 //! * `client`: the library that such a function uses. Its `style` adds pools, pipelines, retries,
@@ -12,7 +13,8 @@
 
 pub mod call;
 pub mod client;
+mod outcomes;
 pub mod replies;
-pub(crate) mod sockets;
+pub mod sockets;
 pub mod style;
 pub mod tasks;

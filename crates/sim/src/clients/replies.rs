@@ -19,6 +19,12 @@ pub fn text(reply: &Reply) -> Option<String> {
     }
 }
 
+/// Whether a reply is this status.
+pub fn is_status(reply: &Reply, status: &str) -> bool {
+    matches!(reply, Reply::Simple(text) if *text == status)
+        || matches!(reply, Reply::Status(text) if text == status)
+}
+
 /// A counter. One that does not exist is 0.
 ///
 /// # Panics

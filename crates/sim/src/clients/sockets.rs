@@ -1,34 +1,45 @@
 //! The clients' ends of their connections: encodes calls, and decodes the replies.
 //!
-//! The checkers of the history need the version and the dots of every reply. `WITH … META` would
-//! return them, but would keep all requests off the paths of plain commands. So a [`Response`] also
-//! has the core's outcome, which is recognised by the reply that it encodes to.
-//!
 //! Invariant: the calls of a connection are answered in order, each once, until it ends. Its owner
 //! learns of the end, unless it has closed the connection itself.
 
 use super::call::Call;
+use super::outcomes::{Outcomes, ReplySource};
 use super::replies::error_kind;
 use crate::runner::verdict::Failure;
 use crate::world::frontend::Written;
 use crate::world::{Event, World};
 use bytes::BytesMut;
+use checker::shiviz::{Host, Stamp};
 use proto::commands::consistency::Consistency;
-use proto::ids::RequestId;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
-use proto::resp::{Version, decode_reply, decode_reply_exact, encode, encode_to_bytes};
+use proto::resp::{Version, decode_reply, encode};
+use resp::Port;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A connection. No two of a world have the same number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SocketId(pub(crate) u64);
+pub struct SocketId(pub(crate) u64);
 
 /// The client that gets the responses of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
     /// The task with this number.
     Task(usize),
+    /// The client of the main workload with this number.
+    Workload(usize),
+    /// The client of `workload::transacting` with this number.
+    Transactor(usize),
+    /// The watcher with this number.
+    Watcher(usize),
+    /// The client of `workload::offline` at this node.
+    Offline(usize),
+    /// The session of `workload::pinned` at this node.
+    Pinned(usize),
+    /// The code that runs the world, such as a story or a drill. It calls
+    /// [`Sockets::take_response`] and [`Sockets::is_open`] between events.
+    Controller,
 }
 
 /// The result of a call.
@@ -40,22 +51,25 @@ pub(crate) struct Response {
     /// The core's outcome. If the frontend has replied by itself, it is derived from that reply.
     pub outcome: Outcome,
     pub achieved: Achieved,
+    pub is_from_core: bool,
 }
 
 /// A call that waits for its replies.
 struct Waiting {
     missing_replies: usize,
     has_meta: bool,
+    source: ReplySource,
 }
 
 struct Socket {
     owner: Owner,
+    /// Its owner in the ShiViz log.
+    host: Host,
     node: usize,
     defaults: Consistency,
     waiting: VecDeque<Waiting>,
     input: BytesMut,
-    /// The core's outcomes whose replies have not arrived.
-    outcomes: BTreeMap<RequestId, (Outcome, Achieved)>,
+    outcomes: Outcomes,
     /// Messages and invalidations that the owner has not taken.
     pushes: Vec<Reply>,
 }
@@ -65,6 +79,10 @@ struct Socket {
 pub(crate) struct Sockets {
     open: BTreeMap<SocketId, Socket>,
     count: u64,
+    /// The responses that the controller has not taken, oldest first.
+    unread: VecDeque<Response>,
+    /// The owners, numbered in the order of their first connections.
+    hosts: BTreeMap<Owner, Host>,
 }
 
 impl Socket {
@@ -100,51 +118,49 @@ impl Socket {
                 Reply::Array(mut parts) if call.has_meta && parts.len() == 2 => parts.swap_remove(0),
                 reply => reply,
             };
+            let found = self.outcomes.take(call.source, &reply)?;
             self.waiting.pop_front();
-            let (outcome, achieved) = self.take_outcome(&reply);
-            return Ok(Some(Response { socket, reply, outcome, achieved }));
+            if self.waiting.is_empty() {
+                self.outcomes.clear();
+            }
+            let is_from_core = found.is_some();
+            let (outcome, achieved) = found.unwrap_or_else(|| (outcome_of(&reply), Achieved::default()));
+            return Ok(Some(Response { socket, reply, outcome, achieved, is_from_core }));
         }
         Ok(None)
     }
+}
 
-    /// Takes the first outcome that has this reply. Earlier ones belong to requests that the
-    /// frontend has made for itself, or whose replies it has translated.
-    fn take_outcome(&mut self, reply: &Reply) -> (Outcome, Achieved) {
-        if let Some((&request, _)) = self.outcomes.iter().find(|(_, (outcome, _))| is_sent_as(outcome, reply))
-        {
-            self.outcomes = self.outcomes.split_off(&request);
-            return self.outcomes.remove(&request).expect("it was just found");
-        }
-        if self.waiting.is_empty() {
-            self.outcomes.clear();
-        }
-        let outcome = match reply {
-            Reply::Error(error) => {
-                Outcome::Failed(proto::error::Failure::new(error_kind(error), error.clone()))
-            }
-            _ => Outcome::Done { reply: reply.clone(), certificate: Certificate::default() },
-        };
-        (outcome, Achieved::default())
+/// The outcome that stands for a reply of the frontend.
+fn outcome_of(reply: &Reply) -> Outcome {
+    match reply {
+        Reply::Error(error) => Outcome::Failed(proto::error::Failure::new(error_kind(error), error.clone())),
+        _ => Outcome::Done { reply: reply.clone(), certificate: Certificate::default() },
     }
 }
 
-fn is_sent_as(outcome: &Outcome, received: &Reply) -> bool {
-    match outcome {
-        Outcome::Failed(failure) => {
-            [true, false].into_iter().any(|it| resp::support::error_reply(failure, it) == *received)
-        }
-        Outcome::Done { reply, .. } => {
-            let decoded = |version| decode_reply_exact(&encode_to_bytes(reply, version)).ok();
-            reply == received
-                || [Version::Resp2, Version::Resp3].into_iter().filter_map(decoded).any(|it| it == *received)
-        }
-    }
+/// A port whose connections are linearizable by default, and have this deadline. Unlike the main
+/// port, it keeps them open when the node loses the majority.
+pub(crate) fn level_port(deadline_ms: u64) -> Port {
+    let (ladder, deadline_ms) = (Some(Default::default()), Some(deadline_ms));
+    Port { consistency: Consistency { ladder, deadline_ms, ..Consistency::default() }, ..Port::default() }
+}
+
+/// The standalone port, which orders a connection's writes across shards.
+pub(crate) fn standalone_port() -> Port {
+    Port { mode: resp::Mode::Standalone(6_379), ..Port::default() }
 }
 
 impl Sockets {
     /// Whether neither end has closed this connection, as far as its client knows.
     pub(crate) fn is_open(&self, socket: SocketId) -> bool {
         self.open.contains_key(&socket)
+    }
+
+    /// Takes the controller's oldest response on one of these connections.
+    pub(crate) fn take_response(&mut self, is_wanted: impl Fn(SocketId) -> bool) -> Option<Response> {
+        let at = self.unread.iter().position(|response| is_wanted(response.socket))?;
+        self.unread.remove(at)
     }
 
     /// The messages and invalidations that a connection has received since the last call.
@@ -154,16 +170,29 @@ impl Sockets {
 }
 
 impl World {
-    /// Opens a connection to a node, unless the node does not listen.
+    /// Whether a node accepts connections. If so, returns the number of its process.
+    pub(crate) fn serving_process(&self, node: usize) -> Option<u64> {
+        let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
+        (process.core().is_some() && !process.stopping).then_some(process.number)
+    }
+
+    /// Opens a connection to a node's main port, unless the node does not listen.
     pub(crate) fn connect(&mut self, node: usize, owner: Owner) -> Option<SocketId> {
+        self.connect_to(node, Port::default(), owner)
+    }
+
+    /// The same for any port.
+    pub(crate) fn connect_to(&mut self, node: usize, port: Port, owner: Owner) -> Option<SocketId> {
         self.serving_process(node)?;
         self.sockets.count += 1;
         let (id, now) = (SocketId(self.sockets.count), self.machines[node].clocks.now(self.now()));
-        self.machines[node].cores()?.open(id, now.mono);
+        self.machines[node].cores()?.open(id, port, now.mono);
+        let next_host = Host::Client(self.sockets.hosts.len());
+        let host = *self.sockets.hosts.entry(owner).or_insert(next_host);
         let (defaults, waiting, input, outcomes, pushes) = Default::default();
         self.sockets
             .open
-            .insert(id, Socket { owner, node, defaults, waiting, input, outcomes, pushes });
+            .insert(id, Socket { owner, host, node, defaults, waiting, input, outcomes, pushes });
         Some(id)
     }
 
@@ -171,16 +200,21 @@ impl World {
     pub(crate) fn send_call(&mut self, id: SocketId, call: &Call) {
         let socket = self.sockets.open.get_mut(&id).expect("the connection is open");
         let (node, lines, mut bytes) = (socket.node, call.lines(&mut socket.defaults), BytesMut::new());
-        socket.waiting.push_back(Waiting { missing_replies: lines.len(), has_meta: call.wants_meta });
+        let (owner, host, source) = (socket.owner, socket.host, ReplySource::of(call));
+        socket.waiting.push_back(Waiting { missing_replies: lines.len(), has_meta: call.has_meta(), source });
         for argv in lines {
             encode(&Reply::Array(argv.into_iter().map(Reply::Bulk).collect()), Version::Resp2, &mut bytes);
         }
-        self.note(node, "asked", || format!("connection {}: {call}", id.0));
+        let text = || format!("{owner:?}, connection {}: {call}", id.0);
+        self.note(node, "asked", text);
+        let stamp = self.trace.sent(host, || Some(format!("request to node {}: {call}", node + 1)));
+        self.trace.received(Host::Node(node), stamp, text);
         self.write_to_node(node, id, Some(bytes));
     }
 
     /// Closes a connection. Its owner gets no more responses.
     pub(crate) fn close(&mut self, id: SocketId) {
+        self.sockets.unread.retain(|response| response.socket != id);
         if let Some(Socket { node, .. }) = self.sockets.open.remove(&id) {
             self.write_to_node(node, id, None);
         }
@@ -195,28 +229,41 @@ impl World {
     }
 
     /// Sends what a node's frontends have written to their clients.
-    pub(crate) fn write_to_clients(&mut self, written: Vec<Written>) {
-        if !written.is_empty() {
-            self.schedule.after(self.timing.client_latency_ns(), Event::ClientsReceive(written));
+    pub(crate) fn write_to_clients(&mut self, node: usize, written: Vec<Written>) {
+        if written.is_empty() {
+            return;
+        }
+        let ids = || written.iter().map(|it| it.socket.0).collect::<Vec<_>>();
+        let stamp = self.trace.sent(Host::Node(node), || Some(format!("writes to connections {:?}", ids())));
+        match self.timing.client_latency_ns() {
+            0 => self.clients_receive(written, stamp),
+            latency_ns => self.schedule.after(latency_ns, Event::ClientsReceive { written, stamp }),
         }
     }
 
     /// Ends the connections of a process that has ended, after the bytes that are on their way.
     pub(crate) fn reset_connections(&mut self, node: usize) {
         let ids = self.sockets.open.iter().filter(|(_, socket)| socket.node == node).map(|(id, _)| *id);
-        self.write_to_clients(ids.map(Written::end_of).collect());
+        self.write_to_clients(node, ids.map(Written::end_of).collect());
     }
 
-    /// Passes bytes to a client.
-    pub(crate) fn client_receives(&mut self, written: Written) {
+    /// Passes bytes to clients. `stamp` is their send event in the ShiViz log.
+    pub(crate) fn clients_receive(&mut self, written: Vec<Written>, stamp: Stamp) {
+        written.into_iter().for_each(|written| self.client_receives(written, stamp));
+    }
+
+    fn client_receives(&mut self, written: Written, stamp: Stamp) {
         let Written { socket: id, bytes, outcomes, is_last } = written;
         let Some(socket) = self.sockets.open.get_mut(&id) else { return };
-        let (owner, node) = (socket.owner, socket.node);
+        let (owner, host, node) = (socket.owner, socket.host, socket.node);
         socket.input.unsplit(bytes);
         socket.outcomes.extend(outcomes);
         while let Some(socket) = self.sockets.open.get_mut(&id) {
             match socket.next_response(id) {
-                Ok(Some(response)) => self.deliver_response(owner, node, response),
+                Ok(Some(response)) => {
+                    self.trace.received(host, stamp, || format!("receives {:?}", response.outcome));
+                    self.deliver_response(owner, node, response).unwrap_or_else(|failure| self.fail(failure));
+                }
                 Ok(None) => break,
                 Err(why) => {
                     return self
@@ -228,18 +275,31 @@ impl World {
             self.note(node, "closes", || format!("connection {}", id.0));
             match owner {
                 Owner::Task(task) => self.task_is_disconnected(task, id),
+                Owner::Workload(client) => self.workload_is_disconnected(client),
+                Owner::Transactor(client) => self.disconnect_transactor(client),
+                Owner::Watcher(client) => self.watcher_is_disconnected(client),
+                Owner::Offline(_) => self.end_offline_pipeline(id),
+                Owner::Pinned(node) => self.pinned_session_is_disconnected(node),
+                Owner::Controller => {}
             }
         }
     }
 
-    fn deliver_response(&mut self, owner: Owner, node: usize, response: Response) {
-        let Response { socket, reply, outcome, achieved } = &response;
+    fn deliver_response(&mut self, owner: Owner, node: usize, response: Response) -> Result<(), Failure> {
+        let Response { socket, outcome, achieved, .. } = &response;
         self.note(node, "answers", || {
-            format!("connection {}: {:.400} {:?}", socket.0, format!("{reply:?}"), achieved.dot)
+            format!("{owner:?}, connection {}: {:.600} {achieved:?}", socket.0, format!("{outcome:?}"))
         });
         self.coverage.outcome(outcome, achieved);
         match owner {
             Owner::Task(task) => self.task_receives(task, response),
+            Owner::Workload(client) => self.workload_receives(client, node, response)?,
+            Owner::Transactor(client) => self.transactor_receives(client, outcome)?,
+            Owner::Watcher(client) => self.watcher_receives(client, &response)?,
+            Owner::Offline(_) => self.offline_client_receives(&response)?,
+            Owner::Pinned(node) => self.pinned_session_receives(node, &response)?,
+            Owner::Controller => self.sockets.unread.push_back(response),
         }
+        Ok(())
     }
 }

@@ -96,11 +96,7 @@ fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mu
 
 /// Lets new clients write for a while, and checks their history.
 fn work(world: &mut World, random: &Random) {
-    for client in 0..world.workload.clients() {
-        if let Some(connection) = world.workload.connection(client) {
-            world.hang_up(client, connection.id);
-        }
-    }
+    (0..world.workload.clients()).for_each(|client| world.hang_up(client));
     let mut params = world.params.workload;
     (params.starts_after_disaster, params.checks_expiry) = (true, false);
     // Some shards have only one replica now.

@@ -7,8 +7,10 @@
 use super::callers::{Caller, success};
 use super::layout::Layout;
 use super::settle;
+use crate::clients::call::Call;
 use crate::runner::verdict::Failure;
-use crate::workload::transacting::{number, request, script};
+use crate::workload::lua::script;
+use crate::workload::transacting::number;
 use crate::world::World;
 use crate::world::random::Random;
 use proto::error::ErrorKind;
@@ -44,7 +46,7 @@ pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Re
         success(outcome).map_err(|why| Failure::liveness(INVARIANT, format!("a worker got {why}")))?;
     }
     let mut read = |line: String| -> Result<i64, Failure> {
-        let reply: Reply = caller.call(world, request(&line))?;
+        let reply: Reply = caller.call(world, Call::new(line))?;
         number(&reply).map_err(|why| Failure::safety("replies are valid", why))
     };
     let found = [read(format!("LLEN {queue}"))?, read(format!("GET {done}"))?];
@@ -59,7 +61,7 @@ pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Re
 /// Repeats a write until it is rejected. Returns how often it succeeded.
 fn fill(world: &mut World, caller: Caller, line: &str) -> Result<i64, Failure> {
     for jobs in 0..MAX_JOBS {
-        if is_out_of_memory(caller.attempt(world, request(line))?)? {
+        if is_out_of_memory(caller.attempt(world, Call::new(line))?)? {
             return Ok(jobs as i64);
         }
     }

@@ -7,12 +7,12 @@
 use super::callers::Caller;
 use super::layout::Layout;
 use super::settle;
+use crate::clients::call::Call;
 use crate::runner::verdict::Failure;
-use crate::workload::transacting::{request, script, transaction};
+use crate::workload::lua::script;
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
-use proto::command::Request;
 use proto::reply::Reply;
 
 const INVARIANT: &str = "the traffic of a cross-shard request follows its work";
@@ -101,9 +101,9 @@ impl Lines {
     }
 
     /// A request that takes an element and counts the rest, with a write in another shard.
-    fn take_one(&mut self, shape: &Shape, random: &mut Random) -> Request {
+    fn take_one(&mut self, shape: &Shape, random: &mut Random) -> Call {
         let lines = [format!("INCR {}", self.counter), self.expand(shape.take), self.expand(shape.count)];
-        if random.chance(1, 4) { transaction(&lines) } else { script("take", 1 + random.index(2), &lines) }
+        if random.chance(1, 4) { Call::multi(&lines) } else { script("take", 1 + random.index(2), &lines) }
     }
 }
 
@@ -124,20 +124,20 @@ pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Re
     };
     let [producer, consumer] = [(); 2].map(|()| Caller::connect(world, *random.pick(layout.serving())));
     let elements = vec![shape.element; ELEMENTS].join(" ");
-    producer.call(world, request(&lines.expand(&format!("{} {elements}", shape.create))))?;
+    producer.call(world, Call::new(lines.expand(&format!("{} {elements}", shape.create))))?;
     settle(world)?;
 
     let meter = Meter::calibrate(world);
     for _ in 0..REQUESTS {
-        producer.call(world, request(&lines.expand(shape.add)))?;
+        producer.call(world, Call::new(lines.expand(shape.add)))?;
         let reply = meter.call(world, consumer, lines.take_one(shape, random), MAX_REQUEST_BYTES)?;
         if !matches!(&reply, Reply::Array(replies) if replies.last() == Some(&Reply::Int(ELEMENTS as i64))) {
             let explanation = format!("{ELEMENTS} elements must remain, but the reply is {reply:?}");
             return Err(Failure::safety("a call on a remote value is applied once", explanation));
         }
     }
-    producer.call(world, request(&lines.expand(shape.add)))?;
-    meter.call(world, consumer, request(&lines.expand(shape.command)), MAX_REQUEST_BYTES)?;
+    producer.call(world, Call::new(lines.expand(shape.add)))?;
+    meter.call(world, consumer, Call::new(lines.expand(shape.command)), MAX_REQUEST_BYTES)?;
     let cursor = layout.first_cursor(shard);
     let scan = script("scan", 1, &[format!("GET {}", lines.counter), format!("SCAN {cursor} COUNT 10")]);
     meter.call(world, consumer, scan, MAX_SCAN_BYTES)?;
@@ -157,9 +157,9 @@ impl Meter {
     }
 
     /// Runs a request until its outcome has had time to reach all replicas.
-    fn call(&self, world: &mut World, caller: Caller, body: Request, allowed: u64) -> Result<Reply, Failure> {
-        let (began, before, command) = (world.now(), world.wires.sent_bytes(), body.command.clone());
-        let reply = caller.call(world, body)?;
+    fn call(&self, world: &mut World, caller: Caller, call: Call, allowed: u64) -> Result<Reply, Failure> {
+        let (began, before, command) = (world.now(), world.wires.sent_bytes(), call.to_string());
+        let reply = caller.call(world, call)?;
         world.run_until(world.now().after(SECOND / 50 + 4 * world.round_ns()));
         let idle_bytes = self.idle_bytes_per_second * (world.now().0 - began.0) / SECOND;
         // The nodes of a region also report their progress to each other, for as long as a distant
@@ -168,7 +168,7 @@ impl Meter {
         let bytes = (world.wires.sent_bytes() - before).saturating_sub(idle_bytes);
         world.trace.add(world.schedule.now(), None, "drill", &[], || format!("{bytes} of {allowed} bytes"));
         if bytes > allowed {
-            let explanation = format!("{command:?} caused {bytes} bytes, and {allowed} are allowed");
+            let explanation = format!("{command} caused {bytes} bytes, and {allowed} are allowed");
             return Err(Failure::safety(INVARIANT, explanation));
         }
         Ok(reply)

@@ -6,14 +6,13 @@
 use super::callers::Caller;
 use super::layout::Layout;
 use super::settle;
+use crate::clients::call::Call;
 use crate::runner::verdict::Failure;
-use crate::workload::transacting::request;
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use metadata::Change;
 use node::io::Input;
-use proto::command::{Command, Request};
 use proto::migration::{SETTING, Stage};
 use proto::reply::Reply;
 
@@ -61,10 +60,9 @@ fn check(
     lines: &[(String, i64)],
 ) -> Result<(), Failure> {
     let caller = Caller::connect(world, *random.pick(layout.serving()));
+    caller.call(world, Call::new("QUARTET MIGRATION ATTACH"))?;
     for lines in lines.chunks(1 + random.index(lines.len())) {
-        let commands = lines.iter().map(|(line, _)| request(line).command).collect();
-        let found =
-            caller.call(world, Request::new(Command::Transaction { watches: Vec::new(), commands }))?;
+        let found = caller.call(world, Call::transaction(lines.iter().map(|(line, _)| Call::new(line))))?;
         if found != Reply::Array(lines.iter().map(|(_, expected)| Reply::Int(*expected)).collect()) {
             return Err(Failure::safety(INVARIANT, format!("{lines:?} returned {found:?}")));
         }

@@ -9,7 +9,7 @@
 //! * `migration`: nothing expires while the cluster is the target of one.
 //! * `callers`: the clients of the drills. `layout`: finds shards, and keys in them.
 
-pub(crate) mod callers;
+mod callers;
 mod full_memory;
 mod large_values;
 mod layout;
@@ -20,7 +20,6 @@ use crate::runner::run_until_quiescent;
 use crate::runner::verdict::Failure;
 use crate::world::World;
 use crate::world::random::Random;
-use callers::Callers;
 use layout::Layout;
 
 pub(crate) use layout::is_drill_key;
@@ -84,7 +83,6 @@ pub(crate) fn run(world: &mut World) {
 
 fn run_one(world: &mut World, drill: Experiment, random: &mut Random) {
     let Some(layout) = Layout::of(world).filter(|_| world.failure.is_none()) else { return };
-    world.callers.get_or_insert_with(Callers::default);
     if let Err(failure) = drill(world, &layout, random) {
         world.fail(failure);
     }

@@ -13,16 +13,17 @@
 //! may wait much longer than a request takes, not even when the nodes return. In the end the shared
 //! key must have every increment once.
 
-use super::callers::{Caller, has_handover_since, success};
+use super::callers::{Caller, success};
 use super::layout::Layout;
 use super::settle;
 use crate::checkers::excuses::Excuse;
+use crate::clients::call::Call;
 use crate::runner::verdict::Failure;
-use crate::workload::transacting::{number, request, script, transaction};
+use crate::workload::lua::script;
+use crate::workload::transacting::number;
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use proto::command::Request;
 
 const INVARIANT: &str = "lost shards delay no request for other shards";
 /// The pause ends this long after the failure, plus `ROUNDS`. That allows for a repeated election.
@@ -175,9 +176,9 @@ impl Outage {
             let (now, is_early) = (world.now(), world.now() < self.pause_ends);
             for client in self.clients.iter_mut().filter(|client| client.sent.is_none()) {
                 if now >= client.sends_at
-                    && let Some(body) = self.keys.draw_request(client.role, is_early, random)
+                    && let Some(call) = self.keys.draw_request(client.role, is_early, random)
                 {
-                    client.caller.send(world, body);
+                    client.caller.send(world, call);
                     (client.sent, client.sends_at) = (Some(now), now.after(random.below(INTERVAL_NS)));
                 }
             }
@@ -220,7 +221,7 @@ impl Outage {
             let is_late = now > sent.after(self.max_wait_ns).max(self.pause_ends);
             let starts_again = is_late
                 && Excuse::LeaderMoved
-                    .applies(client.role == Role::CrossShard && has_handover_since(world, sent));
+                    .applies(client.role == Role::CrossShard && world.sequencer_handover_at >= Some(sent));
             let max_wait_ns = self.max_wait_ns + if starts_again { ROUNDS * world.round_ns() } else { 0 };
             if now > sent.after(max_wait_ns).max(self.pause_ends) {
                 let [waited, allowed] = [now.0 - sent.0, max_wait_ns].map(|ns| ns / MILLISECOND);
@@ -236,7 +237,7 @@ impl Outage {
     fn check_increments(&self, world: &mut World) -> Result<(), Failure> {
         let Keys { own, shared, lost, .. } = &self.keys;
         let mut read = |key: &String| {
-            let reply = self.clients[0].caller.call(world, request(&format!("GET {key}")))?;
+            let reply = self.clients[0].caller.call(world, Call::new(format!("GET {key}")))?;
             number(&reply).map_err(|why| Failure::safety("replies are valid", why))
         };
         let found = [read(own)?, read(shared)? - lost.iter().map(&mut read).sum::<Result<i64, Failure>>()?];
@@ -254,11 +255,11 @@ impl Outage {
 }
 
 impl Keys {
-    fn draw_request(&self, role: Role, is_early: bool, random: &mut Random) -> Option<Request> {
+    fn draw_request(&self, role: Role, is_early: bool, random: &mut Random) -> Option<Call> {
         let increment = |key: &String| format!("INCR {key}");
         let other = match role {
-            Role::OwnKey => return Some(request(&increment(&self.own))),
-            Role::SharedKey => return Some(request(&increment(&self.shared))),
+            Role::OwnKey => return Some(Call::new(increment(&self.own))),
+            Role::SharedKey => return Some(Call::new(increment(&self.shared))),
             Role::CrossShard => self.second.as_ref()?,
             Role::Doomed if is_early && self.used_early == 0 => return None,
             Role::Doomed if is_early => random.pick(&self.lost[..self.used_early]),
@@ -266,10 +267,10 @@ impl Keys {
         };
         let lines = [increment(&self.shared), increment(other)];
         // A script that declares one key finds out at run time that it needs the other shard.
-        let body = match random.index(3) {
-            0 => transaction(&lines),
+        let call = match random.index(3) {
+            0 => Call::multi(&lines),
             declared => script(&format!("{role:?}"), declared, &lines),
         };
-        Some(Request { deadline_ms: (role == Role::Doomed).then_some(DOOMED_DEADLINE_MS), ..body })
+        Some(if role == Role::Doomed { call.within_ms(DOOMED_DEADLINE_MS) } else { call })
     }
 }

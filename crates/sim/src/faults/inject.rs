@@ -5,7 +5,6 @@
 //! liveness phase.
 
 use crate::faults::{Fault, Kind, Victim};
-use crate::world::happenings::Happening;
 use crate::world::machine::Program;
 use crate::world::network::{PartitionId, Shape};
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -233,11 +232,11 @@ impl World {
         self.trace.add(self.schedule.now(), None, "over", &[], || format!("{ending:?}"));
     }
 
-    /// Called when a client receives this process's reply to a tentative write. If the plan
+    /// Called when a client receives this node's reply to a tentative write. If the plan
     /// selected this machine, it loses power now.
-    pub(crate) fn origin_dies(&mut self, node: usize, number: u64) {
+    pub(crate) fn origin_dies(&mut self, node: usize) {
         let machine = &mut self.machines[node];
-        if machine.process(number).is_none() {
+        if machine.process.is_none() {
             return;
         }
         if let Some(length_ns) = machine.dies_after_reply_ns.take() {
@@ -310,17 +309,12 @@ impl World {
     /// Ends the process on a machine. Its peers and clients will notice.
     pub(crate) fn end_process(&mut self, node: usize, power_lost: bool) {
         let stopping = self.machines[node].process.as_ref().is_some_and(|process| process.stopping);
-        let clients = self.machines[node].end_process(power_lost);
-        self.happenings.record(|| Happening::ProcessEnded { node });
+        self.machines[node].end_process(power_lost);
         if stopping {
             let length_ns = self.machines[node].restart_after_stop_ns;
             self.start_after(node, length_ns);
         }
         self.update_links();
         self.reset_connections(node);
-        for client in clients {
-            self.workload.disconnected(client);
-            self.schedule_client(client);
-        }
     }
 }

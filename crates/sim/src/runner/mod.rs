@@ -418,6 +418,7 @@ mod tests {
         world.machines[1].clocks.jump_wall(75_000);
         // New clients write meanwhile, so that the log and their sessions get that time.
         let params = WorkloadParams { starts_after_disaster: true, ..world.params.workload };
+        (0..params.clients).for_each(|client| world.hang_up(client));
         world.workload = Workload::new(params, 2, Random::new(1));
         (0..params.clients).for_each(|client| world.schedule_client(client));
         world.run_until(world.now().after(12 * SECOND));

@@ -9,22 +9,18 @@
 //! Histories are not checked here. The seed still determines latencies, start times, the nodes'
 //! roles in the partition, and the parameters that `calm` does not set.
 
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, SocketId};
 use crate::params::Params;
 use crate::trace::TraceParams;
 use crate::world::network::Shape;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
-use bytes::Bytes;
-use node::io::Input;
-use proto::command::{Command, Request};
-use proto::ids::{ConnectionId, GroupId, RequestId, Term};
-use proto::ops::{StringWrite, Write};
+use proto::ids::{GroupId, Term};
 use proto::outcome::Outcome;
 use proto::slots::slot_of;
 use std::collections::BTreeMap;
 
-/// The number of the writers' first connection, far from those of the workload.
-const FIRST_CONNECTION: u64 = 1 << 40;
 const STEP_NS: u64 = 2 * MILLISECOND;
 const THINK_NS: u64 = 20 * MILLISECOND;
 const CUT_AT: Instant = Instant(10 * SECOND);
@@ -73,8 +69,8 @@ pub struct Gaps {
 /// One client.
 struct Writer {
     node: usize,
-    key: Bytes,
-    requests: u64,
+    socket: SocketId,
+    call: Call,
     in_flight: bool,
     ask_at: Instant,
     last: Instant,
@@ -85,22 +81,6 @@ struct Writer {
 pub(crate) struct Writers {
     writers: Vec<Writer>,
     acknowledged: u64,
-}
-
-impl Writers {
-    /// Records a reply if it is for one of the writers. Returns whether it was.
-    pub(crate) fn answered(&mut self, connection: ConnectionId, outcome: &Outcome, now: Instant) -> bool {
-        let Some(index) = connection.0.checked_sub(FIRST_CONNECTION) else { return false };
-        let writer = &mut self.writers[index as usize];
-        writer.in_flight = false;
-        writer.ask_at = now.after(THINK_NS);
-        if matches!(outcome, Outcome::Done { .. }) {
-            writer.longest_ns = writer.longest_ns.max(now.0 - writer.last.0);
-            writer.last = now;
-            self.acknowledged += 1;
-        }
-        true
-    }
 }
 
 /// A calm world of this size.
@@ -129,7 +109,7 @@ pub fn measure(seed: u64, nodes: usize, replicas: usize, breakage: Breakage) -> 
     let mut world = World::new(calm(seed, nodes, replicas), TraceParams::default());
     world.plan = None;
     world.run_until(Instant(8 * SECOND));
-    let writers = writers_of(&world);
+    let writers = writers_of(&mut world);
     world.writers = Some(Writers { writers, acknowledged: 0 });
     world.writers_ask();
     world.run_until(CUT_AT);
@@ -186,7 +166,7 @@ pub fn measure(seed: u64, nodes: usize, replicas: usize, breakage: Breakage) -> 
 }
 
 /// One writer for each node and shard.
-fn writers_of(world: &World) -> Vec<Writer> {
+fn writers_of(world: &mut World) -> Vec<Writer> {
     let core = world.machines[0].core().expect("it serves by now");
     let mut tags = BTreeMap::new();
     for number in 0u32.. {
@@ -196,41 +176,40 @@ fn writers_of(world: &World) -> Vec<Writer> {
             break;
         }
     }
-    let writer = |node: usize, tag: &String| Writer {
+    let places = (0..world.nodes()).flat_map(|node| tags.values().map(move |tag| (node, tag)));
+    let writer = |(node, tag): (usize, &String)| Writer {
         node,
-        key: Bytes::from(format!("{tag}-by-{}", node + 1)),
-        requests: 0,
+        socket: world.connect(node, Owner::Controller).expect("it serves by now"),
+        // A connection that names a level stays open in a partition.
+        call: Call::new(format!("INCR@linearizable {tag}-by-{}", node + 1)),
         in_flight: false,
         ask_at: world.now(),
         last: world.now(),
         longest_ns: 0,
     };
-    (0..world.nodes()).flat_map(|node| tags.values().map(move |tag| writer(node, tag))).collect()
+    places.map(writer).collect()
 }
 
 impl World {
-    /// Sends a request for each writer that is due, and schedules the next poll.
+    /// Takes the replies, sends a request for each writer that is due, and schedules the next poll.
     pub(crate) fn writers_ask(&mut self) {
         let now = self.now();
-        let Some(writers) = &mut self.writers else { return };
-        let mut asked = Vec::new();
-        for (index, writer) in writers.writers.iter_mut().enumerate() {
-            if writer.in_flight || writer.ask_at > now {
-                continue;
+        let Some(mut all) = self.writers.take() else { return };
+        for writer in &mut all.writers {
+            if let Some(response) = self.sockets.take_response(|socket| socket == writer.socket) {
+                (writer.in_flight, writer.ask_at) = (false, now.after(THINK_NS));
+                if matches!(response.outcome, Outcome::Done { .. }) {
+                    writer.longest_ns = writer.longest_ns.max(now.0 - writer.last.0);
+                    writer.last = now;
+                    all.acknowledged += 1;
+                }
             }
-            writer.in_flight = true;
-            writer.requests += 1;
-            let write = Write::String(StringWrite::IncrBy { key: writer.key.clone(), delta: 1 });
-            let body = Request::new(Command::Write { slot: slot_of(&writer.key), write });
-            let connection = ConnectionId(FIRST_CONNECTION + index as u64);
-            asked.push((
-                writer.node,
-                Input::Request { connection, request: RequestId(writer.requests), body },
-            ));
+            if !writer.in_flight && writer.ask_at <= now {
+                writer.in_flight = true;
+                self.send_call(writer.socket, &writer.call);
+            }
         }
-        for (node, input) in asked {
-            self.enqueue(node, input);
-        }
+        self.writers = Some(all);
         self.schedule.after(STEP_NS, Event::WritersAsk);
     }
 }

@@ -4,23 +4,22 @@
 //! `ann@2` is a named client that carries its session token from node to node. `all` sends to every
 //! running node. A line with the tag `later` does not wait; its reply is printed when it arrives.
 //!
-//! Invariant: a request gets one reply. If its node's process ends first, the connection is lost
-//! and the client does not learn the outcome.
+//! Invariant: a request gets one reply, in the order of its connection. If the connection ends
+//! first, the client does not learn the outcome.
 
 use super::Cluster;
 use super::{output, syntax};
+use crate::clients::call::{Argv, Call};
+use crate::clients::sockets::{Owner, Response, SocketId};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use bytes::Bytes;
-use node::io::Input;
-use proto::command::{InSession, Request};
+use proto::commands::{parse_request, resolve};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, RequestId};
-use proto::level::Ladder;
-use proto::outcome::{Achieved, Outcome};
-use std::collections::BTreeMap;
+use proto::limits::MAX_BUSY_MS;
+use proto::outcome::Outcome;
+use resp::Port;
+use std::collections::{BTreeMap, VecDeque};
 
-/// The deadline of a request that names none, in milliseconds.
-const DEADLINE_MS: u64 = 1_000;
 /// How much longer than its deadline a client waits before the story prints that there was no
 /// reply, in nanoseconds.
 const GRACE_NS: u64 = 5 * SECOND;
@@ -28,13 +27,19 @@ const GRACE_NS: u64 = 5 * SECOND;
 /// A request in flight.
 #[derive(Debug)]
 struct PendingRequest {
-    node: usize,
-    who: String,
     line: String,
     session: Option<String>,
     is_ladder: bool,
+    /// Whether the story has continued without its reply.
     later: bool,
     shows: ReplyDetails,
+}
+
+/// An open connection.
+#[derive(Debug)]
+struct Connection {
+    who: String,
+    waiting: VecDeque<PendingRequest>,
 }
 
 /// The metadata that is printed with a reply.
@@ -49,17 +54,21 @@ pub(super) struct ReplyDetails {
 /// All clients of a story.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    /// By name: the process at the other end, the connection, and the number of its next request.
-    connections: BTreeMap<String, (u64, ConnectionId, u64)>,
-    next_connection: u64,
+    port: Port,
+    connections: BTreeMap<SocketId, Connection>,
     tokens: BTreeMap<String, String>,
-    waiting: BTreeMap<(ConnectionId, RequestId), PendingRequest>,
-    answered: BTreeMap<(ConnectionId, RequestId), String>,
+    /// The reply for which the story waits, once it has arrived.
+    awaited: Option<String>,
     /// Versions in the order in which the story met them.
     versions: Vec<Timestamp>,
 }
 
 impl Clients {
+    /// Clients that connect to this port.
+    pub(super) fn new(port: Port) -> Clients {
+        Clients { port, ..Clients::default() }
+    }
+
     /// The text for a version: its number, in the order in which the story met versions; 0 is no
     /// version at all. The text also names a version that was met earlier and is newer.
     fn version(&mut self, version: Timestamp) -> String {
@@ -111,109 +120,122 @@ impl Cluster {
         }
         let argv: Vec<Bytes> = line.iter().map(|word| Bytes::from(word.clone())).collect();
         let text = line.join(" ");
-        let body = match proto::commands::parse_request(&argv) {
-            Ok(parsed) => parsed.request,
-            Err(reply) => return Ok(format!("{text} → {}\n", output::parse_error(&reply))),
-        };
+        let request = parse_request(&argv).ok().map(|parsed| parsed.request);
         let (session, node) = match who.split_once('@') {
             Some((name, node)) => (Some(name.to_owned()), node),
             None => (None, who.split('.').next().unwrap_or_default()),
         };
         let node = syntax::node(node, self.world.nodes())?;
-        let Some(life) = self.world.machines[node].process.as_ref().map(|process| process.number) else {
+        let call = Call::of(match &session {
+            Some(name) => in_session(argv, self.clients.tokens.get(name))?,
+            None => argv,
+        });
+        let Some(socket) = self.socket_of(who, node) else {
             return Ok(format!("{text} → no connection\n"));
         };
-        let timeout_ns = body.deadline_ms.unwrap_or(DEADLINE_MS) * MILLISECOND + GRACE_NS;
         let later = tags.contains(&"later");
         let pending = PendingRequest {
-            node,
-            who: who.to_owned(),
             line: text.clone(),
             session,
-            is_ladder: is_ladder(&body.ladder),
+            is_ladder: request.as_ref().is_some_and(|request| request.ladder.steps().len() > 1),
             later,
             shows: ReplyDetails { who: tags.contains(&"who"), version: tags.contains(&"version") },
         };
-        let key = self.sends(pending, life, body);
+        let open = || Connection { who: who.to_owned(), waiting: VecDeque::new() };
+        self.clients.connections.entry(socket).or_insert_with(open).waiting.push_back(pending);
+        self.world.send_call(socket, &call);
         if later {
             return Ok(String::new());
         }
-        let until = self.world.now().after(timeout_ns);
-        while self.clients.waiting.contains_key(&key) && self.next_event(until)? {}
-        self.clients.waiting.remove(&key);
-        let answer = self.clients.answered.remove(&key).unwrap_or_else(|| "no reply".to_owned());
-        Ok(format!("{text} → {answer}\n"))
+        let deadline_ms = request.and_then(|it| it.deadline_ms).or(self.clients.port.consistency.deadline_ms);
+        Ok(format!("{text} → {}\n", self.await_reply(deadline_ms.unwrap_or(MAX_BUSY_MS))?))
     }
 
-    fn sends(&mut self, pending: PendingRequest, life: u64, body: Request) -> (ConnectionId, RequestId) {
-        let clients = &mut self.clients;
-        let known = clients.connections.get(&pending.who).filter(|(of, _, _)| *of == life);
-        let (id, number) = match known {
-            Some((_, id, number)) => (*id, *number),
-            None => {
-                clients.next_connection += 1;
-                (ConnectionId(clients.next_connection), 1)
-            }
-        };
-        clients.connections.insert(pending.who.clone(), (life, id, number + 1));
-        let token = pending.session.as_ref().and_then(|name| clients.tokens.get(name));
-        let session = token.map(|token| InSession::Token(Bytes::from(token.clone())));
-        let body = Request {
-            session: session.unwrap_or(body.session),
-            wants_token: pending.session.is_some(),
-            deadline_ms: body.deadline_ms.or(Some(DEADLINE_MS)),
-            ..body
-        };
-        let (node, key) = (pending.node, (id, RequestId(number)));
-        clients.waiting.insert(key, pending);
-        self.world.enqueue(node, Input::Request { connection: id, request: RequestId(number), body });
-        key
+    /// A client's connection, or a new one if it has none.
+    fn socket_of(&mut self, who: &str, node: usize) -> Option<SocketId> {
+        let known = self.clients.connections.iter().find(|(_, it)| it.who == who).map(|(socket, _)| *socket);
+        known.or_else(|| self.world.connect_to(node, self.clients.port, Owner::Controller))
     }
 
-    /// Delivers a reply to its client.
-    pub(super) fn reply_arrives(
-        &mut self,
-        id: ConnectionId,
-        request: RequestId,
-        answer: (Outcome, Achieved),
-    ) {
-        if self.writers.receives(id, &answer.0) {
-            return;
+    fn await_reply(&mut self, deadline_ms: u64) -> Result<String, String> {
+        let until = self.world.now().after(deadline_ms * MILLISECOND + GRACE_NS);
+        while self.clients.awaited.is_none() && self.next_event(until)? {}
+        self.clients.connections.values_mut().flat_map(|it| &mut it.waiting).for_each(|it| it.later = true);
+        Ok(self.clients.awaited.take().unwrap_or_else(|| "no reply".to_owned()))
+    }
+
+    /// Takes the replies and messages that have arrived, and ends the connections that were closed.
+    pub(super) fn read_replies(&mut self) {
+        let mut connections = std::mem::take(&mut self.clients.connections);
+        while let Some(response) = self.world.sockets.take_response(|it| connections.contains_key(&it)) {
+            let Connection { who, waiting } =
+                connections.get_mut(&response.socket).expect("it was just found");
+            let pending = waiting.pop_front().expect("each call has one response");
+            let text = self.read_reply(&pending, &response);
+            self.deliver_reply(who, &pending, text);
         }
-        let Some(pending) = self.clients.waiting.remove(&(id, request)) else { return };
-        let (outcome, achieved) = answer;
+        connections.retain(|socket, Connection { who, waiting }| {
+            for message in self.world.sockets.take_pushes(*socket) {
+                self.happened(&format!("{who} receives {}", output::reply(&message)));
+            }
+            let is_open = self.world.sockets.is_open(*socket);
+            if !is_open {
+                waiting
+                    .iter()
+                    .for_each(|it| self.deliver_reply(who, it, "the connection is lost".to_owned()));
+            }
+            is_open
+        });
+        self.clients.connections = connections;
+    }
+
+    /// Keeps the session token of a reply, and returns its text.
+    fn read_reply(&mut self, pending: &PendingRequest, response: &Response) -> String {
+        let Response { reply, outcome, achieved, is_from_core, .. } = response;
+        if !is_from_core {
+            return if reply.is_error() { output::rejection(reply) } else { output::reply(reply) };
+        }
         if let (Some(name), Some(token)) = (&pending.session, &achieved.token) {
             self.clients.tokens.insert(name.clone(), token.clone());
         }
-        let version = match &outcome {
+        let version = match outcome {
             Outcome::Done { certificate, .. } if pending.shows.version => {
                 Some(self.clients.version(certificate.version))
             }
             _ => None,
         };
-        let level = pending.is_ladder.then_some(achieved.level);
-        let text = output::answer(&outcome, &achieved, level, version, pending.shows.who);
-        self.deliver_reply(pending, (id, request), text);
+        output::answer(
+            outcome,
+            achieved,
+            pending.is_ladder.then_some(achieved.level),
+            version,
+            pending.shows.who,
+        )
     }
 
-    fn deliver_reply(&mut self, pending: PendingRequest, key: (ConnectionId, RequestId), text: String) {
+    fn deliver_reply(&mut self, who: &str, pending: &PendingRequest, text: String) {
         if pending.later {
-            self.happened(&format!("{} receives {} → {text}", pending.who, pending.line));
+            self.happened(&format!("{who} receives {} → {text}", pending.line));
         } else {
-            self.clients.answered.insert(key, text);
-        }
-    }
-
-    /// Ends the connections of a process that is gone.
-    pub(super) fn connections_end(&mut self, node: usize) {
-        self.writers.disconnect(node);
-        let of_node = self.clients.waiting.extract_if(.., |_, pending| pending.node == node);
-        for (key, pending) in of_node.collect::<Vec<_>>() {
-            self.deliver_reply(pending, key, "the connection is lost".to_owned());
+            self.clients.awaited = Some(text);
         }
     }
 }
 
-fn is_ladder(ladder: &Ladder) -> bool {
-    ladder.steps().len() > 1
+/// A command as a `WITH` that continues the session of this token, and returns the next token.
+fn in_session(mut argv: Argv, token: Option<&String>) -> Result<Argv, String> {
+    let Ok(row) = resolve(&argv) else { return Ok(argv) };
+    if row.name != "with" {
+        let key = row.key_positions(&argv).first().map(|at| argv[*at].clone());
+        let key =
+            key.ok_or("a named client sends only commands with a key; use a connection such as '1:'")?;
+        let level = match argv[0].iter().position(|byte| *byte == b'@') {
+            Some(at) => argv[0].split_off(at).slice(1..),
+            None => "linearizable".into(),
+        };
+        argv.splice(..0, ["WITH".into(), key, level, "DO".into()]);
+    }
+    let after = token.into_iter().flat_map(|token| [Bytes::from("AFTER"), token.clone().into()]);
+    argv.splice(3..3, after.chain(["META".into()]));
+    Ok(argv)
 }

@@ -43,19 +43,17 @@ impl Cluster {
     pub(super) fn read_happenings(&mut self) -> Result<(), String> {
         while let Some(happening) = self.world.happenings.take() {
             match happening {
-                Happening::Replied { connection, request, answer } => {
-                    self.reply_arrives(connection, request, *answer)
-                }
                 Happening::Observed { node, observation } => self.observe(node, &observation),
                 Happening::Stopped { node } => self.happened(&format!("{} has stopped", node + 1)),
                 Happening::Exited { node, message } => {
                     let reason = message.split([':', '.', ';']).next().unwrap_or_default();
                     self.happened(&format!("{} exits: {reason}", node + 1));
                 }
-                Happening::ProcessEnded { node } => self.connections_end(node),
                 Happening::Alarm { number } => self.load_writes(number),
             }
         }
+        self.writers.receive(&mut self.world);
+        self.read_replies();
         self.world.verdict().map_err(|failure| failure.to_string())
     }
 

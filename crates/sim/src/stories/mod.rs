@@ -13,7 +13,7 @@
 //! * `bounds`: limits on bytes, elections and time.
 //! * `commands`, `syntax`: the language. `inspect`, `output`: inspection commands and their text.
 //!
-//! Uppercase commands are client commands and go through the real parser. Lowercase commands
+//! Uppercase commands are client commands and go through the real frontend. Lowercase commands
 //! control the world.
 //!
 //! Invariant: a story always produces the same output, byte for byte. The output has no times,

@@ -24,6 +24,7 @@ pub(super) fn reply(reply: &Reply) -> String {
             Some(all) => all.iter().map(conflict).collect::<Vec<_>>().join("; "),
             None => format!("[{}]", list(items).join(", ")),
         },
+        Reply::Push(items) => format!("[{}]", list(items).join(", ")),
         Reply::Set(items) => {
             let mut members = list(items);
             members.sort_unstable();
@@ -38,8 +39,8 @@ pub(super) fn reply(reply: &Reply) -> String {
     }
 }
 
-/// The parser's error for an invalid command, up to the first semicolon.
-pub(super) fn parse_error(reply: &Reply) -> String {
+/// An error of the frontend, up to the first semicolon.
+pub(super) fn rejection(reply: &Reply) -> String {
     let description = self::reply(reply);
     description.split(';').next().unwrap_or_default().to_owned()
 }

@@ -6,16 +6,20 @@
 use super::clients::Clients;
 use super::writers::Writers;
 use super::{Cluster, syntax};
+use crate::clients::sockets::{level_port, standalone_port};
 use crate::params::Params;
 use crate::world::World;
 use crate::world::schedule::MILLISECOND;
 use proto::limits::MAX_CORES;
 use proto::versions::Versions;
+use resp::Port;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The size of log segments. It is small, so that a story can fill them.
 pub(super) const SEGMENT_BYTES: u64 = 64 * 1024;
+/// The deadline of a request that names none, unless the story chooses a port.
+const DEADLINE_MS: u64 = 1_000;
 
 impl Cluster {
     /// Creates the cluster that the arguments of `nodes` describe, with no node running.
@@ -25,6 +29,7 @@ impl Cluster {
         let mut params = Params::scripted(nodes, 1);
         (params.lease, params.moves.is_on, params.segment_bytes) = (false, false, SEGMENT_BYTES);
         let (mut settle, mut protocol) = (Duration::from_secs(3_600), Versions::OURS.newest);
+        let mut port = level_port(DEADLINE_MS);
         for word in settings {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
@@ -37,6 +42,9 @@ impl Cluster {
                     params.max_cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
                 }
                 "protocol" => protocol = value.parse().map_err(|_| format!("invalid version '{value}'"))?,
+                "port" if value == "main" => port = Port::default(),
+                "port" if value == "standalone" => port = standalone_port(),
+                "port" => return Err(format!("unknown port '{value}'; use main or standalone")),
                 "lease" => params.lease = value == "on",
                 "moves" => params.moves.is_on = value == "on",
                 "settle" => settle = Duration::from_nanos(syntax::span_ns(value)?),
@@ -53,7 +61,7 @@ impl Cluster {
         });
         Ok(Cluster {
             world,
-            clients: Clients::default(),
+            clients: Clients::new(port),
             writers: Writers::default(),
             mark: None,
             first_terms: BTreeMap::new(),

@@ -6,11 +6,10 @@
 use super::Cluster;
 use super::{output, syntax};
 use crate::workload::bulk::{Bulk, BulkWriter};
+use crate::world::World;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use proto::ids::ConnectionId;
 use proto::level::Level;
 use proto::limits::DEFAULT_DEADLINE_MS;
-use proto::outcome::Outcome;
 use std::collections::BTreeMap;
 
 /// The time between two writes of a `load`, in nanoseconds, unless the reply takes longer.
@@ -26,14 +25,9 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    /// Counts a reply if it is for a writer. Returns whether it was.
-    pub(super) fn receives(&mut self, connection: ConnectionId, outcome: &Outcome) -> bool {
-        self.running.values_mut().any(|(_, writer)| writer.receives(connection, outcome))
-    }
-
-    /// Ends the writers at a node whose process is gone.
-    pub(super) fn disconnect(&mut self, node: usize) {
-        self.running.values_mut().filter(|(at, _)| *at == node).for_each(|(_, writer)| writer.disconnect());
+    /// Counts the replies that have arrived.
+    pub(super) fn receive(&mut self, world: &mut World) {
+        self.running.values_mut().for_each(|(_, writer)| writer.receive(world));
     }
 }
 
@@ -63,33 +57,28 @@ impl Cluster {
 
     /// Lets a `load` send its next write, and schedules its next turn.
     pub(super) fn load_writes(&mut self, number: u64) {
-        let Some((node, writer)) = self.writers.running.get_mut(&number) else { return };
-        let node = *node;
-        if let Some(input) = writer.next_request() {
-            self.world.enqueue(node, input);
-        }
+        let Some((_, writer)) = self.writers.running.get_mut(&number) else { return };
+        writer.send(&mut self.world);
         self.world.set_alarm(LOAD_INTERVAL_NS, number);
     }
 
     fn start_writer(&mut self, words: &[String], writes: u64, window: u64) -> Result<u64, String> {
         let (node, settings) = words.split_first().ok_or("missing node number")?;
         let node = syntax::node(node, self.world.nodes())?;
-        if self.world.machines[node].process.is_none() {
-            return Err(format!("node {} is not running", node + 1));
-        }
         let mut bulk = Bulk {
             writes,
             value_bytes: 100,
             level: Level::Linearizable,
             window,
-            deadline_ms: DEFAULT_DEADLINE_MS,
+            deadline_ms: Some(DEFAULT_DEADLINE_MS),
         };
         for word in settings {
             match syntax::setting(word) {
                 ("keys", count) => bulk.writes = syntax::count(count)?,
                 ("bytes", size) => bulk.value_bytes = syntax::size_bytes(size)? as usize,
                 ("window", count) => bulk.window = syntax::count(count)?.max(1),
-                ("deadline", span) => bulk.deadline_ms = syntax::span_ns(span)? / MILLISECOND,
+                ("deadline", "default") => bulk.deadline_ms = None,
+                ("deadline", span) => bulk.deadline_ms = Some(syntax::span_ns(span)? / MILLISECOND),
                 ("level", name) => {
                     let level = Level::ALL.into_iter().find(|level| level.name() == name);
                     bulk.level = level.ok_or_else(|| format!("unknown level '{name}'"))?;
@@ -103,7 +92,9 @@ impl Cluster {
         }
         self.writers.started += 1;
         let number = self.writers.started;
-        self.writers.running.insert(number, (node, BulkWriter::new(number, bulk)));
+        let writer = BulkWriter::connect(&mut self.world, node, number, bulk)
+            .ok_or_else(|| format!("node {} is not running", node + 1))?;
+        self.writers.running.insert(number, (node, writer));
         Ok(number)
     }
 
@@ -112,9 +103,8 @@ impl Cluster {
         while let Some((node, writer)) = self.writers.running.get_mut(&number).filter(|(_, it)| !it.is_done())
         {
             let node = *node;
-            if let Some(input) = writer.next_request() {
+            if writer.send(&mut self.world) {
                 sent_at = self.world.now();
-                self.world.enqueue(node, input);
             } else if !self.next_event(sent_at.after(REPLY_TIMEOUT_NS))? {
                 return Err(format!("a write at node {} got no reply", node + 1));
             }

@@ -1,11 +1,10 @@
-//! Short descriptions of frames and requests for the trace.
+//! Short descriptions of frames for the trace.
 //!
 //! A Raft group's message begins with `g` and the group number, so that readers and the trace
 //! filter can follow one group.
 
 use crate::coverage::message_name;
 use bytes::Bytes;
-use proto::command::Command;
 use proto::frame::Frame;
 use proto::peer::{ConsensusKind, Message};
 use proto::wire::SharedOperation;
@@ -138,19 +137,5 @@ fn message(message: &Message) -> String {
         | Message::Accessed { .. }
         | Message::SequencerReplies { .. }
         | Message::MetadataCopy { .. } => name.to_owned(),
-    }
-}
-
-/// Describes a request's operation and keys, truncated if long.
-pub(crate) fn command(command: &Command) -> String {
-    let text = match command {
-        Command::Read { read, .. } => format!("{read:?}"),
-        Command::Write { write, .. } => format!("{write:?}"),
-        other => format!("{other:?}"),
-    };
-    const MAX_CHARS: usize = 160;
-    match text.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
     }
 }

@@ -1,5 +1,5 @@
 //! The record of a run: a fingerprint that two runs of a seed must share, and an optional readable
-//! trace. `describe` formats frames and requests for it.
+//! trace. `describe` formats frames for it.
 //!
 //! Every event is hashed into the fingerprint. The trace has one line per event, with virtual time
 //! on the left, then a column for world events, then one for each node.

@@ -1,17 +1,14 @@
 //! A client that sets many keys to values of one size, and only counts the outcomes. Stories and
 //! the traffic checker use it. Its writes are in no history.
 
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, SocketId};
+use crate::world::World;
 use bytes::Bytes;
-use node::io::Input;
-use proto::command::Request;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, RequestId};
 use proto::level::Level;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-
-/// The connections of these clients have numbers from here on, above those of all others.
-const FIRST_CONNECTION: u64 = 1 << 56;
 
 /// What a client writes.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +19,8 @@ pub(crate) struct Bulk {
     pub(crate) level: Level,
     /// The most writes in flight.
     pub(crate) window: u64,
-    pub(crate) deadline_ms: u64,
+    /// With `None`, the default deadline applies.
+    pub(crate) deadline_ms: Option<u64>,
 }
 
 /// One such client.
@@ -30,6 +28,7 @@ pub(crate) struct Bulk {
 pub(crate) struct BulkWriter {
     bulk: Bulk,
     number: u64,
+    socket: SocketId,
     value: Bytes,
     sent: u64,
     acknowledged: u64,
@@ -37,51 +36,44 @@ pub(crate) struct BulkWriter {
 }
 
 impl BulkWriter {
-    /// A client whose connection and keys differ from those of clients with other numbers.
-    pub(crate) fn new(number: u64, bulk: Bulk) -> BulkWriter {
-        let value = Bytes::from(vec![b'x'; bulk.value_bytes]);
-        BulkWriter { bulk, number, value, sent: 0, acknowledged: 0, failures: Vec::new() }
+    /// A client whose keys differ from those of clients with other numbers, if the node serves.
+    pub(crate) fn connect(world: &mut World, node: usize, number: u64, bulk: Bulk) -> Option<BulkWriter> {
+        let (socket, value) = (world.connect(node, Owner::Controller)?, vec![b'x'; bulk.value_bytes].into());
+        Some(BulkWriter { bulk, number, socket, value, sent: 0, acknowledged: 0, failures: Vec::new() })
     }
 
-    pub(crate) fn connection(&self) -> ConnectionId {
-        ConnectionId(FIRST_CONNECTION + self.number)
-    }
-
-    /// The next request, if one is left and the window has room.
-    pub(crate) fn next_request(&mut self) -> Option<Input> {
+    /// Sends the next write, if one is left and the window has room. Returns whether it did.
+    pub(crate) fn send(&mut self, world: &mut World) -> bool {
+        self.receive(world);
         if self.sent == self.bulk.writes || self.in_flight() == self.bulk.window {
-            return None;
-        }
-        self.sent += 1;
-        let name = Bytes::from(format!("SET@{}", self.bulk.level.name()));
-        let key = Bytes::from(format!("bulk-{}-{}", self.number, self.sent));
-        let parsed = proto::commands::parse_request(&[name, key, self.value.clone()]).expect("a valid SET");
-        let body = Request { deadline_ms: Some(self.bulk.deadline_ms), ..parsed.request };
-        Some(Input::Request { connection: self.connection(), request: RequestId(self.sent), body })
-    }
-
-    /// Counts a reply if it is for this client. Returns whether it was.
-    pub(crate) fn receives(&mut self, connection: ConnectionId, outcome: &Outcome) -> bool {
-        if connection != self.connection() {
             return false;
         }
-        match outcome {
-            Outcome::Done { reply: Reply::Error(_), .. } => self.failures.push(ErrorKind::Invalid),
-            Outcome::Done { .. } => self.acknowledged += 1,
-            Outcome::Failed(failure) => self.failures.push(failure.kind),
-        }
+        self.sent += 1;
+        let mut call = Call::new(format!("SET@{} bulk-{}-{}", self.bulk.level, self.number, self.sent));
+        call.consistency.deadline_ms = self.bulk.deadline_ms;
+        world.send_call(self.socket, &call.arg(self.value.clone()));
         true
+    }
+
+    /// Counts the replies that have arrived. If the connection has ended, the client stops, and
+    /// counts the writes in flight as failed.
+    pub(crate) fn receive(&mut self, world: &mut World) {
+        while let Some(response) = world.sockets.take_response(|socket| socket == self.socket) {
+            match response.outcome {
+                Outcome::Done { reply: Reply::Error(_), .. } => self.failures.push(ErrorKind::Invalid),
+                Outcome::Done { .. } => self.acknowledged += 1,
+                Outcome::Failed(failure) => self.failures.push(failure.kind),
+            }
+        }
+        if !world.sockets.is_open(self.socket) {
+            self.stop();
+            self.failures.extend(vec![ErrorKind::Closed; self.in_flight() as usize]);
+        }
     }
 
     /// Sends nothing more.
     pub(crate) fn stop(&mut self) {
         self.bulk.writes = self.sent;
-    }
-
-    /// Stops, and counts the writes in flight as failed.
-    pub(crate) fn disconnect(&mut self) {
-        self.stop();
-        self.failures.extend(vec![ErrorKind::Closed; self.in_flight() as usize]);
     }
 
     /// Whether every write has been sent and has its reply.

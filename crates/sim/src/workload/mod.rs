@@ -13,14 +13,15 @@
 //! * `offline`: separate clients that write keys with short expiries through partitions.
 //! * `pinned`: causal sessions that stay on one node, and must stay available.
 //! * `bulk`: a client that writes many values and only counts the outcomes.
+//! * `lua`: turns command lines into a script. `transport`: sends through the client layer.
 //! * `outcomes`: records replies, failures and lost connections. `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
-//! through a retry with the same request ID, but never *failed*. Not here: delivering requests and
-//! replies (`world::client_transport`).
+//! through a retry with the same request ID, but never *failed*.
 
 pub(crate) mod administrators;
 pub(crate) mod bulk;
+pub(crate) mod lua;
 pub mod offline;
 pub mod operations;
 mod outcomes;
@@ -30,9 +31,12 @@ pub mod stats;
 pub mod tentative_mix;
 pub(crate) mod together;
 pub(crate) mod transacting;
+mod transport;
 pub(crate) mod watchers;
 
 use crate::checkers::read_order::ReadOrder;
+use crate::clients::call::Call;
+use crate::clients::sockets::SocketId;
 use crate::coverage::Coverage;
 use crate::params::{ClientStyle, WorkloadParams};
 use crate::workload::operations::{Chooser, ClientRequest};
@@ -42,8 +46,8 @@ use crate::world::schedule::{Instant, MILLISECOND};
 use bytes::Bytes;
 use checker::Record;
 use outcomes::weak_number;
-use proto::command::{InSession, Request};
-use proto::ids::{ConnectionId, RequestId};
+use proto::commands::consistency::Consistency;
+use proto::ids::RequestId;
 use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
 use proto::tentative::Dot;
@@ -60,8 +64,8 @@ fn weakest(ladder: &Ladder) -> Level {
 pub struct Connection {
     /// The node's number, from 0.
     pub node: usize,
-    /// Its id at that node.
-    pub id: ConnectionId,
+    /// Its socket.
+    pub id: SocketId,
     next_request: u64,
 }
 
@@ -203,7 +207,7 @@ impl Workload {
     }
 
     /// Records that a client has a connection now.
-    pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
+    pub fn connected(&mut self, client: usize, node: usize, id: SocketId) {
         let client = &mut self.clients[client];
         assert!(
             client.in_flight.is_empty(),
@@ -224,8 +228,8 @@ impl Workload {
         }
     }
 
-    /// The next request of a client with its id, if the client has one to send.
-    pub fn ask(&mut self, client_index: usize, now: Instant) -> Option<(RequestId, Request)> {
+    /// The next request of a client with its position on the connection, if it has one to send.
+    pub fn ask(&mut self, client_index: usize, now: Instant) -> Option<(RequestId, Call)> {
         let client = &self.clients[client_index];
         if client.connection.is_none() || client.in_flight.len() >= client.pipeline {
             return None;
@@ -247,20 +251,20 @@ impl Workload {
         let connection = client.connection.as_mut().expect("checked above");
         let request = RequestId(connection.next_request);
         connection.next_request += 1;
-        let token = client.token.clone().filter(|_| client.carries_session);
-        let session = token.map(|(token, _)| InSession::Token(token));
-        let body = Request {
-            ladder: operation.ladder,
+        let mut call = operation.asked.call.clone();
+        call.consistency = Consistency {
+            ladder: Some(operation.ladder).filter(|ladder| *ladder != Ladder::default()),
             max_staleness_ms: operation.max_staleness_ms,
-            session: session.unwrap_or_default(),
-            wants_token: client.carries_session,
             deadline_ms: Some(self.params.deadline_ms),
-            client: operation.number.clone(),
             acks: operation.acks,
-            ..Request::new(operation.asked.command.clone())
         };
+        call.id = operation.number.clone();
+        // Only a command with a key can carry a token. The others are not in the history.
+        if client.carries_session && call.keys().next().is_some() {
+            (call.token, call.wants_meta) = (client.token.clone().map(|(token, _)| token), true);
+        }
         client.in_flight.insert(request, operation);
-        Some((request, body))
+        Some((request, call))
     }
 
     fn begin(&mut self, index: usize, now: Instant) -> Option<Operation> {
@@ -286,7 +290,7 @@ impl Workload {
         });
         let name = format!("{index}.{}", client.lives);
         let session = match client.connection {
-            Some(connection) if !client.carries_session => format!("{index} on {}", connection.id),
+            Some(connection) if !client.carries_session => format!("{index} on {}", connection.id.0),
             _ => format!("{index}"),
         };
         let joins = client.joins.clone();
@@ -422,7 +426,7 @@ impl Workload {
     }
 
     /// Whether this request still waits for its reply on this connection.
-    pub fn awaits(&self, client: usize, connection: ConnectionId, request: RequestId) -> bool {
+    pub fn awaits(&self, client: usize, connection: SocketId, request: RequestId) -> bool {
         let client = &self.clients[client];
         client.connection.is_some_and(|open| open.id == connection) && client.in_flight.contains_key(&request)
     }

@@ -9,37 +9,25 @@
 //! its time was held up by a pause or a slow disk.
 
 use super::offline::elements::KEY_PREFIX;
-use super::transacting::request;
 use crate::checkers::excuses::Excuse;
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, Response};
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::{Answer, Event, World, id_of, number_of};
-use bytes::Bytes;
+use crate::world::{Event, World, id_of, number_of};
 use node::core::Core;
-use node::io::Input;
-use proto::command::{Command, InSession, Request};
+use proto::database::Database;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::level::{Ladder, Level};
-use proto::ops::{KeyRead, Read};
+use proto::ids::NodeId;
+use proto::level::Level;
 use proto::outcome::Outcome;
 use proto::session::Session;
-use proto::slots::slot_of;
 
 const INVARIANT: &str = "a causal session that stays on its node stays available";
-/// Their connections have numbers from here on.
-const FIRST_CONNECTION: u64 = 1 << 44;
 const DEADLINE_MS: u64 = 1_000;
 const THINK_NS: u64 = 60 * MILLISECOND;
 const COUNTERS: u64 = 6;
-
-/// A request in flight.
-struct Pending {
-    connection: ConnectionId,
-    process: u64,
-    sent: Instant,
-}
 
 /// The session at one node.
 #[derive(Default)]
@@ -48,14 +36,14 @@ struct Client {
     is_excused: bool,
     /// Whether the node kept the promise at its last step.
     is_promised: bool,
-    pending: Option<Pending>,
+    /// When its request in flight was sent.
+    sent: Option<Instant>,
 }
 
 /// All these sessions.
 pub(crate) struct PinnedSessions {
     random: Random,
     clients: Vec<Client>,
-    connections: u64,
 }
 
 impl World {
@@ -66,7 +54,7 @@ impl World {
         }
         (0..self.nodes()).for_each(|node| self.schedule.after(MILLISECOND, Event::PinnedActs { node }));
         let clients = (0..self.nodes()).map(|_| Client::default()).collect();
-        self.pinned = Some(PinnedSessions { random: self.random.fork("pinned", 0), clients, connections: 0 });
+        self.pinned = Some(PinnedSessions { random: self.random.fork("pinned", 0), clients });
     }
 
     /// Lets a node's session send a request, until the faults end.
@@ -75,30 +63,30 @@ impl World {
         let Some(all) = self.pinned.as_mut().filter(|_| self.plan.is_some()) else { return };
         self.schedule.after(all.random.span(THINK_NS), Event::PinnedActs { node });
         let client = &mut all.clients[node];
-        client.pending.take_if(|pending| Some(pending.process) != serving);
-        let Some(process) = serving.filter(|_| client.pending.is_none()) else { return };
+        if serving.is_none() || client.sent.is_some() {
+            return;
+        }
         if all.random.chance(1, 40) {
             (client.token, client.is_excused) = (String::new(), !client.is_promised);
         }
         let keys = self.checkers.changed_keys();
         let counter = format!("{KEY_PREFIX}pinned-{}}}", all.random.below(COUNTERS));
-        let mut body = request(&format!("INCR {counter}"));
-        if !keys.is_empty() && all.random.chance(3, 4) {
-            let key = keys[all.random.index(keys.len())].clone();
-            body.command =
-                Command::Read { slot: slot_of(&key), read: Read::Key(KeyRead::Exists { keys: vec![key] }) };
-        }
-        let session = match client.token.as_str() {
-            "" => InSession::Connection,
-            token => InSession::Token(Bytes::copy_from_slice(token.as_bytes())),
+        let read =
+            (!keys.is_empty() && all.random.chance(3, 4)).then(|| keys[all.random.index(keys.len())].clone());
+        let call = match read.filter(|key| Database::of(key) == Database::MAIN) {
+            Some(key) => Call::new("EXISTS").arg(key),
+            None => Call::new("INCR").arg(counter),
         };
-        let (ladder, deadline_ms) = (Ladder::of(Level::Causal), Some(DEADLINE_MS));
-        let body = Request { session, ladder, deadline_ms, wants_token: true, ..body };
-        all.connections += 1;
-        let connection = ConnectionId(FIRST_CONNECTION + all.connections);
-        client.pending = Some(Pending { connection, process, sent: now });
-        self.note(node, "asked", || format!("connection {}, pinned: {:?}", connection.0, body.command));
-        self.enqueue(node, Input::Request { connection, request: RequestId(1), body });
+        let mut call = call.at(Level::Causal).within_ms(DEADLINE_MS);
+        (call.token, call.wants_meta) =
+            ((!client.token.is_empty()).then(|| client.token.clone().into()), true);
+        client.sent = Some(now);
+        let socket = self.connect(node, Owner::Pinned(node)).expect("the node serves");
+        self.send_call(socket, &call);
+    }
+
+    pub(crate) fn pinned_session_is_disconnected(&mut self, node: usize) {
+        self.pinned.iter_mut().for_each(|all| all.clients[node].sent = None);
     }
 
     /// Notes whether a node and its mates keep the promise after a step.
@@ -123,24 +111,27 @@ impl World {
         }
     }
 
-    /// Takes a reply, if one of these sessions waits for it.
-    pub(crate) fn pinned_session_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
-        let (now, connection) = (self.now(), answer.connection);
+    /// Checks the reply to a session's request.
+    pub(crate) fn pinned_session_receives(
+        &mut self,
+        node: usize,
+        response: &Response,
+    ) -> Result<(), Failure> {
+        let (now, connection) = (self.now(), response.socket);
+        self.close(connection);
         let core = self.machines[node].core().map(|core| core.first());
         let mates = core.map(|core| core.mates().to_vec()).unwrap_or_default();
         let lacks_mate = core.is_none_or(|core| mates.iter().any(|mate| !core.may_hand_to(*mate)));
         let Some(client) = self.pinned.as_mut().and_then(|all| all.clients.get_mut(node)) else {
             return Ok(());
         };
-        let Some(pending) = client.pending.take_if(|pending| pending.connection == connection) else {
-            return Ok(());
-        };
-        let took_ms = (now.0 - pending.sent.0) / MILLISECOND;
-        match &answer.outcome {
+        let sent = client.sent.take().expect("each call has one response");
+        let took_ms = (now.0 - sent.0) / MILLISECOND;
+        match &response.outcome {
             Outcome::Done { certificate, .. } => {
                 client.is_excused |=
                     certificate.served_by != id_of(node) && !mates.contains(&certificate.served_by);
-                client.token = answer.achieved.token.clone().unwrap_or_default();
+                client.token = response.achieved.token.clone().unwrap_or_default();
             }
             Outcome::Failed(it)
                 if it.kind == ErrorKind::Behind
@@ -163,7 +154,6 @@ impl World {
             return Err(Failure::safety(INVARIANT, explanation));
         }
         client.is_excused &= !(core.first().cut_covers(&session) && client.is_promised);
-        self.enqueue(node, Input::ConnectionClosed { connection });
         Ok(())
     }
 }

@@ -15,15 +15,15 @@ fn writers() -> Workload {
     let mut params = Params::usual(1).workload;
     (params.clients, params.reads_percent, params.sequential_percent) = (2, 0, 0);
     let mut workload = Workload::new(params, 3, Random::new(1));
-    workload.connected(1, 0, ConnectionId(1));
+    workload.connected(1, 0, SocketId(1));
     workload
 }
 
-fn next_idempotent(workload: &mut Workload) -> (RequestId, Request) {
+fn next_idempotent(workload: &mut Workload) -> (RequestId, Call) {
     loop {
-        let (request, body) = workload.ask(1, Instant(5)).unwrap();
-        if body.client.is_some() && workload.clients[1].in_flight[&request].records.len() == 1 {
-            return (request, body);
+        let (request, call) = workload.ask(1, Instant(5)).unwrap();
+        if call.id.is_some() && workload.clients[1].in_flight[&request].records.len() == 1 {
+            return (request, call);
         }
         let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
         workload.answered(1, request, nothing, Achieved::default(), Instant(6)).unwrap();
@@ -34,14 +34,14 @@ fn next_idempotent(workload: &mut Workload) -> (RequestId, Request) {
 #[test]
 fn an_idempotent_write_is_retried_until_its_outcome_is_known() {
     let mut workload = writers();
-    let (request, body) = next_idempotent(&mut workload);
+    let (request, call) = next_idempotent(&mut workload);
     workload
         .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
         .unwrap();
     workload.disconnected(1);
-    workload.connected(1, 2, ConnectionId(2));
+    workload.connected(1, 2, SocketId(2));
     let (again, same) = workload.ask(1, Instant(20)).unwrap();
-    assert_eq!((again, &same), (RequestId(1), &body));
+    assert_eq!((again, &same), (RequestId(1), &call));
     // A failed retry does not turn an unknown outcome into a failure.
     let no_quorum = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
     workload.answered(1, again, no_quorum, Achieved::default(), Instant(30)).unwrap();
@@ -71,18 +71,18 @@ fn weak(ladder_percent: u64) -> Workload {
         WeakParams { ladder_percent, eventual_percent, deletes_percent, joins_one_in, ..params.weak };
     let mut workload = Workload::new(params, 3, Random::new(1));
     for client in 0..3 {
-        workload.connected(client, client, ConnectionId(client as u64 + 1));
+        workload.connected(client, client, SocketId(client as u64 + 1));
     }
     workload
 }
 
 /// The next checked write of a client that may be taken at a weak level.
-fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
+fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Call, usize) {
     loop {
-        let (request, body) = workload.ask(client, Instant(5)).unwrap();
+        let (request, call) = workload.ask(client, Instant(5)).unwrap();
         let operation = &workload.clients[client].in_flight[&request];
-        if let ([record], true) = (&operation.records[..], weakest(&body.ladder).is_weak()) {
-            return (request, body, *record);
+        if let ([record], true) = (&operation.records[..], call.weakest().is_weak()) {
+            return (request, call, *record);
         }
         let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
         workload.answered(client, request, nothing, Achieved::default(), Instant(5)).unwrap();
@@ -113,8 +113,8 @@ fn done(workload: &Workload, record: usize) -> Outcome {
 #[test]
 fn a_tentative_write_is_recorded_with_its_dot_and_level() {
     let mut workload = weak(100);
-    let (request, body, place) = next_weak_write(&mut workload, 0);
-    assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
+    let (request, call, place) = next_weak_write(&mut workload, 0);
+    assert!(call.consistency.ladder.unwrap_or_default().steps().len() > 1, "{call}");
     // Before the reply, the history has the weakest of the levels.
     assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
     let outcome = done(&workload, place);
@@ -155,10 +155,10 @@ fn replies_that_violate_their_level_are_errors() {
 #[test]
 fn a_retried_weak_write_is_recorded_as_unknown() {
     let mut workload = weak(0);
-    let (request, body, place) = loop {
-        let (request, body, place) = next_weak_write(&mut workload, 1);
-        if body.client.is_some() {
-            break (request, body, place);
+    let (request, call, place) = loop {
+        let (request, call, place) = next_weak_write(&mut workload, 1);
+        if call.id.is_some() {
+            break (request, call, place);
         }
         let outcome = done(&workload, place);
         workload.answered(1, request, outcome, taken(1), Instant(6)).unwrap();
@@ -167,7 +167,7 @@ fn a_retried_weak_write_is_recorded_as_unknown() {
         .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
         .unwrap();
     let (again, same) = workload.ask(1, Instant(20)).unwrap();
-    assert_eq!(body.client, same.client);
+    assert_eq!(call.id, same.id);
     let outcome = done(&workload, place);
     workload.answered(1, again, outcome, taken(5), Instant(30)).unwrap();
     let record = &workload.history[place];
@@ -182,15 +182,15 @@ fn an_imported_token_applies_only_to_its_connection() {
     let mut workload = weak(0);
     workload.params.weak.joins_one_in = 1;
     workload.clients[2].token = Some((Bytes::from_static(b"token"), 4));
-    let (request, body) = loop {
-        let (request, body) = workload.ask(0, Instant(5)).unwrap();
-        if matches!(body.command, Command::SessionResume { .. }) {
-            break (request, body);
+    let (request, call) = loop {
+        let (request, call) = workload.ask(0, Instant(5)).unwrap();
+        if matches!(call.parsed(), Command::SessionResume { .. }) {
+            break (request, call);
         }
         let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
         workload.answered(0, request, nothing, Achieved::default(), Instant(5)).unwrap();
     };
-    assert_eq!(body.command, Command::SessionResume { token: Bytes::from_static(b"token") });
+    assert_eq!(call.parsed(), Command::SessionResume { token: Bytes::from_static(b"token") });
     let (reply, certificate) = (Reply::OK, Certificate::default());
     workload
         .answered(0, request, Outcome::Done { reply, certificate }, Achieved::default(), Instant(6))
@@ -199,7 +199,7 @@ fn an_imported_token_applies_only_to_its_connection() {
     let (_, _, place) = next_weak_write(&mut workload, 0);
     assert_eq!(workload.history[place].joins, [("2".to_owned(), 4)]);
     workload.disconnected(0);
-    workload.connected(0, 1, ConnectionId(9));
+    workload.connected(0, 1, SocketId(9));
     assert!(workload.clients[0].joins.is_empty());
 }
 
@@ -224,19 +224,19 @@ fn after_quiescence_every_node_is_read_at_every_level() {
             assert!(asked.contains(&(level, key.clone())), "{asked:?}");
         }
     }
-    let (request, body) = workload.ask(1, Instant(50)).unwrap();
+    let (request, call) = workload.ask(1, Instant(50)).unwrap();
     assert!(workload.clients[1].in_flight[&request].asked.settled);
-    assert_eq!(body.ladder.steps().len(), 1);
+    assert_eq!(call.consistency.ladder.unwrap_or_default().steps().len(), 1);
     assert!(workload.history.last().is_some_and(|record| record.settled));
 }
 
 #[test]
 fn a_lost_connection_leaves_operations_unknown() {
     let mut workload = writers();
-    workload.connected(0, 0, ConnectionId(1));
+    workload.connected(0, 0, SocketId(1));
     let (request, _) = workload.ask(0, Instant(5)).unwrap();
     let records = workload.clients[0].in_flight[&request].records.clone();
     workload.disconnected(0);
     assert!(records.iter().all(|record| workload.history[*record].status == Status::Unknown));
-    assert!(!workload.awaits(0, ConnectionId(1), request));
+    assert!(!workload.awaits(0, SocketId(1), request));
 }

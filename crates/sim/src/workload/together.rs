@@ -1,4 +1,4 @@
-//! Wraps some linearizable commands in transactions. Some of those include a no-op script, and some
+//! Wraps some linearizable commands in transactions. Some of those include or are a script, and some
 //! read a key of another shard, which makes them cross-shard. The replies are unwrapped again, so
 //! the checkers treat them as plain commands.
 //!
@@ -9,27 +9,23 @@
 //!
 //! Not here: clients that send their own transactions (`transacting`).
 
+use super::lua::script;
+use crate::clients::call::{Argv, Call};
+use crate::clients::sockets::SocketId;
 use bytes::Bytes;
-use proto::blocking::Blocking;
-use proto::command::{Command, Request};
-use proto::database::Database;
+use proto::command::Command;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, RequestId, Slot};
+use proto::ids::{RequestId, Slot};
 use proto::level::Level;
 use proto::limits::SLOT_COUNT;
-use proto::ops::{
-    Condition, End, KeyRead, KeyWrite, ListRead, ListWrite, NewId, Read, Step, StreamCursor, StreamWrite,
-    StringWrite, Write,
-};
+use proto::ops::{Condition, KeyWrite, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::script::Script;
 use proto::slots::slot_of;
-use proto::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a client waits at a queue.
-const BLOCK_TIMEOUT_MS: u64 = 300;
+/// How long a client waits at a queue, in seconds.
+const BLOCK_TIMEOUT_S: &str = "0.3";
 
 /// How a request travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,140 +37,90 @@ enum RequestForm {
 /// The requests that are in flight in another form than their clients asked for.
 #[derive(Debug, Default)]
 pub(crate) struct Together {
-    wrapped: BTreeMap<(ConnectionId, RequestId), RequestForm>,
+    wrapped: BTreeMap<(SocketId, RequestId), RequestForm>,
     /// The strings with a cross-shard write that may still take effect, and its request. Two such
     /// writes could share a batch, and so a version, which the history checkers do not allow.
-    crossing: BTreeMap<Bytes, (ConnectionId, RequestId)>,
+    crossing: BTreeMap<Bytes, (SocketId, RequestId)>,
     handed_out: BTreeSet<Bytes>,
     /// Whether no transaction reads a key of another shard.
     pub(crate) stays_in_shards: bool,
 }
 
-fn beside(key: &[u8], what: &str) -> Bytes {
-    Bytes::from([b"{", key, b"}", what.as_bytes()].concat())
-}
-
-/// What else happens when a list gets these values.
-fn more(key: &[u8], values: &[Bytes]) -> Vec<Command> {
-    let (stream, queue) = (beside(key, "stream"), beside(key, "queue"));
-    let group = Bytes::from_static(b"group");
-    let consumer = Bytes::from_static(b"consumer");
-    let fields = values.iter().map(|value| (Bytes::from_static(b"value"), value.clone())).collect();
-    let start = StreamCursor::After(StreamId::ZERO);
-    let writes = [
-        Write::Stream(StreamWrite::CreateGroup {
-            key: stream.clone(),
-            group: group.clone(),
-            from: start,
-            entries_read: None,
-            make_stream: true,
-        }),
-        Write::Stream(StreamWrite::Add {
-            key: stream.clone(),
-            id: NewId::Next,
-            fields,
-            trim: None,
-            only_if_present: false,
-        }),
-        Write::Stream(StreamWrite::ReadGroup {
-            keys: vec![stream],
-            after: vec![None],
-            group,
-            consumer,
-            count: 1,
-            no_ack: false.into(),
-        }),
-        Write::List(ListWrite::Push {
-            key: queue,
-            values: values.to_vec(),
-            end: End::Right,
-            only_if_present: false,
-        }),
-    ];
-    writes.map(|write| Command::Write { slot: slot_of(key), write }).into()
+/// A command as a line, followed by what else happens if it pushes to a list.
+fn lines_of(argv: &Argv) -> Vec<String> {
+    let words: Vec<_> = argv.iter().map(|word| String::from_utf8_lossy(word)).collect();
+    let mut lines = vec![words.join(" ")];
+    if let [name, key, value] = &words[..]
+        && name.ends_with("PUSH")
+    {
+        lines.extend([
+            format!("XGROUP CREATE {{{key}}}stream group 0 MKSTREAM"),
+            format!("XADD {{{key}}}stream * value {value}"),
+            format!("XREADGROUP GROUP group consumer COUNT 1 STREAMS {{{key}}}stream >"),
+            format!("RPUSH {{{key}}}queue {value}"),
+        ]);
+    }
+    lines
 }
 
 /// A key of another shard than that of this slot, if there is one.
-fn elsewhere(own: Slot, shards: u32, what: &str) -> Option<Bytes> {
+fn elsewhere(own: Slot, shards: u32, what: &str) -> Option<String> {
     let shard_of = |slot: Slot| ((u32::from(slot.0) + 1) * shards - 1) / u32::from(SLOT_COUNT);
-    let mut keys = (0..64).map(|number| Bytes::from(format!("elsewhere:{number}{what}")));
-    keys.find(|key| shard_of(slot_of(key)) != shard_of(own))
+    let mut keys = (0..64).map(|number| format!("elsewhere:{number}{what}"));
+    keys.find(|key| shard_of(slot_of(key.as_bytes())) != shard_of(own))
 }
 
-/// Looks at a key of another shard. Two commands in one shard would have no version.
-fn look_elsewhere(own: Slot, shards: u32) -> Option<Command> {
-    let key = elsewhere(own, shards, "")?;
-    let slot = slot_of(&key);
-    Some(Command::Read { slot, read: Read::Key(KeyRead::Exists { keys: vec![key] }) })
-}
-
-/// Takes the first element of a queue, and perhaps moves it to another shard.
-fn take_from(queue: Bytes, shards: u32, moves: bool) -> ListWrite {
-    let end = End::Left;
-    match elsewhere(slot_of(&queue), shards, "queue").filter(|_| moves) {
-        Some(to) => ListWrite::Move { from: queue, to, from_end: end, to_end: end },
-        None => ListWrite::PopFirst { keys: vec![queue], end },
-    }
+/// Takes the first element of a list's queue, and perhaps moves it to another shard.
+fn take_from(list: &[u8], shards: u32, moves: bool) -> Call {
+    let queue = format!("{{{}}}queue", list.escape_ascii());
+    Call::new(match elsewhere(slot_of(list), shards, "queue").filter(|_| moves) {
+        Some(to) => format!("BLMOVE {queue} {to} LEFT LEFT {BLOCK_TIMEOUT_S}"),
+        None => format!("BLPOP {queue} {BLOCK_TIMEOUT_S}"),
+    })
 }
 
 impl Together {
     /// The request as it is sent. Every attempt of an idempotent write is wrapped the same way,
     /// because any of them may receive the first one's reply.
-    pub(crate) fn wrap(
-        &mut self,
-        connection: ConnectionId,
-        request: RequestId,
-        body: Request,
-        shards: u32,
-    ) -> Request {
-        let is_strong = body.ladder.steps().iter().all(|step| step.level == Level::Linearizable);
+    pub(crate) fn wrap(&mut self, connection: SocketId, request: RequestId, call: Call, shards: u32) -> Call {
+        if call.weakest() != Level::Linearizable {
+            return call;
+        }
+        let argv = &call.commands()[0];
         // Clients that change nodes often must not begin every connection with the same form.
-        let number = body.client.as_ref().map_or(connection.0 + request.0, |client| client.number);
-        let is_one = matches!(body.command, Command::Read { .. } | Command::Write { .. });
-        if !is_strong || !is_one {
-            return body;
-        }
-        if let Command::Read { slot, read: Read::List(ListRead::Range { key, .. }) } = &body.command
-            && number % 5 > 1
-        {
-            self.wrapped.insert((connection, request), RequestForm::AtQueue);
-            let pop = take_from(beside(key, "queue"), shards, number.is_multiple_of(3));
-            let tries = vec![(*slot, Step::Write(Write::List(pop)))];
-            let blocking = Blocking { tries, timeout_ms: Some(BLOCK_TIMEOUT_MS), waited_ms: 0 };
-            return Request { command: Command::Blocking(Box::new(blocking)), ..body };
-        }
+        let number = call.id.as_ref().map_or(connection.0 + request.0, |id| id.number);
         if number % 5 > 1 {
-            return body;
-        }
-        self.wrapped.insert((connection, request), RequestForm::Transaction);
-        // The entry of a script has no version of what was only read.
-        let has_script = number % 5 == 1 && matches!(body.command, Command::Write { .. });
-        let others = match &body.command {
-            Command::Write { write: Write::List(ListWrite::Push { key, values, .. }), .. } => {
-                more(key, values)
+            if argv[0] != "LRANGE" {
+                return call;
             }
-            _ => Vec::new(),
-        };
-        let own = body.command.slots().and_then(|slots| slots.first().copied());
-        let crosses = !has_script
-            && !self.stays_in_shards
-            && body.client.is_none()
+            self.wrapped.insert((connection, request), RequestForm::AtQueue);
+            return take_from(&argv[1], shards, number.is_multiple_of(3)).with_options_of(call);
+        }
+        let command = call.parsed();
+        let (Command::Read { slot, .. } | Command::Write { slot, .. }) = command else { return call };
+        self.wrapped.insert((connection, request), RequestForm::Transaction);
+        let mut lines = lines_of(argv);
+        // The entry of a script has no version of what was only read.
+        if number % 5 == 1 && matches!(command, Command::Write { .. }) {
+            // `WITH` takes a script, but no transaction that contains one.
+            if call.needs_with() {
+                return script("together", 1, &lines).with_options_of(call);
+            }
+            lines.push("EVAL_RO return 0".to_owned());
+        } else if !self.stays_in_shards
+            && call.id.is_none()
             && !number.is_multiple_of(3)
-            && self.may_cross(&body.command, (connection, request));
-        let mut commands = vec![body.command];
-        commands.extend(others);
-        if crosses {
-            commands.extend(own.and_then(|slot| look_elsewhere(slot, shards)));
+            && self.may_cross(&command, (connection, request))
+        {
+            // Two commands in one shard would have no version.
+            lines.extend(elsewhere(slot, shards, "").map(|key| format!("EXISTS {key}")));
         }
-        if has_script {
-            commands.push(Command::Script(Box::new(idle())));
-        }
-        Request { command: Command::Transaction { watches: Vec::new(), commands }, ..body }
+        Call::multi(&lines).with_options_of(call)
     }
 
     /// Whether the history can record a command without a version in its reply. If so, the command
     /// counts as sent.
-    fn may_cross(&mut self, command: &Command, request: (ConnectionId, RequestId)) -> bool {
+    fn may_cross(&mut self, command: &Command, request: (SocketId, RequestId)) -> bool {
         let Command::Write { write, .. } = command else { return true };
         match write {
             Write::String(
@@ -195,7 +141,7 @@ impl Together {
     /// What is wrong with it.
     pub(crate) fn unwrap(
         &mut self,
-        connection: ConnectionId,
+        connection: SocketId,
         request: RequestId,
         outcome: Outcome,
     ) -> Result<Outcome, String> {
@@ -227,17 +173,5 @@ impl Together {
             }
             _ => Ok(Outcome::Done { reply: Reply::Array(replies), certificate }),
         }
-    }
-}
-
-fn idle() -> Script {
-    Script {
-        source: Default::default(),
-        keys: Vec::new(),
-        arguments: Vec::new(),
-        database: Database::MAIN,
-        may_write: false,
-        rights: None,
-        seed: 0,
     }
 }

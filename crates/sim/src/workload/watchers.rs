@@ -4,36 +4,27 @@
 //! events at the end.
 
 use crate::checkers::watches::Received;
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, Response};
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use crate::world::{Answer, Event, World};
-use node::io::Input;
-use proto::command::Command;
-use proto::commands::parse_request;
-use proto::ids::{ConnectionId, RequestId};
+use crate::world::{Event, World};
 use proto::outcome::Outcome;
-use proto::watch::{Follower, Scope, WatchEvent, WatchRequest, WatchTarget, position};
+use proto::watch::{Follower, Scope, WatchEvent, WatchTarget, position};
 
-/// Their connections have numbers from here on.
-const FIRST_CONNECTION: u64 = 1 << 41;
 const BLOCK_MS: u64 = 700;
-/// How often a watcher checks whether its node still runs, in nanoseconds.
-const CHECK_NS: u64 = 500 * MILLISECOND;
 
 /// The watchers of a world.
 pub(crate) struct Watchers {
     random: Random,
     clients: Vec<Watcher>,
-    last_connection: u64,
 }
 
 struct Watcher {
     follower: Follower,
     received: Received,
     node: usize,
-    /// The node's process and the connection of the command in flight.
-    pending: Option<(u64, ConnectionId)>,
 }
 
 impl World {
@@ -49,31 +40,19 @@ impl World {
                 follower: Follower::new(target, None, true),
                 received: Received { scope, events: Vec::new(), presents: Vec::new() },
                 node: 0,
-                pending: None,
             });
         (0..clients.len())
             .for_each(|client| self.schedule.after(MILLISECOND, Event::WatcherSends { client }));
-        self.schedule.after(CHECK_NS, Event::WatchersCheck);
         let random = self.random.fork("watchers", 0);
-        self.watchers = Some(Watchers { random, clients: clients.into(), last_connection: FIRST_CONNECTION });
+        self.watchers = Some(Watchers { random, clients: clients.into() });
     }
 
-    /// Lets the watchers whose node has stopped continue.
-    pub(crate) fn check_watcher_nodes(&mut self) {
-        let Some(mut all) = self.watchers.take() else { return };
-        for (client, watcher) in all.clients.iter_mut().enumerate() {
-            if watcher
-                .pending
-                .take_if(|(process, _)| self.serving_process(watcher.node) != Some(*process))
-                .is_some()
-            {
-                self.schedule.after(0, Event::WatcherSends { client });
-            }
-        }
-        self.schedule.after(CHECK_NS, Event::WatchersCheck);
-        self.watchers = Some(all);
+    /// Lets a watcher send its command again.
+    pub(crate) fn watcher_is_disconnected(&mut self, client: usize) {
+        self.schedule.after(50 * MILLISECOND, Event::WatcherSends { client });
     }
 
+    /// Sends a watcher's next command. Each has a new connection, so that they reach all workers.
     pub(crate) fn watcher_sends(&mut self, client: usize) {
         let Some(mut all) = self.watchers.take() else { return };
         let watcher = &mut all.clients[client];
@@ -83,32 +62,20 @@ impl World {
         if all.random.chance(1, 8) || self.serving_process(watcher.node).is_none() {
             watcher.node = all.random.index(self.nodes());
         }
-        if let Some(process) = self.serving_process(watcher.node) {
-            all.last_connection += 1;
-            let (connection, words) = (ConnectionId(all.last_connection), watcher.follower.command(BLOCK_MS));
-            let mut body = parse_request(&words).expect("a follower's commands are valid").request;
-            body.command = WatchRequest::of(&body.command).map_or(body.command, Command::Changes);
-            watcher.pending = Some((process, connection));
-            self.note(watcher.node, "asked", || {
-                format!("watcher {client}, connection {}: {words:?}", connection.0)
-            });
-            self.enqueue(watcher.node, Input::Request { connection, request: RequestId(1), body });
-        } else {
-            self.schedule.after(50 * MILLISECOND, Event::WatcherSends { client });
+        match self.connect(watcher.node, Owner::Watcher(client)) {
+            Some(socket) => self.send_call(socket, &Call::of(watcher.follower.command(BLOCK_MS))),
+            None => self.watcher_is_disconnected(client),
         }
         self.watchers = Some(all);
     }
 
-    /// Takes a reply, if a watcher waits for it.
-    pub(crate) fn watcher_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
-        let (now, connection) = (self.now(), answer.connection);
+    /// Takes the reply to a watcher's command.
+    pub(crate) fn watcher_receives(&mut self, client: usize, response: &Response) -> Result<(), Failure> {
+        self.close(response.socket);
         let Some(all) = &mut self.watchers else { return Ok(()) };
-        let is_waiting = |watcher: &Watcher| watcher.pending.is_some_and(|(_, own)| own == connection);
-        let Some(client) = all.clients.iter().position(is_waiting) else { return Ok(()) };
-        let watcher = &mut all.clients[client];
-        watcher.pending = None;
+        let (watcher, now) = (&mut all.clients[client], self.schedule.now());
         let mut pause_ns = all.random.below(20 * MILLISECOND);
-        if let Outcome::Done { reply, certificate } = &answer.outcome {
+        if let Outcome::Done { reply, certificate } = &response.outcome {
             let name = watcher.follower.command(BLOCK_MS).swap_remove(0);
             if name == "XINFO" {
                 watcher.received.presents.push((certificate.as_of, now));
@@ -130,7 +97,6 @@ impl World {
             pause_ns = all.random.below(3 * SECOND);
         }
         self.schedule.after(pause_ns, Event::WatcherSends { client });
-        self.enqueue(node, Input::ConnectionClosed { connection });
         Ok(())
     }
 

@@ -18,11 +18,11 @@ use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::group::applied_entry::AppliedEntry;
 use node::io::{Busy, Input, Output};
-use proto::ids::{ConnectionId, CoreId};
+use proto::ids::CoreId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use resp::{FirstWorker, FrontendMessage, NodeSetup, Sibling};
-use std::collections::{BTreeMap, BTreeSet};
+use resp::{FirstWorker, FrontendMessage, NodeSetup, Port, Sibling};
+use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,8 +40,6 @@ pub struct Cores {
     threads: Vec<Thread>,
     first: FirstWorker,
     host: Arc<SimHost>,
-    /// The core of each client.
-    homes: BTreeMap<ConnectionId, usize>,
     random: Random,
     /// Whether no core runs much later than its input arrives.
     pub is_prompt: bool,
@@ -86,7 +84,6 @@ impl Cores {
             threads: frontends.into_iter().map(thread).collect(),
             first,
             host,
-            homes: BTreeMap::new(),
             random,
             is_prompt: false,
             is_exact: false,
@@ -104,11 +101,6 @@ impl Cores {
         let core = match &input {
             _ if self.threads.len() == 1 || self.is_exact => 0,
             Input::Tick => return,
-            Input::Request { connection, .. }
-            | Input::Unblock { connection, .. }
-            | Input::StopWaiting { connection }
-            | Input::Subscribe { connection, .. } => self.home(*connection),
-            Input::ConnectionClosed { connection } => self.homes.remove(connection).unwrap_or(0),
             Input::Change { .. } | Input::RecoverMetadata { .. } => self.random.index(self.threads.len()),
             _ => 0,
         };
@@ -120,15 +112,11 @@ impl Cores {
         self.wake(core, now.mono);
     }
 
-    fn home(&mut self, connection: ConnectionId) -> usize {
-        *self.homes.entry(connection).or_insert_with(|| self.random.index(self.threads.len()))
-    }
-
     /// Assigns a new connection to a worker.
-    pub(crate) fn open(&mut self, socket: SocketId, now: Mono) {
+    pub(crate) fn open(&mut self, socket: SocketId, port: Port, now: Mono) {
         let core =
             if self.threads.len() == 1 || self.is_exact { 0 } else { self.random.index(self.threads.len()) };
-        self.threads[core].frontend.open(socket);
+        self.threads[core].frontend.open(socket, port);
         self.wake(0, now);
     }
 

@@ -18,7 +18,7 @@ use crate::world::machine::{Crash, Process, Program, lane_index};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::wires::Piece;
-use crate::world::{Answer, Event, World, id_of, number_of};
+use crate::world::{Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
@@ -203,12 +203,7 @@ impl World {
             self.crash(node, power_lost);
             return;
         }
-        let replies = || {
-            reads_by_lease
-                || has_written
-                || outputs.iter().any(|output| matches!(output, Output::Answer { .. }))
-        };
-        match self.machines[node].pauses_before_reply_ns.take_if(|_| replies()) {
+        match self.machines[node].pauses_before_reply_ns.take_if(|_| reads_by_lease || has_written) {
             None => self.carry_out(node, process, outputs),
             Some(span_ns) => {
                 self.machines[node].paused_until = now.after(span_ns);
@@ -255,7 +250,7 @@ impl World {
     pub(super) fn carry_out(&mut self, node: usize, process: u64, outputs: Vec<Output>) {
         if let Some(Process { program: Program::Core(cores), .. }) = self.machines[node].process(process) {
             let written = cores.take_written();
-            self.write_to_clients(written);
+            self.write_to_clients(node, written);
         }
         for output in outputs {
             if self.machines[node].process(process).is_none() {
@@ -263,17 +258,7 @@ impl World {
                 return;
             }
             match output {
-                Output::Answer { connection, request, outcome, achieved } => {
-                    self.happenings.record(|| Happening::Replied {
-                        connection,
-                        request,
-                        answer: Box::new((outcome.clone(), achieved.clone())),
-                    });
-                    let stamp = Stamp::default();
-                    let answer = Box::new(Answer { connection, request, outcome, achieved, stamp });
-                    let delay = self.timing.jitter_ns(50_000, &mut self.random);
-                    self.schedule.after(delay, Event::ReplyLeaves { node, process, answer });
-                }
+                Output::Answer { .. } => unreachable!("the frontends take all replies"),
                 Output::Send { to, frame } => self.send_frame(node, number_of(to), frame, false),
                 Output::Relay { to, frame } => self.send_frame(node, number_of(to), frame, true),
                 Output::Disk(job) => self.begin_job(node, job),
@@ -465,7 +450,7 @@ impl World {
                 self.offline_clients_see_new_replica(node, group);
             }
             Observation::TransferBegun { group: HOME, .. } => {
-                self.callers.iter_mut().for_each(|all| all.sequencer_hands_over(self.schedule.now()));
+                self.sequencer_handover_at = Some(self.now());
                 self.leader_changes();
             }
             Observation::TransferBegun { .. } | Observation::LeaderElected { .. } => self.leader_changes(),

@@ -9,6 +9,7 @@ use node::core::Core;
 use node::io::Output;
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::{Achieved, Outcome};
+use proto::script_calls::ScriptCalls;
 use proto::time::{Mono, Now};
 use resp::{Peer, Port, Readiness, RespFrontend, Transport};
 use std::collections::BTreeMap;
@@ -135,7 +136,7 @@ pub(crate) struct Frontend {
     pub(crate) resp: RespFrontend,
     kernel: Arc<Mutex<Kernel>>,
     /// The connections that wait to be accepted.
-    backlog: Vec<SocketId>,
+    backlog: Vec<(SocketId, Port)>,
     scratch: Vec<u8>,
 }
 
@@ -145,16 +146,16 @@ impl Frontend {
     }
 
     /// Adds a connection to the backlog.
-    pub(super) fn open(&mut self, socket: SocketId) {
+    pub(super) fn open(&mut self, socket: SocketId, port: Port) {
         locked(&self.kernel).streams.insert(socket, Stream::default());
-        self.backlog.push(socket);
+        self.backlog.push((socket, port));
     }
 
     /// Accepts the connections of the backlog. Returns whether there were any.
     pub(super) fn accept(&mut self, now: Mono) -> bool {
         let backlog = std::mem::take(&mut self.backlog);
-        for &socket in &backlog {
-            let peer = Peer::new(([127, 0, 0, 1], socket.0 as u16).into(), Port::default());
+        for &(socket, port) in &backlog {
+            let peer = Peer::new(([127, 0, 0, 1], socket.0 as u16).into(), port);
             let connection =
                 self.resp.connect(peer, Box::new(SimTransport { socket, kernel: self.kernel.clone() }), now);
             locked(&self.kernel).stream(socket).connection = Some(connection);
@@ -191,8 +192,13 @@ impl Frontend {
     pub(super) fn deliver(&mut self, output: Output, core: &mut Core, now: Now) -> Option<Output> {
         if let Output::Answer { connection, request, outcome, achieved } = &output {
             let mut kernel = locked(&self.kernel);
-            let Some(&socket) = kernel.sockets.get(connection) else { return Some(output) };
-            kernel.stream(socket).outcomes.push((*request, (outcome.clone(), achieved.clone())));
+            if let Some(&socket) = kernel.sockets.get(connection) {
+                let mut outcome = outcome.clone();
+                if let Outcome::Done { reply, .. } = &mut outcome {
+                    ScriptCalls::detach(reply);
+                }
+                kernel.stream(socket).outcomes.push((*request, (outcome, achieved.clone())));
+            }
         }
         self.resp.deliver(output, core, now.mono, || now)
     }

@@ -4,22 +4,16 @@
 
 use crate::world::{Event, World};
 use node::event::Event as Observation;
-use proto::ids::{ConnectionId, RequestId};
-use proto::outcome::{Achieved, Outcome};
 use std::collections::VecDeque;
 
 /// One entry of the list. Nodes are numbered from 0.
 pub(crate) enum Happening {
-    /// A core has replied to a request.
-    Replied { connection: ConnectionId, request: RequestId, answer: Box<(Outcome, Achieved)> },
     /// A core has reported an event.
     Observed { node: usize, observation: Box<Observation> },
     /// A node has completed a graceful stop.
     Stopped { node: usize },
     /// A node exits with an error message.
     Exited { node: usize, message: String },
-    /// A process has ended for any reason, and so have its connections.
-    ProcessEnded { node: usize },
     /// The time of [`World::set_alarm`] has come.
     Alarm { number: u64 },
 }

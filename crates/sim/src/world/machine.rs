@@ -15,9 +15,8 @@ use crate::world::schedule::Instant;
 use crate::world::wires::Connection;
 use metadata::bootstrap::BootstrapRound;
 use node::io::Input;
-use proto::ids::ConnectionId;
 use proto::time::Now;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use storage::disk::{DiskJob, DiskOp, Lane};
 
 /// What a process runs: the bootstrap protocol or a core.
@@ -44,8 +43,6 @@ pub struct Process {
     /// For each peer, the number of the process to which there is a link, as far as this process
     /// has noticed.
     pub links: Vec<Option<u64>>,
-    /// Client connections, with the clients that hold them.
-    pub connections: BTreeMap<ConnectionId, usize>,
     /// It is shutting down gracefully.
     pub stopping: bool,
 }
@@ -149,7 +146,6 @@ impl Process {
             step_at: None,
             lanes: [VecDeque::new(), VecDeque::new()],
             links: vec![None; nodes],
-            connections: BTreeMap::new(),
             stopping: false,
         }
     }
@@ -256,10 +252,10 @@ impl Machine {
     }
 
     /// Ends the process. If the power is gone, unsynced data is kept or lost; otherwise the
-    /// machine's page cache saves it. Returns the clients that lose their connections.
-    pub fn end_process(&mut self, power_lost: bool) -> Vec<usize> {
+    /// machine's page cache saves it.
+    pub fn end_process(&mut self, power_lost: bool) {
         self.check_invariants();
-        let Some(process) = self.process.take() else { return Vec::new() };
+        let Some(process) = self.process.take() else { return };
         for lane in &process.lanes {
             if let Some(job) = lane.front() {
                 self.disk.run_torn(&job.ops, &mut self.random);
@@ -281,6 +277,5 @@ impl Machine {
         }
         self.dies_among_outputs = None;
         self.dies_of_votes = false;
-        process.connections.into_values().collect()
     }
 }

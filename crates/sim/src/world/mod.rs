@@ -9,7 +9,6 @@
 //!   messages that are held, lost or repeated.
 //! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node
 //!   identities.
-//! * `client_transport`: delivers requests and replies.
 //! * `scripted`: a world that a test controls. `happenings`: what such a test can follow.
 //! * `idle`: a quiet world for tests.
 //!
@@ -17,7 +16,6 @@
 //! Nodes are numbered from 0 here; a core's `NodeId` is one higher.
 
 pub mod bootstrap;
-pub(crate) mod client_transport;
 pub mod clocks;
 pub mod cores;
 pub mod disk;
@@ -40,11 +38,10 @@ pub(crate) mod timing;
 pub mod wires;
 
 use crate::checkers::Checkers;
-use crate::clients::sockets::Sockets;
+use crate::clients::sockets::{SocketId, Sockets};
 use crate::clients::tasks::Tasks;
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
-use crate::drills::callers::Callers;
 use crate::faults::membership::Operator;
 use crate::faults::outages::{Outages, Stage};
 use crate::faults::silent_links::SilentLinkFaults;
@@ -56,7 +53,6 @@ use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
 use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
-use crate::workload::bulk::BulkWriter;
 use crate::workload::offline::OfflineClients;
 use crate::workload::pinned::PinnedSessions;
 use crate::workload::together::Together;
@@ -77,8 +73,7 @@ use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
 use node::io::{Busy, Input, Output};
-use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::outcome::{Achieved, Outcome};
+use proto::ids::{NodeId, RequestId};
 use proto::tentative::Dot;
 
 /// More events than this in one virtual second indicate a message storm. A busy world has a few
@@ -111,7 +106,7 @@ pub(crate) enum Event {
     /// The watchdog of a busy process reaches a peer.
     BusyNoticeArrives { to: usize, from: usize },
     /// Bytes reach clients.
-    ClientsReceive(Vec<Written>),
+    ClientsReceive { written: Vec<Written>, stamp: Stamp },
     /// A task begins, or has slept long enough.
     TaskWakes { task: usize },
     /// A task may have waited too long for a reply.
@@ -122,24 +117,15 @@ pub(crate) enum Event {
     Asks { client: usize },
     /// A client tries to connect.
     Connects { client: usize, node: usize },
-    /// A reply leaves its node.
-    ReplyLeaves { node: usize, process: u64, answer: Box<Answer> },
-    /// A reply reaches its client.
-    ReplyArrives { client: usize, answer: Box<Answer> },
     /// A client gives up, if the request is still without a reply long after its deadline.
-    GivesUp { client: usize, connection: ConnectionId, request: RequestId },
-    /// A client received this process's reply to a tentative write, and the plan crashes its
-    /// machine now.
-    OriginDies { node: usize, process: u64 },
+    GivesUp { client: usize, connection: SocketId, request: RequestId },
     /// The writers of `write_gaps` may send.
     WritersAsk,
     /// The clients of `transacting` begin their next scenario.
     TransactingAsk,
     /// A watcher sends its next command.
     WatcherSends { client: usize },
-    /// The watchers check whether their nodes still run.
-    WatchersCheck,
-    /// One of them may send.
+    /// A client of `transacting` may send.
     TransactorSends { client: usize },
     /// The session of `pinned` at this node may send.
     PinnedActs { node: usize },
@@ -159,20 +145,6 @@ pub(crate) enum Event {
     FaultBegins(Box<Fault>),
     /// A fault that lasted is over.
     FaultEnds(Ending),
-}
-
-/// A reply on its way.
-pub(crate) struct Answer {
-    /// The client's connection.
-    pub connection: ConnectionId,
-    /// Which request.
-    pub request: RequestId,
-    /// How it ended.
-    pub outcome: Outcome,
-    /// The level that was met, with the dots and the token of the session.
-    pub achieved: Achieved,
-    /// Its send event in the ShiViz log.
-    pub stamp: Stamp,
 }
 
 /// The end of a fault that lasts.
@@ -224,10 +196,8 @@ pub struct World {
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
     pub(crate) writers: Option<Writers>,
-    /// The writer of the traffic checker.
-    pub(crate) bulk_writer: Option<BulkWriter>,
-    /// The clients of the drills.
-    pub(crate) callers: Option<Callers>,
+    /// When the sequencer last began to transfer its leadership.
+    pub(crate) sequencer_handover_at: Option<Instant>,
     pub(crate) backups: Backups,
     pub(crate) operator: Operator,
     /// How many of the plan's faults were due.
@@ -240,7 +210,6 @@ pub struct World {
     /// Whether a client's next move is in the schedule.
     pub(crate) client_plans: Vec<bool>,
     pub(crate) processes: u64,
-    pub(crate) connections: u64,
     /// The present virtual second, and how many events it has had.
     pace: (u64, u64),
     /// The tentative writes that had been acknowledged before healing.
@@ -294,8 +263,7 @@ impl World {
             faults_due: 0,
             outages: Outages::default(),
             writers: None,
-            bulk_writer: None,
-            callers: None,
+            sequencer_handover_at: None,
             transacting: None,
             watchers: None,
             offline: None,
@@ -308,7 +276,6 @@ impl World {
             ready_set,
             client_plans: vec![true; params.workload.clients],
             processes: 0,
-            connections: 0,
             pace: (0, 0),
             owed: Vec::new(),
             failure: None,
@@ -420,22 +387,18 @@ impl World {
             Event::LinkNotice { at, peer } => self.link_notice(at, peer),
             Event::Starts { node } => self.start(node),
             Event::BusyNoticeArrives { to, from } => self.enqueue(to, Input::Busy(Busy::Peer(id_of(from)))),
-            Event::ClientsReceive(written) => written.into_iter().for_each(|it| self.client_receives(it)),
+            Event::ClientsReceive { written, stamp } => self.clients_receive(written, stamp),
             Event::TaskWakes { task } => self.task_wakes(task),
             Event::TaskTimesOut { task } => self.check_task_timeout(task),
             Event::PresencePolled => self.poll_presence(),
             Event::Asks { client } => self.client_asks(client),
             Event::Connects { client, node } => self.client_connects(client, node),
-            Event::ReplyLeaves { node, process, answer } => self.reply_leaves(node, process, *answer),
-            Event::ReplyArrives { client, answer } => self.reply_arrives(client, *answer),
             Event::GivesUp { client, connection, request } => {
                 self.client_gives_up(client, connection, request)
             }
-            Event::OriginDies { node, process } => self.origin_dies(node, process),
             Event::WritersAsk => self.writers_ask(),
             Event::TransactingAsk => self.transacting_ask(),
             Event::WatcherSends { client } => self.watcher_sends(client),
-            Event::WatchersCheck => self.check_watcher_nodes(),
             Event::TransactorSends { client } => self.transactor_sends(client),
             Event::PinnedActs { node } => self.pinned_session_acts(node),
             Event::OfflineActs { node } => self.offline_client_acts(node),
@@ -502,7 +465,7 @@ impl World {
             if let (Some(connection), Some(home)) = (connection, self.workload.home(client))
                 && connection.node != home
             {
-                self.hang_up(client, connection.id);
+                self.hang_up(client);
             }
             self.schedule_client(client);
         }

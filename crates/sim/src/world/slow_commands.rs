@@ -5,16 +5,20 @@
 //! occupies every worker that applies it for three seconds. A script that declares such a key
 //! occupies the worker that runs it.
 //!
+//! In the same way, a script's call `EXISTS work:5000` does nothing but use 5,000 units of its
+//! budget.
+//!
 //! As in production, the outputs of that turn wait for its end, and a watchdog reports the worker
 //! as busy meanwhile.
 
 use super::host::SimHost;
 use bytes::Bytes;
 use node::io::Output;
+use proto::commands::number::parse_u64;
 use proto::level::milliseconds;
 use proto::limits::MAX_BUSY_MS;
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
+use proto::script::{Budget, Data, Interpreter, Script};
 use proto::time::Mono;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,15 +38,35 @@ pub(super) struct Timed(pub(super) Box<dyn Interpreter>, pub(super) Arc<SimHost>
 
 impl Interpreter for Timed {
     fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
-        if script.source.iter().all(u8::is_ascii_alphanumeric) {
-            return crate::workload::transacting::Scripts.run(script, data);
-        }
         self.1.spend(time_for(script.keys.iter()));
-        self.0.run(script, data)
+        self.0.run(script, &mut Charged(data))
     }
 
     fn budget_units(&self) -> u64 {
         self.0.budget_units()
+    }
+}
+
+/// Data whose `work:` keys use up a script's budget.
+struct Charged<'a>(&'a mut dyn Data);
+
+impl Data for Charged<'_> {
+    fn call(&mut self, argv: &[Bytes]) -> Reply {
+        match argv.get(1).and_then(|key| parse_u64(key.strip_prefix(b"work:")?)) {
+            Some(units) if argv[0] == "EXISTS" => {
+                self.0.budget().spend(units);
+                self.0.budget().error().unwrap_or(Reply::Int(0))
+            }
+            _ => self.0.call(argv),
+        }
+    }
+
+    fn time_ms(&self) -> u64 {
+        self.0.time_ms()
+    }
+
+    fn budget(&mut self) -> &mut Budget {
+        self.0.budget()
     }
 }
 

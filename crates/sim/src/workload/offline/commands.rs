@@ -37,7 +37,7 @@ impl Source {
         Source { params, random, last_number: 0, last_element: 0, sent: BTreeMap::new() }
     }
 
-    /// A new number for a connection, a key or a request ID.
+    /// A new number for a key or a request ID.
     pub(super) fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number

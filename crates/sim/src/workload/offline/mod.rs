@@ -13,13 +13,14 @@ mod private;
 mod shared;
 mod transport;
 
+use crate::clients::sockets::SocketId;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
 use crate::world::{Event, World};
 use commands::Source;
 use private::{PrivateKeys, PrivateRequest};
-use proto::ids::{ConnectionId, GroupId};
+use proto::ids::GroupId;
 use proto::slots::slot_of;
 use proto::tentative::Dot;
 use shared::{SharedKeys, SharedRequest};
@@ -86,7 +87,7 @@ pub(crate) struct OfflineClients {
     source: Source,
     private: PrivateKeys,
     shared: SharedKeys,
-    pending: BTreeMap<ConnectionId, Pending>,
+    pending: BTreeMap<SocketId, Pending>,
     /// The highest reading of any wall clock so far.
     latest_ms: u64,
     acknowledged: Vec<Dot>,
@@ -140,7 +141,6 @@ impl World {
     /// Gives a node's client a turn. After healing it only sends the expiries that it owes.
     pub(crate) fn offline_client_acts(&mut self, node: usize) {
         let Some(mut all) = self.offline.take() else { return };
-        self.end_lost_pipelines(&mut all, node);
         let (serves, params) = (self.serving_process(node).is_some(), all.source.params);
         let mut shared = all.shared.try_expiries(node, serves, params.ttl_ms());
         if serves && self.plan.is_some() && self.has_all_quotas() {

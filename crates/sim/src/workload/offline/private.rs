@@ -10,9 +10,10 @@
 use super::Purpose;
 use super::commands::Source;
 use super::elements::KEY_PREFIX;
-use super::transport::{Call, Ended};
+use super::transport::Ended;
 use crate::checkers::excuses::Excuse;
 use crate::checkers::single_origin::{Exchange, PrivateKey};
+use crate::clients::call::Call;
 use crate::world::{World, id_of};
 use proto::ids::GroupId;
 use proto::level::Level;
@@ -89,7 +90,7 @@ impl Key {
                 None if self.is_sliding => commands.of_sliding(),
                 None => commands.any(),
             };
-            let mut call = Call::new(lines, Level::Eventual);
+            let mut call = Call::of_lines(&lines).at(Level::Eventual);
             call.id = (self.has_ids && !call.is_read()).then(|| source.new_id(&self.name));
             calls.push((call, false));
         }
@@ -102,7 +103,7 @@ impl Key {
         if let [(call, _)] = &mut calls[..]
             && source.weak_level() == Level::Causal
         {
-            (call.level, call.token) = (Level::Causal, self.token.clone());
+            *call = call.clone().at(Level::Causal).after(self.token.clone());
         }
         calls
     }
@@ -170,13 +171,13 @@ impl PrivateKeys {
             {
                 let (reply, dot, latest_ms) = (served.reply, served.dot, latest_ms.max(served.as_of_ms));
                 let exchange =
-                    Exchange { command: call.command(), reply, dot, is_retry, earliest_ms, latest_ms };
+                    Exchange { command: call.parsed(), reply, dot, is_retry, earliest_ms, latest_ms };
                 key.is_abandoned = !key.history.record(exchange);
-                if call.level == Level::Causal && served.token.is_some() {
+                if call.weakest() == Level::Causal && served.token.is_some() {
                     key.token = served.token;
                 }
                 if call.id.is_some() && dot.is_some() && !is_retry {
-                    key.retriable.push(Call { level: Level::Eventual, token: None, ..call });
+                    key.retriable.push(call.at(Level::Eventual).after(None));
                 }
             }
             _ if call.is_read() => {}

@@ -7,9 +7,10 @@
 
 use super::commands::{Source, ValueType};
 use super::elements::{KEY_PREFIX, elements_in};
-use super::transport::{Call, Ended, Served};
+use super::transport::{Ended, Served};
 use crate::checkers::excuses::Excuse;
 use crate::checkers::renewals::Renewal;
+use crate::clients::call::Call;
 use crate::world::cores::Node;
 use crate::world::{World, number_of};
 use proto::ids::GroupId;
@@ -88,7 +89,7 @@ impl SharedKeys {
                 let lines = source.commands(&key, None).of_cart();
                 let purpose =
                     if lines.len() > 1 { SharedRequest::Renewal(key) } else { SharedRequest::Other };
-                vec![(Call::new(lines, source.weak_level()), purpose)]
+                vec![(Call::of_lines(&lines).at(source.weak_level()), purpose)]
             }
             SharedKind::Limiter => {
                 let is_transaction = random.chance(1, 3);
@@ -97,7 +98,7 @@ impl SharedKeys {
                 let mut lines = vec![format!("INCR {key}")];
                 lines.extend(is_transaction.then(|| format!("PEXPIRE {key} {} NX", params.ttl_ms())));
                 let purpose = if is_transaction { SharedRequest::Other } else { SharedRequest::Hit(key) };
-                vec![(Call::new(lines, source.weak_level()), purpose)]
+                vec![(Call::of_lines(&lines).at(source.weak_level()), purpose)]
             }
             SharedKind::Session => {
                 let calls = self.draw_session(source, named("session"));
@@ -112,9 +113,9 @@ impl SharedKeys {
         }
         let mut commands = source.commands(&key, None);
         if commands.value_type == ValueType::String && commands.random.chance(1, 32) {
-            return vec![Call::new(vec![format!("GETDEL {key}")], Level::Linearizable)];
+            return vec![Call::new(format!("GETDEL {key}"))];
         }
-        let mut call = Call::new(commands.any(), source.any_level());
+        let mut call = Call::of_lines(&commands.any()).at(source.any_level());
         if !call.is_read() && source.random.chance(1, 2) {
             // Some clients take a new name for each request.
             let name = if source.random.chance(1, 4) {
@@ -133,12 +134,10 @@ impl SharedKeys {
         let recent = if source.random.chance(2, 3) { self.retries.len().min(4) } else { self.retries.len() };
         let (key, call) = self.retries[self.retries.len() - 1 - source.random.index(recent)].clone();
         if !source.random.chance(1, 32) {
-            return vec![Call { level: source.any_level(), ..call }];
+            return vec![call.at(source.any_level())];
         }
-        let later = Call::new(vec![format!("INCR later{key}")], Level::Linearizable);
-        (0..=MAX_REPLIES_PER_CLIENT)
-            .map(|_| Call { id: Some(source.new_id(&key)), ..later.clone() })
-            .collect()
+        let later = Call::new(format!("INCR later{key}"));
+        (0..=MAX_REPLIES_PER_CLIENT).map(|_| later.clone().with_id(source.new_id(&key))).collect()
     }
 
     /// Counts a try of each expiry that a node's client owes. Returns them if the node serves.
@@ -154,7 +153,7 @@ impl SharedKeys {
             if Excuse::UnknownOutcome.applies(owed.tries > EXPIRY_TRIES) {
                 self.excused_limiters.insert(owed.key);
             } else if serves {
-                let call = Call::new(vec![format!("PEXPIRE {} {ttl_ms}", owed.key)], Level::Eventual);
+                let call = Call::new(format!("PEXPIRE {} {ttl_ms}", owed.key)).at(Level::Eventual);
                 calls.push((call, SharedRequest::Expiry(owed)));
             } else {
                 self.owed.push(owed);

@@ -2,58 +2,18 @@
 //! of its own.
 
 use super::{OfflineClients, Purpose};
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, Response, SocketId};
 use crate::runner::verdict::Failure;
-use crate::workload::transacting::{request, transaction};
-use crate::world::{Answer, World};
-use node::io::Input;
-use proto::command::{Command, InSession, Request};
+use crate::world::World;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::level::{Ladder, Level};
-use proto::log_entry::ClientRequestId;
+use proto::ids::NodeId;
+use proto::level::Level;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::tentative::Dot;
 
-/// Their connections have numbers from here on.
-const FIRST_CONNECTION: u64 = 1 << 42;
 const DEADLINE_MS: u64 = 500;
-
-/// A request, as command lines with their options. Several lines are a transaction.
-#[derive(Clone, Debug)]
-pub(super) struct Call {
-    pub(super) lines: Vec<String>,
-    pub(super) level: Level,
-    pub(super) id: Option<ClientRequestId>,
-    /// The session that it continues.
-    pub(super) token: Option<String>,
-}
-
-impl Call {
-    pub(super) fn new(lines: Vec<String>, level: Level) -> Call {
-        Call { lines, level, id: None, token: None }
-    }
-
-    pub(super) fn command(&self) -> Command {
-        if let [line] = &self.lines[..] { request(line) } else { transaction(&self.lines) }.command
-    }
-
-    pub(super) fn is_read(&self) -> bool {
-        self.lines.len() == 1 && matches!(self.command(), Command::Read { .. })
-    }
-
-    fn into_request(self) -> Request {
-        let plain = Request::new(self.command());
-        Request {
-            ladder: Ladder::of(self.level),
-            deadline_ms: Some(DEADLINE_MS),
-            client: self.id,
-            session: self.token.map_or(InSession::Connection, |token| InSession::Token(token.into())),
-            wants_token: self.level == Level::Causal,
-            ..plain
-        }
-    }
-}
 
 /// A successful reply with its metadata.
 pub(super) struct Served {
@@ -75,7 +35,7 @@ pub(super) enum Ended {
 
 impl Ended {
     /// `None` for a reply that no valid request can get.
-    fn of(Answer { outcome, achieved, .. }: &Answer) -> Option<Ended> {
+    fn of(Response { outcome, achieved, .. }: &Response) -> Option<Ended> {
         match outcome {
             Outcome::Done { reply, .. } if reply.is_error() => None,
             Outcome::Done { reply, certificate } => Some(Ended::Served(Served {
@@ -97,7 +57,6 @@ impl Ended {
 /// A pipeline in flight.
 pub(super) struct Pending {
     pub(super) node: usize,
-    process: u64,
     /// In the order in which they were sent.
     pub(super) requests: Vec<(Purpose, Option<Ended>)>,
     /// The lowest reading of its node's wall clock since it was sent.
@@ -112,47 +71,38 @@ impl World {
         node: usize,
         calls: Vec<(Call, Purpose)>,
     ) {
-        let connection = ConnectionId(FIRST_CONNECTION + all.source.next_number());
-        let process = self.serving_process(node).expect("the caller has checked");
+        let socket = self.connect(node, Owner::Offline(node)).expect("the caller has checked");
         let mut requests = Vec::new();
-        for (call, purpose) in calls {
+        for (mut call, purpose) in calls {
             requests.push((purpose, None));
-            let request = RequestId(requests.len() as u64);
-            self.note(node, "asked", || format!("connection {}, request {request}: {call:?}", connection.0));
-            self.enqueue(node, Input::Request { connection, request, body: call.into_request() });
+            call.wants_meta = call.weakest() == Level::Causal;
+            self.send_call(socket, &call.within_ms(DEADLINE_MS));
         }
-        all.pending.insert(connection, Pending { node, process, requests, earliest_ms: u64::MAX });
+        all.pending.insert(socket, Pending { node, requests, earliest_ms: u64::MAX });
     }
 
-    /// Ends the pipelines that were sent to an earlier process of this node.
-    pub(super) fn end_lost_pipelines(&self, all: &mut OfflineClients, node: usize) {
-        let running = self.machines[node].process.as_ref().map(|process| process.number);
-        let is_lost = |_: &ConnectionId, it: &mut Pending| it.node == node && Some(it.process) != running;
-        for (_, pending) in all.pending.extract_if(.., is_lost).collect::<Vec<_>>() {
-            all.ended(pending, self);
-        }
+    /// Ends a pipeline that has all its replies, or has lost its connection.
+    pub(crate) fn end_offline_pipeline(&mut self, socket: SocketId) {
+        self.close(socket);
+        let Some(mut all) = self.offline.take() else { return };
+        let pending = all.pending.remove(&socket).expect("each connection has a pipeline");
+        all.ended(pending, self);
+        self.offline = Some(all);
     }
 
-    /// Takes a reply, if one of these clients waits for it.
-    pub(crate) fn offline_client_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
-        let connection = answer.connection;
-        let Some(pending) = self.offline.as_mut().and_then(|all| all.pending.get_mut(&connection)) else {
+    /// Takes the next reply of a pipeline.
+    pub(crate) fn offline_client_receives(&mut self, response: &Response) -> Result<(), Failure> {
+        let Response { socket, outcome, .. } = response;
+        let Some(pending) = self.offline.as_mut().and_then(|all| all.pending.get_mut(socket)) else {
             return Ok(());
         };
-        let invalid = || {
-            Failure::safety(
-                "replies are valid",
-                format!("connection {} got {:?}", connection.0, answer.outcome),
-            )
-        };
-        pending.requests[answer.request.0 as usize - 1].1 = Some(Ended::of(answer).ok_or_else(invalid)?);
-        let is_complete = pending.requests.iter().all(|(_, ended)| ended.is_some());
-        self.note(node, "achieved", || format!("connection {}: {:?}", connection.0, answer.achieved));
-        if is_complete && let Some(mut all) = self.offline.take() {
-            let pending = all.pending.remove(&connection).expect("it was just seen");
-            all.ended(pending, self);
-            self.offline = Some(all);
-            self.enqueue(node, Input::ConnectionClosed { connection });
+        let invalid =
+            || Failure::safety("replies are valid", format!("connection {} got {outcome:?}", socket.0));
+        let mut waiting = pending.requests.iter_mut().filter(|(_, ended)| ended.is_none());
+        waiting.next().expect("each call has one response").1 =
+            Some(Ended::of(response).ok_or_else(invalid)?);
+        if waiting.next().is_none() {
+            self.end_offline_pipeline(*socket);
         }
         Ok(())
     }

@@ -20,6 +20,7 @@
 
 mod ttl;
 
+use crate::clients::call::Call;
 use crate::params::WorkloadParams;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
@@ -27,14 +28,9 @@ use bytes::Bytes;
 use checker::{Commitment, Dot, OpName, Record, Status};
 use proto::command::Command;
 use proto::level::Level;
-use proto::ops::{
-    AddOptions, Condition, End, HashRead, HashWrite, KeyWrite, ListRead, ListWrite, Read, SetExpiry, SetRead,
-    SetWrite, SortedSetRead, SortedSetWrite, StringRead, StringWrite, Write,
-};
+use proto::ops::{ListWrite, Write};
 use proto::outcome::{Achieved, Certificate, State};
 use proto::reply::Reply;
-use proto::score::Score;
-use proto::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use ttl::{TtlCheck, TtlKeys};
 
@@ -74,7 +70,9 @@ struct KeyOperation {
 /// A command, with everything that the history needs of it.
 #[derive(Clone, Debug)]
 pub struct ClientRequest {
-    /// The command.
+    /// The command, without options.
+    pub call: Call,
+    /// Its parsed form.
     pub command: Command,
     /// The only level at which it is sent. `None`: the workload draws the levels.
     pub level: Option<Level>,
@@ -106,6 +104,22 @@ pub enum ReplyMeaning {
 }
 
 impl ClientRequest {
+    fn of(call: Call) -> ClientRequest {
+        ClientRequest {
+            command: call.parsed(),
+            call,
+            level: None,
+            settled: false,
+            checked: Vec::new(),
+            ttl_check: None,
+        }
+    }
+
+    /// Whether it is `MGET` or `MSET`, whose replies have no version for each key.
+    fn is_on_several_keys(&self) -> bool {
+        matches!(&self.call.commands()[0][0][..], b"MGET" | b"MSET")
+    }
+
     /// Whether it can have a request ID, which requires a write to one shard.
     pub fn can_be_idempotent(&self) -> bool {
         matches!(self.command, Command::Write { .. })
@@ -122,6 +136,7 @@ impl ClientRequest {
     /// Whether it makes sense at a weak level, and the history can record it.
     pub fn can_be_weak(&self) -> bool {
         match &self.command {
+            _ if self.is_on_several_keys() => false,
             Command::Read { .. } => true,
             Command::Write { write, .. } => write.clone().into_tentative(0).is_some(),
             _ => false,
@@ -150,7 +165,7 @@ impl ClientRequest {
 
     /// A request that imports another session.
     pub fn resume(token: Bytes) -> ClientRequest {
-        unchecked(Command::SessionResume { token }).at(Level::Linearizable)
+        ClientRequest::of(Call::new("SESSION RESUME").arg(token)).at(Level::Linearizable)
     }
 
     /// Its initial history records, one for each checked key.
@@ -208,7 +223,7 @@ impl Chooser {
                 which if which < 4 || self.params.starts_after_disaster => {
                     self.on_family(KeyFamily::Numbers, &epoch, hot, reads)
                 }
-                4 => self.on_odd(format!("odd-{hot}")),
+                4 => self.on_odd(&format!("odd-{hot}")),
                 _ => self.on_collection(hot, reads),
             };
         }
@@ -219,11 +234,7 @@ impl Chooser {
             65..80 => self.on_family(KeyFamily::Cold, &epoch, hot, reads),
             80..90 => self.on_several(&epoch, reads),
             90..99 => self.on_family(KeyFamily::Expiring, &epoch, hot, reads),
-            _ => {
-                let command =
-                    if reads { Command::DbSize } else { Command::Keys { pattern: "counter-*".into() } };
-                unchecked(command)
-            }
+            _ => unchecked(if reads { "DBSIZE" } else { "KEYS counter-*" }),
         }
     }
 
@@ -322,10 +333,11 @@ impl Chooser {
                 // Seven times in eight the client expects the value that was seen last, otherwise
                 // that the key is absent. So some swaps succeed and some do not.
                 let expect = self.seen.get(&key).cloned().flatten().filter(|_| self.random.chance(7, 8));
-                let condition =
-                    expect.clone().map_or(Condition::Absent, |text| Condition::Equals(text.into()));
-                let write = string_set(&key, &value, SetExpiry::Never, condition);
-                checked_write(write, key, OpName::Cas, Some(value), expect)
+                let condition = expect.as_ref().map_or("NX".to_owned(), |text| format!("IFEQ {text}"));
+                checked(
+                    &format!("SET {key} {value} {condition}"),
+                    KeyOperation { key, op: OpName::Cas, value: Some(value), expect },
+                )
             }
             _ => delete(key),
         }
@@ -353,14 +365,12 @@ impl Chooser {
 
     /// A number that is sometimes a string. Increments of the string are rejected, some only when
     /// they are resolved. Only replica equality is checked.
-    fn on_odd(&mut self, key: String) -> ClientRequest {
-        let slot = slot_of(key.as_bytes());
-        let write = match self.random.below(4) {
-            0 => string_set(&key, "a text", SetExpiry::Never, Condition::Always),
-            1 => string_set(&key, "7", SetExpiry::Never, Condition::Always),
-            _ => Write::String(StringWrite::IncrBy { key: Bytes::from(key), delta: 1 }),
-        };
-        unchecked(Command::Write { slot, write })
+    fn on_odd(&mut self, key: &str) -> ClientRequest {
+        unchecked(&match self.random.below(4) {
+            0 => format!("SET {key} text"),
+            1 => format!("SET {key} 7"),
+            _ => format!("INCR {key}"),
+        })
     }
 
     /// Operations on collections. Their contents are checked (`checkers::contents`), but not their
@@ -368,49 +378,38 @@ impl Chooser {
     fn on_collection(&mut self, hot: u64, reads: bool) -> ClientRequest {
         // Sets are drawn twice as often, because later writes soon mask an error in a set.
         let family = *self.random.pick(&[0, 1, 1, 2, 3]);
-        let key = Bytes::from(format!("collection-{family}-{hot}"));
-        let slot = slot_of(&key);
+        let key = format!("collection-{family}-{hot}");
         let elements = if family == 1 { 2 } else { 4 };
-        let element = Bytes::from(format!("e{}", self.random.below(elements)));
-        let value = Bytes::from(self.value(0));
+        let element = format!("e{}", self.random.below(elements));
+        let value = self.value(0);
         if reads {
-            let read = match family {
-                0 => Read::Hash(HashRead::GetAll { key }),
-                1 => Read::Set(SetRead::Members { key }),
-                3 => Read::List(ListRead::Range { key, start: 0, stop: -1 }),
-                _ => Read::SortedSet(SortedSetRead::Score { key, member: element }),
-            };
-            return unchecked(Command::Read { slot, read });
+            return unchecked(&match family {
+                0 => format!("HGETALL {key}"),
+                1 => format!("SMEMBERS {key}"),
+                3 => format!("LRANGE {key} 0 -1"),
+                _ => format!("ZSCORE {key} {element}"),
+            });
         }
-        let write = match (family, self.random.below(5)) {
-            (1, 0) if self.random.chance(3, 4) => {
-                Write::Set(SetWrite::Remove { key, members: vec![element] })
-            }
-            (_, 0) => Write::Key(KeyWrite::Del { keys: vec![key] }),
-            (0, 1) => Write::Hash(HashWrite::Delete { key, fields: vec![element] }),
-            (0, 2) => Write::Hash(HashWrite::IncrBy { key, field: Bytes::from_static(b"sum"), delta: 3 }),
-            (0, _) => {
-                let mut fields = vec![(element.clone(), value)];
-                let other = Bytes::from(format!("e{}", self.random.below(elements)));
-                if other != element {
-                    fields.push((other, Bytes::from(self.value(0))));
-                }
-                Write::Hash(HashWrite::Set { key, fields, ok_reply: false })
-            }
-            (1, 1 | 2) => Write::Set(SetWrite::Remove { key, members: vec![element] }),
-            (1, _) => Write::Set(SetWrite::Add { key, members: vec![element] }),
-            (3, which) => {
-                let end = if which == 1 { End::Left } else { End::Right };
-                Write::List(ListWrite::Push { key, values: vec![value], end, only_if_present: false })
-            }
-            (_, 1 | 2) => Write::SortedSet(SortedSetWrite::Remove { key, members: vec![element] }),
+        unchecked(&match (family, self.random.below(5)) {
+            (1, 0) if self.random.chance(3, 4) => format!("SREM {key} {element}"),
+            (_, 0) => format!("DEL {key}"),
+            (0, 1) => format!("HDEL {key} {element}"),
+            (0, 2) => format!("HINCRBY {key} sum 3"),
+            (0, _) => match format!("e{}", self.random.below(elements)) {
+                other if other == element => format!("HSET {key} {element} {value}"),
+                other => format!("HSET {key} {element} {value} {other} {}", self.value(0)),
+            },
+            (1, 1 | 2) => format!("SREM {key} {element}"),
+            (1, _) => format!("SADD {key} {element}"),
+            (3, 1) => format!("LPUSH {key} {value}"),
+            (3, _) => format!("RPUSH {key} {value}"),
+            (_, 1 | 2) => format!("ZREM {key} {element}"),
             (_, _) => {
-                let score = Score::new(self.random.below(100) as f64).expect("a number");
-                let options = AddOptions { incr: self.random.chance(1, 3), ..AddOptions::default() };
-                Write::SortedSet(SortedSetWrite::Add { key, options, members: vec![(score, element)] })
+                let score = self.random.below(100);
+                let option = if self.random.chance(1, 3) { " INCR" } else { "" };
+                format!("ZADD {key}{option} {score} {element}")
             }
-        };
-        unchecked(Command::Write { slot, write })
+        })
     }
 
     fn on_counter(&mut self, key: String, reads: bool) -> ClientRequest {
@@ -428,11 +427,7 @@ impl Chooser {
             return get(key);
         }
         let suffix = format!("{}.", self.value(0));
-        let write = Write::String(StringWrite::Append {
-            key: Bytes::from(key.clone()),
-            value: suffix.clone().into(),
-        });
-        checked_write(write, key, OpName::Append, Some(suffix), None)
+        checked(&format!("APPEND {key} {suffix}"), part(key, OpName::Append, Some(suffix)))
     }
 
     fn on_cold(&mut self, key: String, reads: bool) -> ClientRequest {
@@ -454,20 +449,12 @@ impl Chooser {
         numbers.truncate(self.random.between(1, 4) as usize);
         let keys: Vec<String> = numbers.iter().map(|number| format!("several-{epoch}-{number}")).collect();
         self.used.extend(keys.iter().cloned());
-        let mut checked = Vec::new();
-        let command = if reads {
-            checked.extend(keys.iter().map(|key| part(key, OpName::Get, None)));
-            Command::MGet { keys: keys.into_iter().map(Bytes::from).collect() }
-        } else {
-            let values: Vec<String> = keys.iter().map(|_| self.value(0)).collect();
-            checked.extend(
-                keys.iter().zip(&values).map(|(key, value)| part(key, OpName::Set, Some(value.clone()))),
-            );
-            Command::MSet {
-                pairs: keys.into_iter().map(Bytes::from).zip(values.into_iter().map(Bytes::from)).collect(),
-            }
-        };
-        ClientRequest { checked, ..unchecked(command) }
+        let (name, op) = if reads { ("MGET", OpName::Get) } else { ("MSET", OpName::Set) };
+        let checked: Vec<KeyOperation> =
+            keys.into_iter().map(|key| part(key, op, (!reads).then(|| self.value(0)))).collect();
+        let arguments = checked.iter().flat_map(|it| [&it.key].into_iter().chain(&it.value));
+        let call = arguments.cloned().fold(Call::new(name), Call::arg);
+        ClientRequest { checked, ..ClientRequest::of(call) }
     }
 
     /// Reads a reply and completes the records of its request. An error describes a reply that no
@@ -494,8 +481,7 @@ impl Chooser {
             record.node = Some(format!("n{}", certificate.served_by));
             record_dots(record, achieved, is_repeated)?;
         }
-        let several = matches!(asked.command, Command::MGet { .. } | Command::MSet { .. });
-        if several {
+        if asked.is_on_several_keys() {
             if let Reply::Array(values) = &reply {
                 if values.len() != records.len() {
                     return Err(format!(
@@ -570,7 +556,7 @@ pub fn in_history(dot: proto::tentative::Dot) -> Dot {
 }
 
 fn unexpected_reply(asked: &ClientRequest, reply: &Reply) -> String {
-    format!("{:?} received the unexpected reply {reply:?}", asked.command)
+    format!("{} received the unexpected reply {reply:?}", asked.call)
 }
 
 /// A value of the history from a reply; `None` where the reply is neither bytes nor absent.
@@ -582,55 +568,32 @@ fn text(reply: &Reply) -> Option<Option<String>> {
     }
 }
 
-fn part(key: &str, op: OpName, value: Option<String>) -> KeyOperation {
-    KeyOperation { key: key.to_owned(), op, value, expect: None }
+fn part(key: String, op: OpName, value: Option<String>) -> KeyOperation {
+    KeyOperation { key, op, value, expect: None }
 }
 
-fn unchecked(command: Command) -> ClientRequest {
-    ClientRequest { command, level: None, settled: false, checked: Vec::new(), ttl_check: None }
+fn unchecked(line: &str) -> ClientRequest {
+    ClientRequest::of(Call::new(line))
+}
+
+fn checked(line: &str, operation: KeyOperation) -> ClientRequest {
+    ClientRequest { checked: vec![operation], ..unchecked(line) }
 }
 
 fn increment(key: String, delta: i64) -> ClientRequest {
-    let write = Write::String(StringWrite::IncrBy { key: Bytes::from(key.clone()), delta });
-    checked_write(write, key, OpName::Incr, Some(delta.to_string()), None)
+    checked(&format!("INCRBY {key} {delta}"), part(key, OpName::Incr, Some(delta.to_string())))
 }
 
 fn delete(key: String) -> ClientRequest {
-    let write = Write::Key(KeyWrite::Del { keys: vec![Bytes::from(key.clone())] });
-    checked_write(write, key, OpName::Del, None, None)
-}
-
-fn checked_write(
-    write: Write,
-    key: String,
-    op: OpName,
-    value: Option<String>,
-    expect: Option<String>,
-) -> ClientRequest {
-    let command = Command::Write { slot: slot_of(key.as_bytes()), write };
-    ClientRequest { checked: vec![KeyOperation { key, op, value, expect }], ..unchecked(command) }
-}
-
-fn string_set(key: &str, value: &str, expiry: SetExpiry, condition: Condition) -> Write {
-    Write::String(StringWrite::Set {
-        key: Bytes::from(key.to_owned()),
-        value: Bytes::from(value.to_owned()),
-        expiry,
-        condition,
-        get: false,
-        integer_reply: false,
-    })
+    checked(&format!("DEL {key}"), part(key, OpName::Del, None))
 }
 
 fn set(key: String, value: String) -> ClientRequest {
-    let write = string_set(&key, &value, SetExpiry::Never, Condition::Always);
-    checked_write(write, key, OpName::Set, Some(value), None)
+    checked(&format!("SET {key} {value}"), part(key, OpName::Set, Some(value)))
 }
 
 fn get(key: String) -> ClientRequest {
-    let read = Read::String(StringRead::Get { key: Bytes::from(key.clone()) });
-    let command = Command::Read { slot: slot_of(key.as_bytes()), read };
-    ClientRequest { checked: vec![part(&key, OpName::Get, None)], ..unchecked(command) }
+    checked(&format!("GET {key}"), part(key, OpName::Get, None))
 }
 
 #[cfg(test)]

@@ -6,17 +6,11 @@
 //!
 //! Not here: expiry at the other levels.
 
-use super::{Chooser, ClientRequest, string_set, unchecked};
+use super::{Chooser, ClientRequest, unchecked};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use bytes::Bytes;
-use proto::command::Command;
 use proto::level::Level;
-use proto::ops::{
-    Condition, ExpireCondition, KeyRead, KeyWrite, Read, SetExpiry, StringRead, TtlUnit, Write,
-};
 use proto::reply::Reply;
-use proto::slots::slot_of;
 
 /// How many of the newest keys are read.
 const READ_KEYS: usize = 12;
@@ -63,16 +57,13 @@ impl TtlKeys {
             let span_ns = self.random.between(2_000, 20_000) * MILLISECOND;
             self.keys.push(TtlKey { span_ns, written_ns: (asked_ns, None) });
             let number = self.keys.len() - 1;
-            let expiry = SetExpiry::AfterMs(span_ns / MILLISECOND);
-            let write = string_set(&name(number), "lives", expiry, Condition::Always);
-            let command = Command::Write { slot: slot_of(name(number).as_bytes()), write };
-            return asked(command, TtlCheck { key: number, asked_ns });
+            let line = format!("SET brief-{number} lives PX {}", span_ns / MILLISECOND);
+            return asked(&line, TtlCheck { key: number, asked_ns });
         }
         let oldest = self.keys.len().saturating_sub(READ_KEYS);
         let number = self.random.between(oldest as u64, self.keys.len() as u64 - 1) as usize;
-        let read = Read::String(StringRead::Get { key: Bytes::from(name(number)) });
-        let command = Command::Read { slot: slot_of(name(number).as_bytes()), read };
-        asked(command, TtlCheck { key: number, asked_ns })
+        let line = format!("GET brief-{number}");
+        asked(&line, TtlCheck { key: number, asked_ns })
     }
 
     /// Checks a reply. Returns an error if the key expired too early or too late.
@@ -108,42 +99,22 @@ impl TtlKeys {
     }
 }
 
-fn name(number: usize) -> String {
-    format!("brief-{number}")
-}
-
-fn asked(command: Command, ttl_check: TtlCheck) -> ClientRequest {
-    ClientRequest { ttl_check: Some(ttl_check), ..unchecked(command).at(Level::Linearizable) }
+fn asked(line: &str, ttl_check: TtlCheck) -> ClientRequest {
+    ClientRequest { ttl_check: Some(ttl_check), ..unchecked(line).at(Level::Linearizable) }
 }
 
 impl Chooser {
     /// Operations on keys whose expiry is not checked. Their TTLs change, and replicas must still
     /// agree on them.
     pub(super) fn on_expiring(&mut self, key: String, reads: bool) -> ClientRequest {
-        let (slot, name) = (slot_of(key.as_bytes()), Bytes::from(key.clone()));
         let span_ms = self.random.between(1, 3_000);
-        let command = if reads {
-            let read = match self.random.below(2) {
-                0 => Read::String(StringRead::Get { key: name }),
-                _ => Read::Key(KeyRead::Ttl { key: name, unit: TtlUnit::Milliseconds }),
-            };
-            Command::Read { slot, read }
-        } else {
-            let write = match self.random.below(3) {
-                0 => {
-                    let value = self.value(0);
-                    string_set(&key, &value, SetExpiry::AfterMs(span_ms), Condition::Always)
-                }
-                1 => Write::Key(KeyWrite::ExpireAfter {
-                    key: name,
-                    after_ms: span_ms as i64,
-                    condition: ExpireCondition::default(),
-                }),
-                _ => Write::Key(KeyWrite::Persist { key: name }),
-            };
-            Command::Write { slot, write }
-        };
-        unchecked(command)
+        unchecked(&match (reads, self.random.below(if reads { 2 } else { 3 })) {
+            (true, 0) => format!("GET {key}"),
+            (true, _) => format!("PTTL {key}"),
+            (false, 0) => format!("SET {key} {} PX {span_ms}", self.value(0)),
+            (false, 1) => format!("PEXPIRE {key} {span_ms}"),
+            (false, _) => format!("PERSIST {key}"),
+        })
     }
 }
 

@@ -6,7 +6,8 @@
 //! * A script increments an evictable number, and stores what it was told in a *witness*, which is
 //!   not evictable. The number agrees with it or is absent.
 
-use super::requests::{Checked, Draw, for_each, request, require};
+use super::requests::{Checked, Draw, for_each, require};
+use crate::clients::call::Call;
 use crate::world::random::Random;
 use metadata::state::Change;
 use proto::eviction::{POLICIES, POLICY, PREFIXES};
@@ -35,7 +36,7 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
         }
         3 | 4 => {
             let level = if draw.has_weak_writes && page < 8 { "eventual" } else { draw.strong_level() };
-            Checked::plain(request(&format!("SET@{level} cache:single{} {value}", draw.random.below(32))))
+            Checked::plain(Call::new(format!("SET@{level} cache:single{} {value}", draw.random.below(32))))
         }
         5 | 6 => {
             Checked::plain(draw.script("count", &[format!("INCR {NUMBER}"), format!("SET {WITNESS} $0")]))
@@ -50,8 +51,8 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
             },
         ),
         _ => {
-            let body = request(&format!("MGET@{} {first} {second}", draw.strong_level()));
-            Checked::new(INVARIANT, body, |received| {
+            let call = Call::new(format!("MGET@{} {first} {second}", draw.strong_level()));
+            Checked::new(INVARIANT, call, |received| {
                 let agree =
                     matches!(received.replies, [a, b] if a == b || *a == Reply::Nil || *b == Reply::Nil);
                 require(agree, "the pages are from different writes")

@@ -57,7 +57,7 @@ fn draw_request(draw: &mut Draw<'_>, has_long_scripts: bool) -> Vec<Checked> {
         Some(1) => tally::read_one(draw),
         Some(_) => tally::read_both(draw),
     };
-    checked.body.deadline_ms = Some(MAX_DEADLINE_MS);
+    checked.call.consistency.deadline_ms = Some(MAX_DEADLINE_MS);
     vec![checked]
 }
 
@@ -143,7 +143,11 @@ impl World {
         all.contention =
             Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns, distance_ns });
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
-        (0..CLIENTS - WORKERS).for_each(|client| self.schedule.after(0, Event::TransactorSends { client }));
+        for client in 0..CLIENTS - WORKERS {
+            // Its connection may still watch a key.
+            self.disconnect_transactor(client);
+            self.schedule.after(0, Event::TransactorSends { client });
+        }
         // With full memory, batches may reject all requests.
         let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);
         while self.failure.is_none() {

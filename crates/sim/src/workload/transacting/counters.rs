@@ -7,12 +7,10 @@
 //! * A transaction that watches a counter sees the value that its client read after the WATCH.
 //! * No element is delivered twice, and at the end none remains while a worker is blocked.
 
-use super::requests::{Checked, Draw, Received, for_each, number, request, require, the_same, transaction};
+use super::requests::{Checked, Draw, Received, for_each, number, require, the_same};
 use super::{Ledger, State};
+use crate::clients::call::Call;
 use bytes::Bytes;
-use proto::command::{Command, Request};
-use proto::hlc::Timestamp;
-use proto::ops::Watch;
 use proto::reply::Reply;
 use std::collections::BTreeSet;
 
@@ -37,45 +35,48 @@ pub(super) struct Counters {
 pub(super) struct Session {
     /// The greatest value that it has seen.
     seen: i64,
-    watch: Option<Watch>,
+    /// Whether it has sent WATCH, which affects its next transaction in any scenario.
+    pub(super) has_sent_watch: bool,
+    is_watching: bool,
     /// The value that it has read after its WATCH.
     watched_value: Option<i64>,
 }
 
 pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let mut increments = for_each("INCR", &COUNTERS);
-    if let (Some(watch), Some(value)) = (draw.session.watch.take(), draw.session.watched_value.take()) {
-        let mut body = transaction(&increments);
-        if let Command::Transaction { watches, .. } = &mut body.command {
-            watches.push(watch);
-        }
-        return vec![raise(draw.ledger, body, Some(value + 1))];
+    if std::mem::take(&mut draw.session.has_sent_watch) {
+        return vec![
+            match (std::mem::take(&mut draw.session.is_watching), draw.session.watched_value.take()) {
+                (true, Some(value)) => raise(draw.ledger, Call::multi(&increments), Some(value + 1)),
+                _ => Checked::plain(Call::new("UNWATCH")),
+            },
+        ];
     }
     let reads = for_each("GET", &COUNTERS);
     vec![match draw.random.below(9) {
         0 => {
             increments.push(format!("RPUSH {} {}", draw.random.pick(&QUEUES), draw.unique));
-            raise(draw.ledger, transaction(&increments), None)
+            raise(draw.ledger, Call::multi(&increments), None)
         }
         1 => {
             let writes = COUNTERS.iter().enumerate().map(|(at, key)| format!("SET {key} ${at}+1"));
             let lines: Vec<String> = reads.iter().cloned().chain(writes).chain(reads.clone()).collect();
-            let body = draw.script("raise", &lines);
-            raise(draw.ledger, body, None)
+            let call = draw.script("raise", &lines);
+            raise(draw.ledger, call, None)
         }
         2 => return watch(draw),
         3 => {
-            let body = draw.atomically("read", &reads);
-            read(draw, body, "linearizable")
+            let call = draw.atomically("read", &reads);
+            read(draw, call, "linearizable")
         }
         4 | 5 => {
             let level = draw.strong_level();
-            read(draw, request(&format!("MGET@{level} {}", COUNTERS.join(" "))), level)
+            read(draw, Call::new(format!("MGET@{level} {}", COUNTERS.join(" "))), level)
         }
         _ => {
             let level = *draw.random.pick(&["linearizable", "sequential", "causal"]);
             let key = draw.random.pick(&COUNTERS);
-            read(draw, request(&format!("GET@{level} {key}")), level)
+            read(draw, Call::new(format!("GET@{level} {key}")), level)
         }
     }]
 }
@@ -89,10 +90,10 @@ fn observe(received: &mut Received<'_>, values: &[Reply], least: i64) -> Result<
     Ok(value)
 }
 
-fn read(draw: &Draw<'_>, body: Request, level: &str) -> Checked {
+fn read(draw: &Draw<'_>, call: Call, level: &str) -> Checked {
     let is_linearizable = level == "linearizable";
     let least = if is_linearizable { draw.ledger.counters.newest } else { 0 };
-    Checked::new(INVARIANT, body, move |mut received| {
+    Checked::new(INVARIANT, call, move |mut received| {
         let replies = received.replies;
         let value = observe(&mut received, replies, least)?;
         let newest = &mut received.ledger.counters.newest;
@@ -102,9 +103,9 @@ fn read(draw: &Draw<'_>, body: Request, level: &str) -> Checked {
 }
 
 /// A request that increments the counters. With a watch, it is nil or leads to `expected`.
-pub(super) fn raise(ledger: &mut Ledger, body: Request, expected: Option<i64>) -> Checked {
+fn raise(ledger: &mut Ledger, call: Call, expected: Option<i64>) -> Checked {
     ledger.counters.possible += 1;
-    let (least, is_script) = (ledger.counters.newest + 1, matches!(body.command, Command::Script(_)));
+    let (least, is_script) = (ledger.counters.newest + 1, !call.is_transaction());
     let check = move |mut received: Received<'_>| {
         if expected.is_some() && received.replies == [Reply::NilArray] {
             received.ledger.counters.possible -= 1;
@@ -118,23 +119,19 @@ pub(super) fn raise(ledger: &mut Ledger, body: Request, expected: Option<i64>) -
         counters.newest = counters.newest.max(value);
         require(counters.raised.insert(value), "another increment led to the same value")
     };
-    Checked::new(INVARIANT, body, check).on_rejection(|ledger| ledger.counters.possible -= 1)
+    Checked::new(INVARIANT, call, check).on_rejection(|ledger| ledger.counters.possible -= 1)
 }
 
-/// Watches a counter and reads it. The client's next request in this scenario is the transaction.
+/// Watches a counter and reads it. The client's next request is the transaction.
 fn watch(draw: &mut Draw<'_>) -> Vec<Checked> {
     let key = *draw.random.pick(&COUNTERS);
-    let watch = Request::new(Command::Watch { keys: vec![Bytes::from(key)] });
-    let watch = Checked::new(INVARIANT, watch, move |received| {
-        let time =
-            |reply: &Reply| if let Reply::Int(time) = reply { Some(Timestamp(*time as u64)) } else { None };
-        let [Reply::Array(seen)] = received.replies else { return Err("no version".to_owned()) };
-        let (version, as_of) = (time(&seen[0]), time(&seen[1]).unwrap_or_default());
-        received.session.watch = Some(Watch { key: Bytes::from(key), version, as_of });
-        Ok(())
+    draw.session.has_sent_watch = true;
+    let watch = Checked::new(INVARIANT, Call::new(format!("WATCH {key}")), |received| {
+        received.session.is_watching = true;
+        require(received.replies == [Reply::OK], "it failed")
     });
     let least = draw.ledger.counters.newest;
-    let get = Checked::new(INVARIANT, request(&format!("GET {key}")), move |mut received| {
+    let get = Checked::new(INVARIANT, Call::new(format!("GET {key}")), move |mut received| {
         let replies = received.replies;
         received.session.watched_value = Some(observe(&mut received, replies, least)?);
         Ok(())
@@ -144,8 +141,8 @@ fn watch(draw: &mut Draw<'_>) -> Vec<Checked> {
 
 /// The request of a worker.
 pub(super) fn block(_: &mut Draw<'_>) -> Vec<Checked> {
-    let body = request(&format!("BLPOP {} 0", QUEUES.join(" ")));
-    vec![Checked::new("an element is delivered once", body, |received| match received.replies {
+    let call = Call::new(format!("BLPOP {} 0", QUEUES.join(" ")));
+    vec![Checked::new("an element is delivered once", call, |received| match received.replies {
         [_, Reply::Bulk(element)] if received.ledger.counters.delivered.insert(element.clone()) => Ok(()),
         _ => Err("the element is not new".to_owned()),
     })]

@@ -5,7 +5,8 @@
 //! * A script that increments them stores what it was told in two *witnesses*, which do not expire.
 //!   The numbers agree with these until they expire or another request writes them.
 
-use super::requests::{Checked, Draw, for_each, number, request, require, the_same, transaction};
+use super::requests::{Checked, Draw, for_each, number, require, the_same};
+use crate::clients::call::Call;
 use proto::reply::Reply;
 
 const INVARIANT: &str = "keys expire at one point in time in all shards";
@@ -28,7 +29,7 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
         }
         3 => {
             increments.push(forget);
-            Checked::new(INVARIANT, transaction(&increments), |received| check_pairs(received.replies))
+            Checked::new(INVARIANT, Call::multi(&increments), |received| check_pairs(received.replies))
         }
         4 | 5 => {
             increments.push(format!("MSET {} $0 {} $2", WITNESSES[0], WITNESSES[1]));
@@ -43,8 +44,8 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
             })
         }
         _ => {
-            let body = request(&format!("MGET@{} {}", draw.strong_level(), LEASES.join(" ")));
-            Checked::new(INVARIANT, body, |received| the_same(received.replies).map(drop))
+            let call = Call::new(format!("MGET@{} {}", draw.strong_level(), LEASES.join(" ")));
+            Checked::new(INVARIANT, call, |received| the_same(received.replies).map(drop))
         }
     }]
 }

@@ -6,7 +6,9 @@
 //!   learns each key's name at run time, and must return to the first after visiting all.
 
 use super::State;
-use super::requests::{Checked, Draw, for_each, number, request, require, script, the_same};
+use super::requests::{Checked, Draw, for_each, number, require, the_same};
+use crate::clients::call::Call;
+use crate::workload::lua::script;
 use proto::reply::Reply;
 use std::collections::BTreeSet;
 
@@ -18,17 +20,17 @@ const LINKS: [&str; 7] = ["link-0", "link-1", "link-2", "link-3", "link-4", "lin
 pub(super) fn draw_values(draw: &mut Draw<'_>) -> Vec<Checked> {
     let (level, keys) = (draw.strong_level(), MIRRORS.join(" "));
     let counts =
-        |line: String| Checked::new(INVARIANT, request(&line), |received| all_or_none(&received.replies[0]));
+        |line: String| Checked::new(INVARIANT, Call::new(line), |received| all_or_none(&received.replies[0]));
     vec![match draw.random.below(12) {
         0..3 => {
             let pairs = MIRRORS.map(|key| format!("{key} {}", draw.unique));
-            Checked::plain(request(&format!("MSET@{level} {}", pairs.join(" "))))
+            Checked::plain(Call::new(format!("MSET@{level} {}", pairs.join(" "))))
         }
         3 => counts(format!("{}@{level} {keys}", draw.random.pick(&["DEL", "UNLINK"]))),
         4 | 5 => counts(format!("EXISTS@{level} {keys}")),
         6 => count_all_keys(draw.unique),
         7 => scan_all_keys(draw),
-        _ => Checked::new(INVARIANT, request(&format!("MGET@{level} {keys}")), |received| {
+        _ => Checked::new(INVARIANT, Call::new(format!("MGET@{level} {keys}")), |received| {
             the_same(received.replies).map(drop)
         }),
     }]
@@ -84,7 +86,7 @@ pub(super) fn draw_links(draw: &mut Draw<'_>) -> Vec<Checked> {
         draw.random.shuffle(&mut cycle);
         let pairs: Vec<String> =
             (0..cycle.len()).map(|at| format!("{} {}", cycle[at], cycle[(at + 1) % cycle.len()])).collect();
-        return vec![Checked::plain(request(&format!("MSET {}", pairs.join(" "))))];
+        return vec![Checked::plain(Call::new(format!("MSET {}", pairs.join(" "))))];
     }
     let mut lines = vec![format!("GET {}", LINKS[0])];
     lines.extend((1..LINKS.len()).map(|line| format!("GET ${}", line - 1)));

@@ -6,7 +6,7 @@
 //!
 //! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `stamps`, `cache`: the
 //!   scenarios.
-//! * `requests`: builds requests with their checks. `scripts`: the interpreter.
+//! * `requests`: builds requests with their checks.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
 //! Not here: plain commands wrapped in transactions (`together`).
@@ -19,26 +19,26 @@ mod mirrors;
 mod moves;
 mod pipelines;
 mod requests;
-mod scripts;
 mod stamps;
 mod tally;
 
+use crate::clients::call::Call;
+use crate::clients::sockets::{Owner, SocketId, standalone_port};
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::{Answer, Event, World};
+use crate::world::{Event, World};
 use contention::Contention;
 use node::io::Input;
 use proto::command::Command;
-use proto::ids::{ConnectionId, RequestId};
 use proto::ops::Read;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use requests::{Checked, Draw};
-use std::collections::BTreeMap;
+use resp::Port;
+use std::collections::VecDeque;
 
-pub(crate) use requests::{number, request, script, transaction};
-pub(crate) use scripts::Scripts;
+pub(crate) use requests::number;
 
 /// The clients that take part in the scenarios.
 const ACTIVE: usize = 4;
@@ -47,8 +47,6 @@ const WORKERS: usize = 2;
 /// The clients that only take part in `contention`.
 const SPARE: usize = 2;
 const CLIENTS: usize = ACTIVE + SPARE + WORKERS;
-/// Their connections have numbers from here on.
-const FIRST_CONNECTION: u64 = 1 << 40;
 
 /// Draws the requests that a client sends together.
 type Scenario = fn(&mut Draw<'_>) -> Vec<Checked>;
@@ -87,9 +85,9 @@ struct Pending {
 
 struct Client {
     node: usize,
-    process: u64,
-    connection: ConnectionId,
-    pending: BTreeMap<RequestId, Pending>,
+    socket: SocketId,
+    is_standalone: bool,
+    pending: VecDeque<Pending>,
     session: counters::Session,
 }
 
@@ -97,7 +95,7 @@ struct Client {
 pub(crate) struct Transacting {
     random: Random,
     clients: [Option<Client>; CLIENTS],
-    /// Numbers connections, requests and values.
+    /// Numbers values.
     count: u64,
     /// The index of the present scenario, among all.
     scenario: usize,
@@ -121,27 +119,9 @@ impl Transacting {
         }
     }
 
-    /// Checks a reply. Returns its client and its request, unless no client waits for it. A reply
-    /// is seen twice if its node is paused while it leaves.
-    fn check(
-        &mut self,
-        connection: ConnectionId,
-        request: RequestId,
-        outcome: &Outcome,
-    ) -> Result<Option<(usize, Pending)>, Failure> {
-        let mut clients = self.clients.iter_mut().enumerate();
-        let found = clients.find_map(|(at, client)| {
-            let client = client.as_mut().filter(|client| client.connection == connection)?;
-            Some((at, client.pending.remove(&request)?, client))
-        });
-        let Some((at, pending, client)) = found else { return Ok(None) };
-        pending.request.check(&mut self.ledger, &mut client.session, outcome)?;
-        Ok(Some((at, pending)))
-    }
-
     /// The requests in flight, except for those that block.
     fn pending(&self) -> impl Iterator<Item = &Pending> {
-        self.clients[..CLIENTS - WORKERS].iter().flatten().flat_map(|client| client.pending.values())
+        self.clients[..CLIENTS - WORKERS].iter().flatten().flat_map(|client| &client.pending)
     }
 }
 
@@ -157,7 +137,6 @@ impl World {
         let Some(mut all) = self.transacting.take() else { return };
         all.scenario = all.random.index(SCENARIOS.len());
         for at in 0..CLIENTS {
-            all.clients[at].take_if(|client| self.serving_process(client.node) != Some(client.process));
             if at >= CLIENTS - WORKERS || at < ACTIVE && self.plan.is_some() {
                 // Some send at the same moment, so that their requests share a batch.
                 let delay = if all.random.chance(1, 2) { 0 } else { all.random.below(4 * self.round_ns()) };
@@ -175,40 +154,51 @@ impl World {
         2 * network.latency_ns + disk.sync_ns + 2 * disk.operation_ns + self.params.batch_ns
     }
 
-    pub(crate) fn serving_process(&self, node: usize) -> Option<u64> {
-        let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
-        (process.core().is_some() && !process.stopping).then_some(process.number)
-    }
-
     /// Lets a client send its next requests, if it is idle.
     pub(crate) fn transactor_sends(&mut self, at: usize) {
         let Some(mut all) = self.transacting.take() else { return };
-        let connected =
-            all.clients[at].take().filter(|client| self.serving_process(client.node) == Some(client.process));
-        all.clients[at] = connected.or_else(|| self.connect_transactor(&mut all));
+        // The first client sends the pipelines, whose order depends on its port.
+        let changes_port = at == 0 && self.plan.is_some() && all.random.chance(1, 16);
+        let leaves = |client: &mut Client| {
+            self.serving_process(client.node).is_none() || changes_port && client.pending.is_empty()
+        };
+        if let Some(client) = all.clients[at].take_if(leaves) {
+            self.close(client.socket);
+        }
+        if all.clients[at].is_none() {
+            all.clients[at] = self.connect_transactor(at, &mut all.random);
+        }
         self.send_requests(&mut all, at);
         self.transacting = Some(all);
     }
 
-    fn connect_transactor(&self, all: &mut Transacting) -> Option<Client> {
-        let (first, nodes) = (all.random.index(self.nodes()), self.nodes());
+    fn connect_transactor(&mut self, at: usize, random: &mut Random) -> Option<Client> {
+        let (first, nodes, is_standalone) = (random.index(self.nodes()), self.nodes(), random.chance(1, 2));
+        let port = if is_standalone { standalone_port() } else { Port::default() };
         let mut nodes = (0..nodes).map(|offset| (first + offset) % nodes);
-        let (node, process) = nodes.find_map(|node| Some((node, self.serving_process(node)?)))?;
-        all.count += 1;
-        let connection = ConnectionId(FIRST_CONNECTION + all.count);
-        Some(Client { node, process, connection, pending: BTreeMap::new(), session: Default::default() })
+        let (node, socket) =
+            nodes.find_map(|node| Some((node, self.connect_to(node, port, Owner::Transactor(at))?)))?;
+        Some(Client { node, socket, is_standalone, pending: VecDeque::new(), session: Default::default() })
+    }
+
+    /// Ends a client's connection. The outcomes of its requests in flight stay unknown.
+    pub(crate) fn disconnect_transactor(&mut self, at: usize) {
+        if let Some(client) = self.transacting.as_mut().and_then(|all| all.clients[at].take()) {
+            self.close(client.socket);
+        }
     }
 
     fn send_requests(&mut self, all: &mut Transacting, at: usize) {
         let Some(client) = all.clients[at].as_mut().filter(|client| client.pending.is_empty()) else {
             return;
         };
-        let (node, connection, now) = (client.node, client.connection, self.now());
+        let (node, now) = (client.node, self.now());
         let has_cache = self.params.has_cache && self.params.memory_limit_bytes.is_some();
         let scenario: Scenario = match &all.contention {
             _ if at >= CLIENTS - WORKERS => counters::block,
             Some(contention) => contention.scenario(),
             _ if self.plan.is_none() => return,
+            _ if client.session.has_sent_watch => counters::draw,
             _ if has_cache && all.random.chance(1, 2) => {
                 if all.random.chance(1, 8) {
                     self.enqueue(node, Input::Change { change: cache::settings(&mut all.random) });
@@ -228,27 +218,25 @@ impl World {
             wall_ms: self.machines[node].clocks.now(now).wall_ms,
             round_ms: self.round_ns() / MILLISECOND,
             has_weak_writes: self.params.workload.weak.is_on(),
+            is_standalone: client.is_standalone,
         });
         for checked in requests {
-            all.count += 1;
-            let (request, body) = (RequestId(all.count), checked.body.clone());
-            self.note(node, "asked", || format!("connection {}, request {request}: {checked}", connection.0));
-            self.enqueue(node, Input::Request { connection, request, body });
-            let batches = self.checkers.batches();
-            client.pending.insert(request, Pending { request: checked, sent: now, batches });
+            self.send_call(client.socket, &checked.call);
+            client.pending.push_back(Pending {
+                request: checked,
+                sent: now,
+                batches: self.checkers.batches(),
+            });
         }
     }
 
-    /// Checks a reply, if it is for one of these clients. The client may then send again.
-    pub(crate) fn transactor_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
-        let Answer { connection, request, outcome, .. } = answer;
-        if connection.0 < FIRST_CONNECTION {
-            return Ok(());
-        }
-        self.note(node, "answers", || format!("connection {}, request {request}: {outcome:?}", connection.0));
+    /// Checks the reply to a client's oldest request. The client may then send again.
+    pub(crate) fn transactor_receives(&mut self, at: usize, outcome: &Outcome) -> Result<(), Failure> {
         let (now, round_ns, batches) = (self.now(), self.round_ns(), self.checkers.batches());
         let Some(all) = &mut self.transacting else { return Ok(()) };
-        let Some((at, pending)) = all.check(*connection, *request, outcome)? else { return Ok(()) };
+        let client = all.clients[at].as_mut().expect("its connection is open");
+        let pending = client.pending.pop_front().expect("each call has one response");
+        pending.request.check(&mut all.ledger, &mut client.session, outcome)?;
         let pause_ns = match &all.contention {
             _ if at >= CLIENTS - WORKERS => None,
             Some(contention) => {
@@ -288,7 +276,7 @@ pub(crate) struct State<'a>(pub(crate) &'a dyn Fn(&Read) -> Option<Reply>);
 
 impl State<'_> {
     fn read(&self, line: &str) -> Reply {
-        let Command::Read { read, .. } = request(line).command else { panic!("{line} is not a read") };
+        let Command::Read { read, .. } = Call::new(line).parsed() else { panic!("{line} is not a read") };
         (self.0)(&read).unwrap_or_else(|| Reply::error("no replica"))
     }
 
@@ -301,32 +289,5 @@ impl State<'_> {
         counters::check_state(self)?;
         mirrors::check_state(self)?;
         moves::check_state(self)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::outcome::Certificate;
-
-    /// The checker sees a reply twice if its node is paused while the reply leaves. By the second
-    /// time, the client has sent its next request.
-    #[test]
-    fn a_repeated_reply_is_not_matched_to_the_next_request() {
-        let connection = ConnectionId(FIRST_CONNECTION);
-        let mut all = Transacting::new(Random::new(0));
-        let mut pending = BTreeMap::new();
-        for number in [1, 2] {
-            let request = counters::raise(&mut all.ledger, request("GET k"), None);
-            pending.insert(RequestId(number), Pending { request, sent: Instant(0), batches: 0 });
-        }
-        all.clients[0] =
-            Some(Client { node: 0, process: 1, connection, pending, session: Default::default() });
-        let reply = Reply::Array(vec![Reply::Int(1); 3]);
-        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-        let mut accepts = |request| all.check(connection, RequestId(request), &outcome).is_ok();
-        assert!(accepts(1));
-        assert!(accepts(1), "the repeated reply is ignored");
-        assert!(!accepts(2), "the reply to the second request is still checked");
     }
 }

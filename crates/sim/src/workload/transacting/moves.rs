@@ -7,7 +7,8 @@
 //!   set. The shard must remove the very member that the reply names.
 
 use super::State;
-use super::requests::{Checked, Draw, Received, number, request, require, transaction};
+use super::requests::{Checked, Draw, Received, number, require};
+use crate::clients::call::Call;
 use bytes::Bytes;
 use proto::reply::Reply;
 use std::collections::BTreeMap;
@@ -42,10 +43,10 @@ pub(super) fn draw_moves(draw: &mut Draw<'_>) -> Vec<Checked> {
     vec![match draw.random.below(10) {
         0 => {
             let lines = ["INCR {c}pushes".to_owned(), format!("RPUSH {} {}", LISTS[from], draw.unique)];
-            Checked::plain(transaction(&lines))
+            Checked::plain(Call::multi(&lines))
         }
-        1 => Checked::plain(request(&format!("MSETNX {} contents {{c}}parcel-created 1", PARCELS[from]))),
-        2..4 => Checked::plain(request(&format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[1 - from]))),
+        1 => Checked::plain(Call::new(format!("MSETNX {} contents {{c}}parcel-created 1", PARCELS[from]))),
+        2..4 => Checked::plain(Call::new(format!("LMOVE {} {} LEFT RIGHT", LISTS[from], LISTS[1 - from]))),
         // It begins by freeing memory, so it also runs at the limit.
         4 => {
             let lines = [format!("LPOP {}", LISTS[from]), format!("RPUSH {} $0", LISTS[1 - from])];
@@ -53,7 +54,7 @@ pub(super) fn draw_moves(draw: &mut Draw<'_>) -> Vec<Checked> {
         }
         5..7 => Checked::new(
             MOVES,
-            request(&format!("RENAME {} {}", PARCELS[from], PARCELS[1 - from])),
+            Call::new(format!("RENAME {} {}", PARCELS[from], PARCELS[1 - from])),
             |received| {
                 require(
                     [Reply::OK, Reply::error("ERR no such key")].contains(&received.replies[0]),
@@ -93,12 +94,12 @@ pub(super) fn draw_pops(draw: &mut Draw<'_>) -> Vec<Checked> {
         0 | 1 => {
             let is_weak = draw.has_weak_writes && draw.random.chance(1, 2);
             let (level, name) = (if is_weak { "causal" } else { "linearizable" }, draw.unique);
-            Checked::plain(request(&format!("SADD@{level} {POOL} {name}a {name}b {name}c")))
+            Checked::plain(Call::new(format!("SADD@{level} {POOL} {name}a {name}b {name}c")))
         }
         2..5 => Checked::new(POPS, draw.script("draw", &[pop, format!("SADD {DRAWN} $0")]), popped(true)),
-        5 | 6 => Checked::new(POPS, transaction(&[pop, format!("SCARD {DRAWN}")]), popped(false)),
-        7 => Checked::new(POPS, request(&pop), popped(false)),
-        _ => Checked::new(POPS, request(&format!("SINTERCARD 2 {POOL} {DRAWN}")), |received| {
+        5 | 6 => Checked::new(POPS, Call::multi(&[pop, format!("SCARD {DRAWN}")]), popped(false)),
+        7 => Checked::new(POPS, Call::new(pop), popped(false)),
+        _ => Checked::new(POPS, Call::new(format!("SINTERCARD 2 {POOL} {DRAWN}")), |received| {
             require(received.replies == [Reply::Int(0)], "a member is in both sets")
         }),
     }]

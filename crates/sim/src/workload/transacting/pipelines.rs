@@ -1,11 +1,11 @@
 //! One client sends pipelines of writes to different shards, and the others read them atomically.
 //!
-//! With `Request::orders_writes`, each write follows all earlier ones. Otherwise a push follows the
+//! On the standalone port, each write follows all earlier ones. Otherwise a push follows the
 //! earlier writes that are no pushes. A cross-shard transaction is ordered with all others. If one
 //! acknowledged write must follow another, it has no earlier time, and no reader sees it alone.
 
-use super::requests::{Checked, Draw, Received, request, require, transaction};
-use proto::command::Request;
+use super::requests::{Checked, Draw, Received, require};
+use crate::clients::call::Call;
 use proto::hlc::Timestamp;
 use proto::reply::Reply;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let kinds =
         [Kind::Record, Kind::Record, Kind::Record, Kind::Push, Kind::Push, Kind::Push, Kind::Transaction];
     let writes = (0..draw.random.between(2, MAX_WRITES)).map(|_| (*draw.random.pick(&kinds), None)).collect();
-    let pipeline = Pipeline { orders_writes: draw.random.chance(1, 2), writes, reads: Vec::new() };
+    let pipeline = Pipeline { orders_writes: draw.is_standalone, writes, reads: Vec::new() };
     let requests = (0..pipeline.writes.len()).map(|at| write(number, &pipeline, at)).collect();
     pipelines.insert(number, pipeline);
     if pipelines.len() > MAX_KEPT {
@@ -56,13 +56,12 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
 
 fn write(number: u64, pipeline: &Pipeline, at: usize) -> Checked {
     let record = format!("SETBIT record-{at} {number} 1");
-    let body = match pipeline.writes[at].0 {
-        Kind::Record => request(&record),
-        Kind::Push => request(&format!("RPUSH announced-{at}-queue {number}")),
-        Kind::Transaction => transaction(&[record, "EXISTS {a}absent {b}absent".to_owned()]),
+    let call = match pipeline.writes[at].0 {
+        Kind::Record => Call::new(record),
+        Kind::Push => Call::new(format!("RPUSH announced-{at}-queue {number}")),
+        Kind::Transaction => Call::multi(&[record, "EXISTS {a}absent {b}absent".to_owned()]),
     };
-    let body = Request { orders_writes: pipeline.orders_writes, ..body };
-    Checked::new(INVARIANT, body, move |received| {
+    Checked::new(INVARIANT, call, move |received| {
         let as_of = received.as_of;
         update(received, number, |pipeline| pipeline.writes[at].1 = Some(as_of))
     })
@@ -74,7 +73,7 @@ fn read(number: u64, pipeline: &Pipeline) -> Checked {
         Kind::Record | Kind::Transaction => format!("GETBIT record-{at} {number}"),
     };
     let lines: Vec<String> = pipeline.writes.iter().enumerate().map(line).collect();
-    Checked::new(INVARIANT, transaction(&lines), move |received| {
+    Checked::new(INVARIANT, Call::multi(&lines), move |received| {
         let replies = received.replies;
         let is_seen = |((kind, _), reply): (&(Kind, _), &Reply)| match kind {
             Kind::Push => *reply != Reply::Nil,

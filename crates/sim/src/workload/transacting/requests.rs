@@ -2,12 +2,11 @@
 
 use super::Ledger;
 use super::counters::Session;
+use crate::clients::call::Call;
 use crate::runner::verdict::Failure;
+use crate::workload::lua::script;
 use crate::world::random::Random;
-use bytes::Bytes;
-use proto::command::{Command, Request};
 use proto::commands::number::parse_i64;
-use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::outcome::Outcome;
@@ -28,6 +27,8 @@ pub(super) struct Draw<'a> {
     /// The usual time of a consensus round.
     pub(super) round_ms: u64,
     pub(super) has_weak_writes: bool,
+    /// Whether the client is connected to the standalone port.
+    pub(super) is_standalone: bool,
 }
 
 impl Draw<'_> {
@@ -37,12 +38,12 @@ impl Draw<'_> {
     }
 
     /// These commands as a transaction or as a script.
-    pub(super) fn atomically(&mut self, name: &str, lines: &[String]) -> Request {
-        if self.random.chance(1, 2) { transaction(lines) } else { self.script(name, lines) }
+    pub(super) fn atomically(&mut self, name: &str, lines: &[String]) -> Call {
+        if self.random.chance(1, 2) { Call::multi(lines) } else { self.script(name, lines) }
     }
 
     /// A script that declares the keys of its first few commands.
-    pub(super) fn script(&mut self, name: &str, lines: &[String]) -> Request {
+    pub(super) fn script(&mut self, name: &str, lines: &[String]) -> Call {
         let declared = 1 + self.random.index(lines.len().min(3));
         script(name, declared, lines)
     }
@@ -61,7 +62,7 @@ type Check = Box<dyn Fn(Received<'_>) -> Result<(), String>>;
 
 /// A request with the check of its reply.
 pub(super) struct Checked {
-    pub(super) body: Request,
+    pub(super) call: Call,
     invariant: &'static str,
     check: Check,
     /// Records that the request certainly had no effect.
@@ -71,15 +72,15 @@ pub(super) struct Checked {
 impl Checked {
     pub(super) fn new(
         invariant: &'static str,
-        body: Request,
+        call: Call,
         check: impl Fn(Received<'_>) -> Result<(), String> + 'static,
     ) -> Checked {
-        Checked { body, invariant, check: Box::new(check), on_rejection: |_| {} }
+        Checked { call, invariant, check: Box::new(check), on_rejection: |_| {} }
     }
 
     /// A request whose reply shows nothing, but must not be an error.
-    pub(super) fn plain(body: Request) -> Checked {
-        Checked::new("replies are valid", body, |received| {
+    pub(super) fn plain(call: Call) -> Checked {
+        Checked::new("replies are valid", call, |received| {
             require(!received.replies.iter().any(Reply::is_error), "a valid command failed")
         })
     }
@@ -114,7 +115,7 @@ impl Checked {
 
 impl fmt::Display for Checked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {:?}", self.body.ladder, self.body.command)
+        self.call.fmt(f)
     }
 }
 
@@ -122,31 +123,9 @@ pub(super) fn require(holds: bool, otherwise: impl Into<String>) -> Result<(), S
     if holds { Ok(()) } else { Err(otherwise.into()) }
 }
 
-pub(super) fn words(line: &str) -> Vec<Bytes> {
-    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
-}
-
-pub(crate) fn request(line: &str) -> Request {
-    parse_request(&words(line)).expect(line).request
-}
-
 /// The same command for each key.
 pub(super) fn for_each(name: &str, keys: &[&str]) -> Vec<String> {
     keys.iter().map(|key| format!("{name} {key}")).collect()
-}
-
-pub(crate) fn transaction(lines: &[String]) -> Request {
-    let commands = lines.iter().map(|line| request(line).command).collect();
-    Request::new(Command::Transaction { watches: Vec::new(), commands })
-}
-
-/// A script that runs these lines (`scripts`), and declares the keys of the first `declared`.
-pub(crate) fn script(name: &str, declared: usize, lines: &[String]) -> Request {
-    let keys = lines.iter().take(declared).filter_map(|line| line.split(' ').nth(1));
-    let keys: Vec<&str> = keys.filter(|key| !key.contains(['$', '*'])).collect();
-    let mut words = words(format!("EVAL {name} {} {}", keys.len(), keys.join(" ")).trim_end());
-    words.extend(lines.iter().cloned().map(Bytes::from));
-    parse_request(&words).expect("the arguments of a script are free").request
 }
 
 /// The number in a reply. An absent key counts as 0.

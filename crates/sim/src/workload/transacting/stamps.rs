@@ -5,7 +5,9 @@
 //! two values share one, and none is later than the reply. A script sees no version for its own
 //! write.
 
-use super::requests::{Checked, Draw, Received, request, require};
+use super::requests::{Checked, Draw, Received, require};
+use crate::clients::call::Call;
+use crate::clients::replies::elements;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::reply::Reply;
@@ -23,13 +25,13 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let (key, other, value) = (STAMPS[at], STAMPS[1 - at], draw.unique);
     let describe = |key: &str| format!("DESCRIBE {key}");
     vec![match draw.random.below(8) {
-        0 => Checked::plain(request(&format!("SET {key} {value}"))),
+        0 => Checked::plain(Call::new(format!("SET {key} {value}"))),
         // The sequencer keeps copies of what this script writes.
         1 | 2 => Checked::plain(draw.script(
             "stamp",
             &[format!("GET {key}"), format!("GETSET {other} {value}"), format!("SET {key} {value}")],
         )),
-        3 | 4 => Checked::new(INVARIANT, request(&describe(key)), move |mut received| {
+        3 | 4 => Checked::new(INVARIANT, Call::new(describe(key)), move |mut received| {
             let item = &received.replies[0];
             observe(&mut received, at, item)
         }),
@@ -58,9 +60,8 @@ fn first(reply: &Reply) -> Result<&Reply, String> {
 }
 
 fn field<'a>(item: &'a Reply, name: &'static str) -> Result<&'a Reply, String> {
-    let Reply::Map(fields) = item else { return Err(format!("{item:?} has no fields")) };
-    let found = fields.iter().find(|(field, _)| *field == Reply::bulk(name));
-    found.map(|(_, value)| value).ok_or_else(|| format!("{name} is missing"))
+    let found = elements(item).chunks_exact(2).find(|pair| *pair[0] == Reply::bulk(name)).map(|pair| pair[1]);
+    found.ok_or_else(|| format!("{name} is missing in {item:?}"))
 }
 
 fn observe(received: &mut Received<'_>, at: usize, item: &Reply) -> Result<(), String> {

@@ -4,9 +4,11 @@
 //! Their sum is the number of plain increments. A script reads and then overwrites both, so it
 //! loses an increment that passes its locks.
 
-use super::requests::{Checked, Draw, Received, for_each, number, request, require, script, transaction};
+use super::requests::{Checked, Draw, Received, for_each, number, require};
 use super::{Ledger, State};
-use proto::command::Request;
+use crate::clients::call::Call;
+use crate::workload::lua::{script, work};
+use proto::limits::{MAX_BATCH_SCRIPT_UNITS, MAX_UNCONFIRMED_UNITS};
 use proto::reply::Reply;
 
 const INVARIANT: &str = "a transaction loses no concurrent write";
@@ -39,24 +41,24 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
 
 pub(super) fn increment(draw: &mut Draw<'_>, level: &'static str) -> Checked {
     draw.ledger.tally.possible += 1;
-    let body = request(&format!("INCR@{level} {}", draw.random.pick(&TALLIES)));
+    let call = Call::new(format!("INCR@{level} {}", draw.random.pick(&TALLIES)));
     let check = move |received: Received<'_>| {
         received.ledger.tally.acknowledged += 1;
         received.ledger.tally.committed += i64::from(level == "linearizable");
         number(&received.replies[0]).map(drop)
     };
-    Checked::new(INVARIANT, body, check).on_rejection(|ledger| ledger.tally.possible -= 1)
+    Checked::new(INVARIANT, call, check).on_rejection(|ledger| ledger.tally.possible -= 1)
 }
 
 /// `is_long`: the script ends its batch.
 pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked {
     let mut lines = for_each("GET", &TALLIES);
     lines.extend([format!("SET {} $0-1", TALLIES[0]), format!("SET {} $1+1", TALLIES[1])]);
-    let body = match is_long {
-        true => script("transfer", 2, &[lines, vec!["WORK".to_owned()]].concat()),
+    let call = match is_long {
+        true => script("transfer", 2, &[lines, vec![work(MAX_BATCH_SCRIPT_UNITS)]].concat()),
         false => draw.script("transfer", &lines),
     };
-    with_sum(draw.ledger, body)
+    with_sum(draw.ledger, call)
 }
 
 /// The sequencer stops its first run between the reads and the writes. Each write depends on a
@@ -64,27 +66,31 @@ pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked 
 fn transfer_by_heavy_script(draw: &mut Draw<'_>) -> Checked {
     let mut lines = for_each("GET", &TALLIES);
     let [from, to] = TALLIES;
-    lines.extend(["HEAVY".to_owned(), format!("GETSET {from} $0-1"), format!("GETSET {to} $1+1")]);
-    let body = draw.script("heavy", &lines);
-    with_sum(draw.ledger, body)
+    lines.extend([
+        work(2 * MAX_UNCONFIRMED_UNITS),
+        format!("GETSET {from} $0-1"),
+        format!("GETSET {to} $1+1"),
+    ]);
+    let call = draw.script("heavy", &lines);
+    with_sum(draw.ledger, call)
 }
 
 pub(super) fn transfer_by_transaction(draw: &mut Draw<'_>) -> Checked {
-    with_sum(draw.ledger, transaction(&[format!("INCR {}", TALLIES[0]), format!("DECR {}", TALLIES[1])]))
+    with_sum(draw.ledger, Call::multi(&[format!("INCR {}", TALLIES[0]), format!("DECR {}", TALLIES[1])]))
 }
 
 pub(super) fn read_both(draw: &mut Draw<'_>) -> Checked {
-    with_sum(draw.ledger, request(&format!("MGET {}", TALLIES.join(" "))))
+    with_sum(draw.ledger, Call::new(format!("MGET {}", TALLIES.join(" "))))
 }
 
 pub(super) fn read_one(draw: &mut Draw<'_>) -> Checked {
-    Checked::plain(request(&format!("GET@{} {}", draw.strong_level(), draw.random.pick(&TALLIES))))
+    Checked::plain(Call::new(format!("GET@{} {}", draw.strong_level(), draw.random.pick(&TALLIES))))
 }
 
 /// A linearizable request whose first two replies are the numbers.
-fn with_sum(ledger: &Ledger, body: Request) -> Checked {
+fn with_sum(ledger: &Ledger, call: Call) -> Checked {
     let least = ledger.tally.committed;
-    Checked::new(INVARIANT, body, move |received| received.ledger.tally.check_sum(received.replies, least))
+    Checked::new(INVARIANT, call, move |received| received.ledger.tally.check_sum(received.replies, least))
 }
 
 impl Tally {

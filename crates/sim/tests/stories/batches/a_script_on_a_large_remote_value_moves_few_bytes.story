@@ -7,14 +7,14 @@ run 8s quietly
 run 1s quietly
 mark
 3: APPEND c y
-2: EVAL tail 2 c a "GETRANGE c -2 -1" "APPEND c z" "INCR a"
+2: EVAL "local r = redis.call return {r('GETRANGE', 'c', -2, -1), r('APPEND', 'c', 'z'), r('INCR', 'a')}" 2 c a
 3: APPEND c y
-2: EVAL tail 2 c a "GETRANGE c -2 -1" "APPEND c z" "INCR a"
+2: EVAL "local r = redis.call return {r('GETRANGE', 'c', -2, -1), r('APPEND', 'c', 'z'), r('INCR', 'a')}" 2 c a
 at-most bytes=60kB
 ---
 3: SETBIT {c}0 7999999 0 → 0
 3: BITOP NOT c {c}0 → 1000000
 3: APPEND c y → 1000001
-2: EVAL tail 2 c a GETRANGE c -2 -1 APPEND c z INCR a → ["\xffy", 1000002, 1]
+2: EVAL local r = redis.call return {r('GETRANGE', 'c', -2, -1), r('APPEND', 'c', 'z'), r('INCR', 'a')} 2 c a → ["\xffy", 1000002, 1]
 3: APPEND c y → 1000003
-2: EVAL tail 2 c a GETRANGE c -2 -1 APPEND c z INCR a → ["zy", 1000004, 2]
+2: EVAL local r = redis.call return {r('GETRANGE', 'c', -2, -1), r('APPEND', 'c', 'z'), r('INCR', 'a')} 2 c a → ["zy", 1000004, 2]

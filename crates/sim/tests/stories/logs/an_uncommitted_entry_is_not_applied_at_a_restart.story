@@ -1,11 +1,12 @@
 # Only the isolated leader has its last entry. It restarts, still isolated, and must not apply that
 # entry. After healing, node 1 has the longest log, is elected and commits it, although its client
-# got no reply.
+# got no reply. The others are isolated too, so that they elect no leader while node 1 holds its
+# clients.
 # Failure: "maybe" is visible before a majority has it.
 nodes 3
 1: SET k v
 run 100ms
-isolate 1
+isolate all
 1: SET k maybe [later]
 run 10ms
 crash 1 kill
@@ -21,7 +22,10 @@ term 1: SET k maybe, uncommitted
 k at 1 2 3: "v"
 
 heal
+isolate 3
 run 2s
+heal
+run 1s
 state k
 ---
 1 leads in term 2
