@@ -200,7 +200,8 @@ pub(crate) fn read_ahead_bytes(connections: usize) -> usize {
     (MAX_READ_AHEAD_BYTES / connections.max(1)).min(MAX_CONNECTION_READ_AHEAD_BYTES)
 }
 
-/// The deadline that remains after a wait in which the connection was not served.
+/// The deadline that remains after a wait in which the connection was not served. The default
+/// deadline stays whole, because the core extends no other during a slow command.
 ///
 /// # Errors
 /// Rejects the command if half of the deadline has passed.
@@ -216,7 +217,7 @@ pub(crate) fn after_waiting(deadline_ms: Option<u64>, waited: Duration) -> Resul
             "overloaded: this command was queued for half of its deadline and no earlier command completed; nothing was applied; retry later or pipeline fewer commands",
         ));
     }
-    Ok(Some(whole_ms - waited_ms))
+    Ok(deadline_ms.map(|_| whole_ms - waited_ms))
 }
 
 #[cfg(test)]
@@ -318,9 +319,9 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_shortens_the_deadline_and_half_of_it_is_too_much() {
+    fn a_wait_shortens_an_explicit_deadline_and_half_of_it_is_too_much() {
         assert_eq!(after_waiting(None, Duration::from_micros(900)), Ok(None));
-        assert_eq!(after_waiting(None, 300 * MS), Ok(Some(DEFAULT_DEADLINE_MS - 300)));
+        assert_eq!(after_waiting(None, 300 * MS), Ok(None));
         assert_eq!(after_waiting(Some(100), 49 * MS), Ok(Some(51)));
         assert_eq!(after_waiting(Some(100), 50 * MS).map_err(|failure| failure.kind), Err(ErrorKind::Retry));
         assert!(after_waiting(None, Duration::from_millis(DEFAULT_DEADLINE_MS / 2)).is_err());

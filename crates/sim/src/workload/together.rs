@@ -1,6 +1,6 @@
-//! Wraps some linearizable commands in transactions. Some of those include or are a script, and some
-//! read a key of another shard, which makes them cross-shard. The replies are unwrapped again, so
-//! the checkers treat them as plain commands.
+//! Wraps some linearizable commands in transactions. Some of those include or are a script, and
+//! some read a key of another shard, which makes them cross-shard. The replies are unwrapped again,
+//! so the checkers treat them as plain commands.
 //!
 //! A transaction that pushes to a list also appends to a stream, delivers the entry to a consumer,
 //! and fills a queue. Some list reads become blocking pops on that queue, and some of those move
