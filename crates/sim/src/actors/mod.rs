@@ -11,6 +11,7 @@ mod bank;
 mod cache;
 mod cart;
 mod lock;
+mod meter;
 mod queue;
 mod report;
 mod session;
@@ -45,6 +46,8 @@ pub enum Actor {
     Lock,
     /// A client-side cache, and a subscriber.
     Cache,
+    /// Long pipelines of increments.
+    Meter,
     /// Slow commands, which the other actors must wait out.
     Report,
 }
@@ -150,6 +153,7 @@ impl World {
                 Actor::Bank => bank::launch,
                 Actor::Lock => lock::launch,
                 Actor::Cache => cache::launch,
+                Actor::Meter => meter::launch,
                 Actor::Report => report::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });

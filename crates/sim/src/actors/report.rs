@@ -17,7 +17,7 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 
 async fn report(mut client: Client, deployment: Deployment) {
     // Nothing is promised while a new cluster elects its leaders.
-    client.sleep(2 * SECOND).await;
+    client.sleep(SECOND).await;
     while client.continues().await {
         let span_ms = *client.random.pick(&[300, 1_200, 2_500, 2_500, 4_000]);
         let key = format!("slow:{span_ms}ms:{}", deployment.key(client.unique()));

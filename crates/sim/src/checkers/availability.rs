@@ -49,7 +49,8 @@ pub(crate) struct FailedCall {
 
 #[derive(Clone, Copy, Default)]
 struct Presence {
-    is_reachable: bool,
+    /// Whether it is stopped, whether it is cut off, and whether it has any fault.
+    faults: [bool; 3],
     has_recovered: bool,
     last_absent: Instant,
     /// When it was last down or frozen.
@@ -59,14 +60,14 @@ struct Presence {
 /// When each node was absent.
 pub(crate) struct Availability {
     nodes: Vec<Presence>,
-    last_departure: Instant,
+    last_departure: Option<Instant>,
 }
 
 impl World {
     /// From now on, calls must not fail without a cause.
     pub fn require_availability(&mut self) {
-        let nodes = vec![Presence::default(); self.nodes()];
-        self.checkers.availability = Some(Availability { nodes, last_departure: Instant(0) });
+        let nodes = vec![Presence { faults: [true; 3], ..Presence::default() }; self.nodes()];
+        self.checkers.availability = Some(Availability { nodes, last_departure: None });
         self.poll_presence();
     }
 
@@ -82,9 +83,13 @@ impl World {
         for (node, presence) in all.nodes.iter_mut().enumerate() {
             let machine = &self.machines[node];
             let runs = self.serving_process(node).is_some() && machine.paused_until <= now;
-            let is_reachable = runs && !self.is_affected(node);
-            if std::mem::replace(&mut presence.is_reachable, is_reachable) && !is_reachable {
-                all.last_departure = now;
+            let is_reachable = !self.is_affected(node);
+            let is_cut_off = !is_reachable && !self.network.largest_part().contains(&node);
+            let before = std::mem::replace(&mut presence.faults, [!runs, is_cut_off, !is_reachable]);
+            let has_new_fault = presence.faults.into_iter().zip(before).any(|(has, had)| has && !had);
+            // A leader behind a slow link delays everybody.
+            if has_new_fault || !is_reachable && runs && !is_cut_off && self.leads_something(node) {
+                all.last_departure = Some(now);
             }
             let has_caught_up =
                 || machine.core().is_some_and(|it| it.is_ready()) && self.wires.backlog_ns() <= PIECE_NS;
@@ -110,7 +115,7 @@ impl World {
         let own = all.nodes[*node];
         let has_quorum = !is_recent(own.last_absent) && 2 * absent < self.params.replicas;
         let must_succeed = match need {
-            _ if *sent < all.last_departure.after(FAILOVER_NS + travel_ns) => false,
+            _ if all.last_departure.is_some_and(|at| *sent < at.after(FAILOVER_NS + travel_ns)) => false,
             Need::AllNodes => absent == 0,
             Need::Quorum => has_quorum,
             Need::OwnNode => {

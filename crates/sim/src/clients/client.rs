@@ -312,6 +312,8 @@ impl Client {
                 self.check(is_oversized, "replies are valid", || format!("{call} got {error}"));
             }
             ErrorKind::Expired => {}
+            // The later calls of a pipeline may have waited for the first one that failed.
+            _ if !self.handle.failed_calls.borrow().is_empty() => {}
             _ => {
                 let failed = FailedCall { node: self.node, need, sent, call: call.clone(), error };
                 self.handle.failed_calls.borrow_mut().push(failed);

@@ -6,8 +6,8 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
-const APPLICATIONS: [Actor; 6] =
-    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache];
+const APPLICATIONS: [Actor; 7] =
+    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter];
 
 pub(super) fn applications(params: &mut Params, random: &mut Random) {
     // Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
@@ -27,7 +27,7 @@ pub(super) fn healthy(params: &mut Params, random: &mut Random) {
 
 pub(super) fn shops(params: &mut Params, random: &mut Random) {
     let second = *random.pick(&[Actor::Cart, Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank]);
-    let (span_s, think_ms) = if random.chance(1, 16) { (240, 2_000) } else { (9, 250) };
+    let (span_s, think_ms) = if random.chance(1, 16) { (240, 5_000) } else { (9, 250) };
     use_actors(params, &[Actor::Cart, second], think_ms, random);
     let first = if span_s > 60 { Kind::Outage } else { Kind::SecondFault };
     require_availability(params, &[first, Kind::SecondFault, Kind::SlowLink]);
@@ -38,9 +38,10 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {
-    use_actors(params, &[Actor::Report, Actor::Cart, *random.pick(&APPLICATIONS)], 200, random);
+    use_actors(params, &[Actor::Report, Actor::Meter, *random.pick(&APPLICATIONS)], 300, random);
     require_availability(params, &[]);
-    params.inject_faults_for(7 * SECOND);
+    (params.shards, params.max_cores) = (*random.pick(&[1, 2, 3, 3]), *random.pick(&[1, 3]));
+    params.inject_faults_for(6 * SECOND);
 }
 
 fn use_actors(params: &mut Params, actors: &[Actor], think_ms: u64, random: &mut Random) {

@@ -86,7 +86,7 @@ impl World {
         if leaders.is_empty() { self.random.index(self.nodes()) } else { *self.random.pick(&leaders) }
     }
 
-    fn leads_something(&self, node: usize) -> bool {
+    pub(crate) fn leads_something(&self, node: usize) -> bool {
         let core = self.machines[node].core();
         core.is_some_and(|core| core.views().any(|(_, view, _)| view.leads))
     }
