@@ -32,7 +32,7 @@ async fn measure(mut client: Client, deployment: Deployment) {
         }
         let (key, bounds) = &mut counters[client.random.index(COUNTERS)];
         let (level, errors) = (client.level(), client.errors());
-        let count = if client.random.chance(1, 30) { 300 } else { 3 };
+        let count = if client.random.chance(1, 100) { 150 } else { 3 };
         let results = client.call_all(vec![Call::new(format!("INCR {key}")).at(level); count]).await;
         results.iter().for_each(|result| bounds.add(1, result));
         let counts: Vec<i64> = results.iter().flatten().map(number).collect();

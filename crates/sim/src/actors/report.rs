@@ -11,7 +11,7 @@ use crate::clients::style::Style;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, style) = (launcher.deployment, Style { think_ns: 200 * MILLISECOND, ..Style::PLAIN });
+    let (deployment, style) = (launcher.deployment, Style { think_ns: 50 * MILLISECOND, ..Style::PLAIN });
     launcher.spawn(style, |client| report(client, deployment));
 }
 
@@ -19,16 +19,20 @@ async fn report(mut client: Client, deployment: Deployment) {
     // Nothing is promised while a new cluster elects its leaders.
     client.sleep(SECOND).await;
     while client.continues().await {
-        let span_ms = *client.random.pick(&[300, 1_200, 2_500, 2_500, 4_000]);
-        let key = format!("slow:{span_ms}ms:{}", deployment.key(client.unique()));
-        if client.random.chance(1, 2) {
-            let _ = client.call(Call::script("return redis.call('EXISTS', KEYS[1])", &[&key])).await;
-        } else if let Ok(count) = client.call(Call::new(format!("INCR {key}"))).await {
-            client.check(number(&count) == 1, "a slow write takes effect once", || {
-                format!("{key} is {count:?}")
+        let span_ms = *client.random.pick(&[1_200, 2_500, 2_500, 3_000]);
+        let rows = deployment.key(format_args!("{{{}}}", client.unique()));
+        let (slow, is_script) = (format!("slow:{span_ms}ms:{rows}"), client.random.chance(2, 3));
+        let mut calls = vec![match is_script {
+            true => Call::script("return redis.call('INCR', KEYS[2])", &[&slow, &rows]),
+            false => Call::new(format!("INCR {slow}")),
+        }];
+        calls.resize(if client.random.chance(1, 10) { 150 } else { 2 }, Call::new(format!("INCR {rows}")));
+        if let Ok(count) = &client.call_all(calls).await[0] {
+            client.check(number(count) == 1, "a slow write takes effect once", || {
+                format!("{slow} got {count:?}")
             });
-            // The followers may apply it after the leader.
-            client.sleep(span_ms * MILLISECOND).await;
         }
+        // Requests wait only for so long, and the followers may apply a write after the leader.
+        client.sleep(if is_script { 300 } else { 300 + span_ms } * MILLISECOND).await;
     }
 }
