@@ -88,7 +88,11 @@ impl RespFrontend {
             _ => !connection.session().is_no_touch,
         };
         let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
-        let waited = connection.waited(meta.arrived, now.mono);
+        let since = match parsed.request.deadline_ms {
+            None => meta.arrived.max(core.last_busy()),
+            Some(_) => meta.arrived,
+        };
+        let waited = connection.waited(since, now.mono);
         match admission::after_waiting(parsed.request.deadline_ms, waited) {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
             Err(failure) => {

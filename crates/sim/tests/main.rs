@@ -3,11 +3,13 @@
 mod story_runner;
 
 mod excuses;
+mod expected_failures;
 mod fast_paths;
 mod partitions;
 mod planted_stories;
 mod same_seed;
 mod search;
 mod shiviz;
+mod slow_commands;
 mod stories;
 mod worlds;

@@ -9,7 +9,7 @@
 //!
 //! Invariant: after a client's read as of some time, this node learns of every later change.
 //!
-//! The Redis frontend in `server` tracks which client has read which key.
+//! The Redis frontend (`resp`) tracks which client has read which key.
 
 use crate::small_map::SmallMap;
 use crate::state_machine::Touched;

@@ -44,7 +44,7 @@ pub(crate) type Extensions = BTreeMap<u64, Mono>;
 struct WaitingRequest {
     request: WeakRequest,
     arrived: Mono,
-    /// For how long since then the shard's leader was busy, so that no replica could catch up.
+    /// For how long since then a slow command may have kept this replica from catching up.
     excused: Duration,
     /// When it stops waiting for an expiry or for the cut, once it has begun to.
     wait_ends: Option<Mono>,
@@ -72,13 +72,18 @@ pub struct Waiting {
 }
 
 impl WaitingRequest {
+    /// How long it has waited, without the time of slow commands.
+    fn waited(&self, now: Mono) -> Duration {
+        now - (self.arrived + self.excused)
+    }
+
     /// Whether a replica that may be catching up has had time to reach a session if it were
     /// current. After an outage its shards catch up one after another, which can take minutes.
     ///
     /// A session that depends on this origin's backlog would wait elsewhere too.
     fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId, here: &Tentative) -> bool {
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
-        let (round_trips, waited) = (ctx.outbox.round_trips(), ctx.now.mono - (self.arrived + self.excused));
+        let (round_trips, waited) = (ctx.outbox.round_trips(), self.waited(ctx.now.mono));
         let needed = self.request.session.as_ref().map_or(0, |session| session.dots.of(here.origin));
         let holdings = here.shard(id).map(|shard| &shard.holdings);
         let undelivered = holdings.and_then(|held| held.next(here.origin, held.acknowledged(leader)));
@@ -251,7 +256,7 @@ impl Tentative {
                 Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
                     if waiting.request.could_be_overtaken(ctx, id, at) {
-                        if now - waiting.arrived >= ORDERED_LOCK_TIMEOUT {
+                        if waiting.waited(now) >= ORDERED_LOCK_TIMEOUT {
                             not_taken(ctx, id, &waiting.request, RejectReason::Busy);
                             continue;
                         }
@@ -300,10 +305,14 @@ impl Tentative {
         }
     }
 
-    /// Records that a shard's leader was busy for this long.
-    pub(crate) fn excuse_leader(&mut self, id: GroupId, span: Duration) {
+    /// Records that some worker of the cluster was busy for this long, up to now.
+    pub(crate) fn excuse_waiting(&mut self, id: GroupId, span: Duration, now: Mono) {
         if let Some(shard) = self.shards.get_mut(&id) {
-            shard.waiting.requests.iter_mut().for_each(|waiting| waiting.excused += span);
+            shard
+                .waiting
+                .requests
+                .iter_mut()
+                .for_each(|waiting| waiting.excused += span.min(waiting.waited(now)));
         }
     }
 

@@ -18,7 +18,7 @@
 //! * If they are not being served, the later commands would fail the same way after another full
 //!   deadline. So a command is rejected with `TRYAGAIN` when its turn comes, if it has waited for
 //!   half of its deadline since the connection was last served from the state. Nothing was applied.
-//!   This is how the node sheds load.
+//!   This is how the node sheds load. With the default deadline, a slow command restarts that wait.
 //! * The frontend reads ahead only up to a connection's share of `MAX_READ_AHEAD_BYTES`. The rest
 //!   stays in the socket, which applies backpressure to bulk senders.
 //!

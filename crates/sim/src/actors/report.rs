@@ -17,9 +17,9 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 
 async fn report(mut client: Client, deployment: Deployment) {
     // Nothing is promised while a new cluster elects its leaders.
-    client.sleep(SECOND).await;
+    client.sleep(2 * SECOND).await;
     while client.continues().await {
-        let span_ms = *client.random.pick(&[1_200, 2_500, 2_500, 3_000]);
+        let span_ms = *client.random.pick(&[1_200, 2_500, 5_000, 7_000, 7_000]);
         let rows = deployment.key(format_args!("{{{}}}", client.unique()));
         let (slow, is_script) = (format!("slow:{span_ms}ms:{rows}"), client.random.chance(2, 3));
         let mut calls = vec![match is_script {

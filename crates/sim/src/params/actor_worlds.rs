@@ -38,10 +38,10 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {
-    use_actors(params, &[Actor::Report, Actor::Meter, *random.pick(&APPLICATIONS)], 500, random);
+    use_actors(params, &[Actor::Report, Actor::Meter, *random.pick(&APPLICATIONS)], 400, random);
     require_availability(params, &[]);
     (params.shards, params.max_cores) = (*random.pick(&[1, 2, 3, 3]), *random.pick(&[1, 3]));
-    params.inject_faults_for(15 * SECOND);
+    params.inject_faults_for(12 * SECOND);
 }
 
 fn use_actors(params: &mut Params, actors: &[Actor], think_ms: u64, random: &mut Random) {

@@ -110,11 +110,6 @@ struct Replicas {
 }
 
 impl Core {
-    /// Recovers a node with one worker from its data directory.
-    pub fn start(config: Config, disk: &mut dyn Disk, now: Now) -> Result<Core, StartError> {
-        Ok(Core::start_all(&Config { cores: 1, ..config }, disk, now)?.remove(0))
-    }
-
     /// Recovers all workers of a node, regardless of how many wrote its data directory.
     pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
         let begin = |found| {

@@ -33,6 +33,8 @@ pub(in crate::core) struct BusyReports {
     last_flush: Mono,
     /// Deadlines were extended for the time up to this moment.
     credited_until: Mono,
+    /// The same for the deadlines of this worker's clients, which are extended first.
+    clients_credited_until: Mono,
     /// Since the last flush: whether there was a report, and whether one was about this node.
     is_any_new: bool,
     is_own_new: bool,
@@ -46,6 +48,12 @@ impl BusyReports {
 }
 
 impl Core {
+    /// When a slow command, on any node, has last extended the default deadlines.
+    #[inline]
+    pub fn last_busy(&self) -> Mono {
+        self.busy.clients_credited_until
+    }
+
     /// Handles a report.
     pub(in crate::core) fn busy(&mut self, busy: Busy) {
         let now = self.now.mono;
@@ -76,6 +84,8 @@ impl Core {
                 }
                 if now - self.busy.last_flush > REPORT_SPAN {
                     self.time.ignore_echoes_before(now);
+                    // The inputs that have piled up must not find a waiting request overdue.
+                    self.credit_clients();
                 }
             }
         }
@@ -149,25 +159,33 @@ impl Core {
         }
     }
 
-    /// Extends all timeouts by the reported busy time. Called at the start of a flush.
-    pub(in crate::core) fn credit_busy_time(&mut self) {
+    /// Extends the default deadlines of this worker's clients by the reported busy time.
+    fn credit_clients(&mut self) {
         let now = self.now.mono;
-        let gap = now - std::mem::replace(&mut self.busy.last_flush, now);
-        if !std::mem::take(&mut self.busy.is_any_new) {
-            return;
-        }
-        let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
-        let span = (now - credited_until).min(gap.max(REPORT_SPAN));
-        let tells_replicas = !self.config.planted.is(Planted::ReplicaKeepsDeadline);
+        let credited_until = std::mem::replace(&mut self.busy.clients_credited_until, now);
+        let span = (now - credited_until).min((now - self.busy.last_flush).max(REPORT_SPAN));
         for (group, extensions) in self.coordinator.extend_deadlines(span, now) {
-            if tells_replicas {
+            if !self.config.planted.is(Planted::ReplicaKeepsDeadline) {
                 self.extend_weak_writes(self.layout.me, group, extensions);
             }
         }
+    }
+
+    /// Extends all timeouts by the reported busy time. Called at the start of a flush.
+    pub(in crate::core) fn credit_busy_time(&mut self) {
+        let now = self.now.mono;
+        if !std::mem::take(&mut self.busy.is_any_new) {
+            self.busy.last_flush = now;
+            return;
+        }
+        self.credit_clients();
+        let gap = now - std::mem::replace(&mut self.busy.last_flush, now);
+        let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
+        let span = (now - credited_until).min(gap.max(REPORT_SPAN));
         self.sequencer.extend_deadlines(span);
         for (id, group) in self.groups.iter_mut() {
-            if tells_replicas && self.busy.has(group.view().leader.node(), now) {
-                self.tentative.excuse_leader(*id, span);
+            if !self.config.planted.is(Planted::ReplicaKeepsDeadline) {
+                self.tentative.excuse_waiting(*id, span, now);
             }
             group.leader_state.extend_deadlines(span);
             group.extend_lock_timeout(span, now);
