@@ -14,6 +14,7 @@
 //! * `workload`: clients whose history the checkers compare with the logs.
 //! * `disasters`: backup, restore and forced recovery.
 //! * `drills`: experiments that bound the bytes and waiting times of cross-shard requests.
+//! * `endurance`: fixed cases in which applications run through an outage of minutes.
 //! * `checkers`: the invariants.
 //! * `runner`: the phases of a run, batches, shrinking and the command line.
 //! * `trace`, `coverage`: the record of a run, and counts of what it reached.
@@ -28,6 +29,7 @@ pub mod clients;
 pub mod coverage;
 pub mod disasters;
 pub mod drills;
+pub mod endurance;
 pub mod faults;
 pub mod params;
 pub mod runner;

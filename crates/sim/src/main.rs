@@ -38,11 +38,25 @@ fn main() -> ExitCode {
     if let Some(targets) = &invocation.search {
         return ExitCode::from(search_all(targets, &invocation));
     }
+    if !invocation.cases.is_empty() {
+        return ExitCode::from(cases(invocation));
+    }
     ExitCode::from(match invocation.seed {
         Some(seed) if invocation.shrink => smallest(seed, invocation),
         Some(seed) => one(seed, &invocation),
         None => many(&invocation),
     })
+}
+
+/// Runs the seeds of each endurance case, even if an earlier case has failed.
+fn cases(mut invocation: Invocation) -> u8 {
+    let mut codes = Vec::new();
+    for endurance in std::mem::take(&mut invocation.cases) {
+        invocation.options.endurance = Some(endurance);
+        codes.push(invocation.seed.map_or_else(|| many(&invocation), |seed| one(seed, &invocation)));
+    }
+    let mut by_gravity = [Class::Safety, Class::Crash, Class::Liveness].map(Class::exit_code).into_iter();
+    by_gravity.find(|code| codes.contains(code)).or(codes.into_iter().max()).unwrap_or(0)
 }
 
 /// Writes to stdout, ignoring a closed pipe.
@@ -63,6 +77,7 @@ fn one(seed: u64, invocation: &Invocation) -> u8 {
     }
     print(&format!("{}\n", result.params));
     print(&result.lines);
+    print(&result.report);
     let mut summary = Summary::default();
     summary.add(&result);
     print(&format!("{summary}  fingerprint {:016x}\n", result.fingerprint));
@@ -179,6 +194,9 @@ fn many(invocation: &Invocation) -> u8 {
     let mut failed = Vec::new();
     run_seeds(seeds, invocation.threads, invocation.options, |result| {
         summary.add(&result);
+        if let Some(endurance) = result.params.endurance {
+            print(&format!("{}, seed {}:\n{}", endurance.case.name, result.params.seed, result.report));
+        }
         if let Some(file) = &mut progress
             && let Err(error) = file.record(result.params.seed, result.failure.is_none())
         {

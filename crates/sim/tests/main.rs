@@ -2,6 +2,7 @@
 
 mod story_runner;
 
+mod endurance;
 mod excuses;
 mod expected_failures;
 mod fast_paths;

@@ -170,7 +170,7 @@ fn release_binary() -> Vec<Step> {
         },
         Step {
             name: "endurance",
-            tools: &[PYTHON, Tool::PythonModule("redis"), Tool::Root, Tool::Program("ip")],
+            tools: &[PYTHON, Tool::Root, Tool::Program("ip")],
             commands: &["python3 tests/endurance/run.py"],
             ..RELEASE
         },
@@ -266,6 +266,11 @@ fn simulation() -> Vec<Step> {
         Step {
             name: "long-seeds",
             commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim long"],
+            ..OPTIMISED
+        },
+        Step {
+            name: "endurance-seeds",
+            commands: &["{target}/soak/sim --case all --from {seed} --seeds 20"],
             ..OPTIMISED
         },
         Step {

@@ -38,6 +38,15 @@ pub enum CallError {
 /// The result of a call.
 pub type CallResult = Result<Reply, CallError>;
 
+/// What a call with `wants_meta` learns in addition to its reply.
+#[derive(Default)]
+pub struct Metadata {
+    /// The version of its key.
+    pub version: u64,
+    /// The new token of its session.
+    pub token: Option<String>,
+}
+
 /// A connection of the pool.
 #[derive(Clone, Copy)]
 struct Connection {
@@ -143,6 +152,16 @@ impl Client {
         std::mem::take(&mut self.pushes)
     }
 
+    /// The errors that the attempts of its last calls got, in order.
+    pub fn take_error_texts(&mut self) -> Vec<String> {
+        self.handle.error_texts.take()
+    }
+
+    /// The metadata of its last successful call.
+    pub fn take_metadata(&mut self) -> Metadata {
+        self.handle.metadata.take()
+    }
+
     /// Reports a violation of an invariant, unless it holds.
     pub fn check(&self, holds: bool, invariant: &'static str, explanation: impl FnOnce() -> String) {
         if !holds {
@@ -179,6 +198,7 @@ impl Client {
         if self.style.changes_nodes && self.random.chance(1, 50) {
             self.change_node().await;
         }
+        self.handle.error_texts.take();
         self.current = self.random.index(self.pool.len());
         for call in calls.iter_mut().filter(|call| self.style.retries && can_have_id(call)) {
             self.count += 1;
@@ -305,6 +325,7 @@ impl Client {
                 return Ok(reply);
             }
         };
+        self.handle.error_texts.borrow_mut().push(error.clone());
         match kind {
             ErrorKind::Invalid | ErrorKind::Level => {
                 let is_oversized =

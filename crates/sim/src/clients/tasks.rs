@@ -6,13 +6,14 @@
 //! Invariant: a task waits for one thing at a time.
 
 use super::call::Call;
-use super::client::Client;
+use super::client::{Client, Metadata};
 use super::sockets::{Owner, Response, SocketId};
 use super::style::Style;
 use crate::checkers::availability::FailedCall;
 use crate::runner::verdict::Failure;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World};
+use proto::outcome::Outcome;
 use proto::reply::Reply;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -57,6 +58,8 @@ pub(super) struct Handle {
     completion: Cell<Option<Completion>>,
     pub(super) now: Cell<Instant>,
     pub(super) must_stop: Cell<bool>,
+    pub(super) error_texts: RefCell<Vec<String>>,
+    pub(super) metadata: Cell<Metadata>,
     pub(super) violations: RefCell<Vec<Failure>>,
     pub(super) failed_calls: RefCell<Vec<FailedCall>>,
 }
@@ -172,6 +175,10 @@ impl World {
     }
 
     pub(super) fn task_receives(&mut self, task: usize, response: Response) {
+        if let Outcome::Done { certificate, .. } = &response.outcome {
+            let metadata = Metadata { version: certificate.version.0, token: response.achieved.token };
+            self.tasks.all[task].handle.metadata.set(metadata);
+        }
         let State::Exchanging { socket, calls, replies, timeout_at } = &mut self.tasks.all[task].state else {
             unreachable!("a task waits for all its replies, or closes the connection");
         };

@@ -19,6 +19,7 @@ mod worlds;
 use crate::actors::ActorParams;
 use crate::disasters::DisasterParams;
 use crate::drills::Drill;
+use crate::endurance::Endurance;
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
 use crate::faults::upgrade::Protocol;
@@ -208,6 +209,8 @@ pub struct Params {
     pub actors: ActorParams,
     /// The kind of world.
     pub aim: Aim,
+    /// The endurance case that takes the place of the aim, the clients and the faults.
+    pub endurance: Option<Endurance>,
     /// The limits that overrides set. A seed sets none.
     pub limits: Limits,
 }
@@ -296,6 +299,7 @@ impl Params {
             small_value_bytes: *draw.pick(&[0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES]),
             budget_per_shard_bytes: draw.chance(1, 7).then(|| *draw.pick(&BUDGET_PER_SHARD_BYTES)),
             offline: None,
+            endurance: None,
             actors: ActorParams::default(),
             watch_history_bytes: None,
             checks_traffic: false,
@@ -354,14 +358,14 @@ impl fmt::Display for Params {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "seed {}: {} nodes, {} shards, {} replicas each, bootstrap {}, {} s of faults, aim {}",
+            "seed {}: {} nodes, {} shards, {} replicas each, bootstrap {}, {} s of faults, {}",
             self.seed,
             self.nodes,
             self.shards,
             self.replicas,
             if self.bootstraps_by_messages { "by messages" } else { "ready" },
             self.safety_ns / SECOND,
-            self.aim
+            self.endurance.map_or(format!("aim {}", self.aim), |it| format!("case {}", it.case.name))
         )?;
         let network = &self.network;
         writeln!(

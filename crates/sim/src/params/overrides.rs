@@ -242,11 +242,11 @@ impl ValueEnum for Without {
 
 /// Parses a duration such as `12.5s` or `300ms` into nanoseconds.
 pub fn parse_span(text: &str) -> Result<u64, String> {
-    let wrong = || "expected a time such as 12.5s or 300ms".to_owned();
+    let wrong = || "expected a time such as 5m, 12.5s or 300ms".to_owned();
     let (number, unit_ns) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
         (Some(number), _) => (number, MILLISECOND),
         (None, Some(number)) => (number, SECOND),
-        (None, None) => return Err(wrong()),
+        (None, None) => (text.strip_suffix('m').ok_or_else(wrong)?, 60 * SECOND),
     };
     let number: f64 = number.parse().map_err(|_| wrong())?;
     if !(0.0..1e9).contains(&number) {

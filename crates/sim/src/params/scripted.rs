@@ -88,6 +88,7 @@ impl Params {
             checks_traffic: false,
             budget_per_shard_bytes: None,
             offline: None,
+            endurance: None,
             actors: Default::default(),
             aim: Aim::Strong,
             limits: Limits::default(),

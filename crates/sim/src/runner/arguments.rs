@@ -1,11 +1,14 @@
 //! The command line of `sim`. The options that reduce a seed's world are in `params::overrides`.
 
+use crate::endurance::cases::{CASES, Case};
+use crate::endurance::{DEFAULT_OUTAGE_NS, Endurance, OUTAGES_NS};
 use crate::params::aims::Aim;
 use crate::params::overrides::{OverrideArguments, Overrides, parse_span};
 use crate::runner::Options;
 #[cfg(feature = "planted")]
 use crate::runner::targets::Target;
 use crate::trace::Filter;
+use crate::world::schedule::SECOND;
 use clap::builder::PossibleValue;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, ValueEnum};
@@ -28,7 +31,7 @@ If several seeds fail, 11 takes precedence over 10, and 10 over 12.";
 
 /// Runs Quartet in a deterministic simulation with random faults
 ///
-/// Give exactly one of --seeds, --minutes and --seed.
+/// Give exactly one of --seeds, --minutes and --seed. With --case, the default is --seeds 1.
 #[derive(Parser)]
 #[command(name = "sim", args_override_self = true, after_help = EXIT_CODES)]
 struct Arguments {
@@ -59,6 +62,13 @@ struct Arguments {
     /// Fail on this expected failure, instead of counting it
     #[arg(long, value_name = "NAME", value_parser = super::expected::Expected::named)]
     strict: Option<super::expected::Expected>,
+    /// Run this endurance case, or "all" one after another, instead of random worlds
+    #[arg(long, value_name = "NAME", value_parser = cases)]
+    #[arg(conflicts_with_all = ["aim", "cores", "shrink", "progress"])]
+    case: Option<&'static [Case]>,
+    /// The length of a case's outage, from 15s to 30m (default: 3m)
+    #[arg(long, value_name = "TIME", value_parser = outage, requires = "case")]
+    outage: Option<u64>,
     /// Give each node up to N cores, instead of the seed's choice
     #[arg(long, value_name = "N", value_parser = number)]
     cores: Option<u64>,
@@ -91,7 +101,7 @@ struct Arguments {
     /// --seeds replace each bug's kind of world and budget
     #[cfg(feature = "planted")]
     #[arg(long, value_name = "BUGS", value_parser = targets)]
-    #[arg(conflicts_with_all = ["seed", "minutes", "from", "planted", "progress"])]
+    #[arg(conflicts_with_all = ["seed", "minutes", "from", "planted", "progress", "case"])]
     search: Option<Box<[Target]>>,
     /// The seeds at which the searches start
     #[cfg(feature = "planted")]
@@ -124,6 +134,8 @@ pub struct Invocation {
     pub seconds: u64,
     /// The overrides for the world of `seed`.
     pub overrides: Overrides,
+    /// The endurance cases, each of which gets these seeds.
+    pub cases: Vec<Endurance>,
     /// The options of every run.
     pub options: Options,
     /// The planted bugs to search for.
@@ -150,8 +162,11 @@ impl Invocation {
             (None, _) => (1, None),
         };
         let group = arguments.group.map(|group| group as u32);
+        let outage_ns = arguments.outage.unwrap_or(DEFAULT_OUTAGE_NS);
+        let runs_once = arguments.case.is_some() && arguments.seed.or(arguments.minutes).is_none();
         let invocation = Invocation {
-            seeds: arguments.seeds,
+            cases: arguments.case.into_iter().flatten().map(|case| Endurance { case, outage_ns }).collect(),
+            seeds: arguments.seeds.or(runs_once.then_some(1)),
             minutes: arguments.minutes,
             seed: arguments.seed,
             from,
@@ -167,6 +182,7 @@ impl Invocation {
                 filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 aim: arguments.aim,
+                endurance: None,
                 strict: arguments.strict,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),
@@ -182,6 +198,9 @@ impl Invocation {
         }
         if [invocation.seeds, invocation.minutes, invocation.seed].iter().flatten().count() != 1 {
             return Err(usage_error("exactly one of --seeds, --minutes and --seed is required"));
+        }
+        if !invocation.cases.is_empty() && invocation.overrides != Overrides::default() {
+            return Err(usage_error("overrides do not apply to a case; use --outage to shorten it"));
         }
         if invocation.seed.is_none() && invocation.overrides != Overrides::default() {
             return Err(usage_error("overrides apply to a single seed; use --seed"));
@@ -210,6 +229,17 @@ fn number(text: &str) -> Result<u64, String> {
     digits.map_err(|_| "expected a non-negative integer".to_owned())
 }
 
+fn cases(name: &str) -> Result<&'static [Case], String> {
+    let names = || CASES.iter().map(|case| case.name).collect::<Vec<_>>().join(", ");
+    let named = if name == "all" { Some(CASES) } else { Case::named(name).map(std::slice::from_ref) };
+    named.ok_or_else(|| format!("use all, or one of {}", names()))
+}
+
+fn outage(text: &str) -> Result<u64, String> {
+    let span_ns = Some(parse_span(text)?).filter(|ns| OUTAGES_NS.contains(ns) && ns.is_multiple_of(SECOND));
+    span_ns.ok_or_else(|| "expected whole seconds from 15s to 30m".to_owned())
+}
+
 /// Parses a 1-based node number into an index from 0.
 fn node_index(text: &str) -> Result<usize, String> {
     Ok(number(text)?.checked_sub(1).ok_or("nodes are numbered from 1")? as usize)
@@ -236,7 +266,7 @@ fn targets(text: &str) -> Result<Box<[Target]>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::world::schedule::{MILLISECOND, SECOND};
+    use crate::world::schedule::MILLISECOND;
 
     fn parse(line: &str) -> Result<Invocation, clap::Error> {
         Invocation::parse_from(["sim"].into_iter().chain(line.split_whitespace()))
@@ -288,6 +318,10 @@ mod tests {
             "--seed 1 --node 0",
             "--seed 1 --aim everything",
             "--seed x",
+            "--case nothing",
+            "--case all --outage 14s",
+            "--case all --seed 1 --nodes 5",
+            "--seed 1 --outage 5m",
         ] {
             assert_eq!(parse(line).err().map(|error| error.exit_code()), Some(2), "{line}");
         }

@@ -6,7 +6,6 @@
 
 use crate::coverage::Coverage;
 use crate::drills::DrillCounts;
-use crate::params::aims::Aim;
 use crate::runner::expected::ExpectedCounts;
 use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
@@ -64,7 +63,7 @@ pub struct Summary {
     /// Operations that clients began.
     pub operations: u64,
     /// The runs and their events, by kind of world.
-    aims: BTreeMap<Aim, (u64, u64)>,
+    aims: BTreeMap<&'static str, (u64, u64)>,
     /// Virtual time, in nanoseconds.
     pub virtual_ns: u64,
     acknowledged: u64,
@@ -129,7 +128,8 @@ impl Summary {
         self.healing_ns.push(result.healing_ns);
         self.elections.push(result.coverage.elections);
         self.coverage.merge(&result.coverage);
-        let (runs, events) = self.aims.entry(result.params.aim).or_default();
+        let kind = result.params.endurance.map_or(result.params.aim.word(), |it| it.case.name);
+        let (runs, events) = self.aims.entry(kind).or_default();
         *runs += 1;
         *events += result.events;
     }

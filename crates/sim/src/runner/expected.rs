@@ -4,7 +4,10 @@
 //! makes it a failure. A test searches for each, so the change that corrects the product must also
 //! delete its row.
 
+use crate::endurance::cases::Case;
+use crate::endurance::{Endurance, OUTAGES_NS};
 use crate::params::aims::Aim;
+use crate::runner::Options;
 use std::fmt;
 
 /// A strong request waits for weak writes that only an absent node can resolve.
@@ -17,6 +20,17 @@ pub(crate) const STRONG_FOLLOWS_WEAK: &str = "a strong request follows the weak 
 pub(crate) const FIELDS_MERGE: &str = "a weak write does not lose to a strong write of another field";
 /// A node that reaches no replica acknowledges an assignment that cannot win.
 pub(crate) const HINTS_WIN: &str = "a weak write through a node without a replica loses only to a rival";
+/// The backlog of a returning node switches stable reads off for a minute.
+pub(crate) const STABLE_AFTER_RETURN: &str = "stable reads are not paused once a returned node has caught up";
+
+/// The runs that find an expected failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finder {
+    /// Random worlds of this kind.
+    Aim(Aim),
+    /// The endurance case with this name, even with the shortest outage.
+    Case(&'static str),
+}
 
 /// An invariant that the product is known to violate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +39,23 @@ pub struct Expected {
     pub name: &'static str,
     /// The invariant.
     pub invariant: &'static str,
-    /// The kind of world that finds it.
-    pub aim: Aim,
+    /// Where a search finds it.
+    pub finder: Finder,
 }
 
 impl Expected {
+    /// The options of runs that search for it.
+    pub fn search_options(self) -> Options {
+        let options = Options { strict: Some(self), ..Options::default() };
+        match self.finder {
+            Finder::Aim(aim) => Options { aim: Some(aim), ..options },
+            Finder::Case(name) => {
+                let case = Case::named(name).expect("the row names a case");
+                Options { endurance: Some(Endurance { case, outage_ns: *OUTAGES_NS.start() }), ..options }
+            }
+        }
+    }
+
     pub(super) fn named(name: &str) -> Result<Expected, String> {
         let names = || EXPECTED.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
         EXPECTED.iter().copied().find(|it| it.name == name).ok_or_else(|| format!("use one of {}", names()))
@@ -38,11 +64,12 @@ impl Expected {
 
 /// All of them.
 pub const EXPECTED: &[Expected] = &[
-    Expected { name: "absent-origin", invariant: STRONG_NEEDS_ONLY_QUORUM, aim: Aim::Shops },
-    Expected { name: "weak-after-strong", invariant: WEAK_FOLLOWS_STRONG, aim: Aim::Healthy },
-    Expected { name: "strong-after-weak", invariant: STRONG_FOLLOWS_WEAK, aim: Aim::Healthy },
-    Expected { name: "other-field", invariant: FIELDS_MERGE, aim: Aim::Shops },
-    Expected { name: "no-replica", invariant: HINTS_WIN, aim: Aim::Shops },
+    Expected { name: "absent-origin", invariant: STRONG_NEEDS_ONLY_QUORUM, finder: Finder::Aim(Aim::Shops) },
+    Expected { name: "weak-after-strong", invariant: WEAK_FOLLOWS_STRONG, finder: Finder::Aim(Aim::Healthy) },
+    Expected { name: "strong-after-weak", invariant: STRONG_FOLLOWS_WEAK, finder: Finder::Aim(Aim::Healthy) },
+    Expected { name: "other-field", invariant: FIELDS_MERGE, finder: Finder::Aim(Aim::Shops) },
+    Expected { name: "no-replica", invariant: HINTS_WIN, finder: Finder::Aim(Aim::Shops) },
+    Expected { name: "paused-after-return", invariant: STABLE_AFTER_RETURN, finder: Finder::Case("cut-off") },
 ];
 
 /// How often each was seen.

@@ -34,6 +34,7 @@ pub mod write_gaps;
 use crate::checkers::{CheckedCounts, Evidence, as_far_as_known, check_history};
 use crate::clients::tasks::Usage;
 use crate::coverage::Coverage;
+use crate::endurance::Endurance;
 use crate::params::Params;
 use crate::params::aims::Aim;
 use crate::params::overrides::Overrides;
@@ -87,6 +88,8 @@ pub struct RunResult {
     pub checked: CheckedCounts,
     /// How long it took to become quiescent after healing, in nanoseconds.
     pub healing_ns: u64,
+    /// The phases and figures of an endurance case.
+    pub report: String,
     /// The trace, if lines were wanted.
     pub lines: String,
     /// The ShiViz log, if requested.
@@ -126,6 +129,8 @@ pub struct Options {
     pub max_cores: Option<u8>,
     /// Overrides the aim.
     pub aim: Option<Aim>,
+    /// The endurance case to run instead of the seed's world.
+    pub endurance: Option<Endurance>,
     /// The expected failure that fails the run nevertheless.
     pub strict: Option<Expected>,
     /// The bug that is planted.
@@ -140,13 +145,14 @@ impl Options {
         let is_planted = self.planted != node::planted::Planted::Nothing;
         #[cfg(not(feature = "planted"))]
         let is_planted = false;
-        self.aim.is_none() && self.max_cores.is_none() && !is_planted
+        self.aim.is_none() && self.endurance.is_none() && self.max_cores.is_none() && !is_planted
     }
 
     /// The command-line arguments that select these worlds and cores, each after a space.
     pub fn arguments(&self) -> String {
         let arguments = [
             self.max_cores.map(|cores| format!(" --cores {cores}")),
+            self.endurance.map(Endurance::arguments),
             self.aim.map(|aim| format!(" --aim {aim}")),
             self.strict.map(|expected| format!(" --strict {}", expected.name)),
             #[cfg(feature = "planted")]
@@ -164,6 +170,9 @@ pub fn run(seed: u64, options: Options) -> RunResult {
 
 /// Runs a seed with changes to its world.
 pub fn run_with_overrides(seed: u64, overrides: &Overrides, options: Options) -> RunResult {
+    if let Some(endurance) = options.endurance {
+        return run_with(endurance.params(seed), options);
+    }
     let mut params = Params::aimed(seed, options.aim.unwrap_or_else(|| Aim::of(seed)));
     params.max_cores = options.max_cores.unwrap_or(params.max_cores);
     overrides.apply(&mut params);
@@ -178,16 +187,26 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     // An earlier world of this thread may have left counts behind.
     Coverage::default().take_marks();
     let Options { with_lines: lines, with_shiviz: shiviz, filter, .. } = options;
-    let mut world = World::new(params.clone(), TraceParams { lines, shiviz, filter });
+    let trace = TraceParams { lines, shiviz, filter };
+    let mut world = match params.endurance {
+        Some(endurance) => endurance.world(params.clone(), trace),
+        None => World::new(params.clone(), trace),
+    };
     #[cfg(feature = "planted")]
     {
         world.planted = options.planted;
     }
     world.strict = options.strict;
     let mut checked = CheckedCounts::default();
-    let mut healing_ns = 0;
+    let (mut healing_ns, mut report) = (0, String::new());
+    let run = || {
+        healing_ns = match params.endurance {
+            Some(endurance) => endurance.run(&mut world, &mut report),
+            None => phases(&mut world, &mut checked),
+        };
+    };
     // After a panic only the trace and the counts of a world are read.
-    let unwound = catch_unwind(AssertUnwindSafe(|| healing_ns = phases(&mut world, &mut checked))).is_err();
+    let unwound = catch_unwind(AssertUnwindSafe(run)).is_err();
     LISTENS.with(|listens| *listens.borrow_mut() = false);
     let panics = PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()));
     let mut failure = world.failure.take();
@@ -216,6 +235,7 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
         evidence,
         checked,
         healing_ns,
+        report,
         lines,
         shiviz,
     }
