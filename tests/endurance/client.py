@@ -61,7 +61,6 @@ class Client:
     journal: Journal
     connection: Connection | None = None
     successes: int = 0
-    ladder: str | None = None
 
     def call(self, *arguments: bytes | str | int) -> Reply | None:
         return self.pipeline([words(*arguments)])[0]
@@ -92,7 +91,7 @@ class Client:
     def connected(self) -> Connection:
         if self.connection is None:
             self.connection = self.node.connect()
-            self.connection.require("CONSISTENCY", self.ladder or self.level, "DEADLINE", self.deadline_ms)
+            self.connection.require("CONSISTENCY", self.level, "DEADLINE", self.deadline_ms)
         return self.connection
 
     def close(self) -> None:

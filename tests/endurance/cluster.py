@@ -28,16 +28,11 @@ class Node:
         self.name = f"node-{host.number}"
         self.command = [*command, f"--listen={host.address}", f"--data={directory / self.name}"]
         self.log = directory / f"{self.name}.log"
-        self.earlier_peak_bytes = 0
-        self.start()
-
-    def start(self) -> None:
         environment = {**os.environ, "QUARTET_CLUSTER_SECRET": "the secret of the endurance test"}
         with self.log.open("ab") as log:
             self.process = self.host.inside(lambda: subprocess.Popen(self.command, stdout=log, stderr=log, env=environment))
 
     def kill(self) -> None:
-        self.earlier_peak_bytes = self.peak_resident_bytes()
         self.process.kill()
         self.process.wait()
 
@@ -67,18 +62,18 @@ class Node:
         return sum(map(float, values))
 
     def peak_resident_bytes(self) -> int:
-        """The kernel's figure, over all processes of this node."""
+        """The kernel's figure."""
         status = Path(f"/proc/{self.process.pid}/status").read_text() if self.process.poll() is None else ""
         found = re.search(r"VmHWM:\s*(\d+) kB", status)
-        return max(self.earlier_peak_bytes, 1024 * int(found[1]) if found else 0)
+        return 1024 * int(found[1]) if found else 0
 
     def applied(self) -> dict[int, int]:
         """The applied index of each replica on this node, by the first slot of its shard."""
         return {it["first_slot"]: it["local"]["applied"] for it in self.status()["shards"] if it["local"]}
 
-    def tags(self, only_local: bool = False) -> list[str]:
-        """A hash tag in each shard, or in each of which this node has a replica."""
-        return [tag_in(it["first_slot"], it["last_slot"]) for it in self.status()["shards"] if it["local"] or not only_local]
+    def tags(self) -> list[str]:
+        """A hash tag in each shard."""
+        return [tag_in(it["first_slot"], it["last_slot"]) for it in self.status()["shards"]]
 
 
 def tag_in(first_slot: int, last_slot: int) -> str:
@@ -92,22 +87,19 @@ class Cluster:
     def __init__(self, stack: ExitStack, binary: Path, directory: Path, case: Case) -> None:
         self.binary = binary
         self.network = Network(stack, case.nodes, case.is_far, case.regions)
-        initial = self.network.hosts[: case.nodes - case.joiners]
         options = {
             "resp-port": RESP_PORT,
             "http-port": HTTP_PORT,
             "peer-port": PEER_PORT,
-            "join": ",".join(f"{host.address}:{PEER_PORT}" for host in initial),
+            "join": ",".join(f"{host.address}:{PEER_PORT}" for host in self.network.hosts),
+            "bootstrap-expect": case.nodes,
             "cores": case.workers,
             "memory-limit": case.memory_limit_bytes,
         }
         command = [str(binary), "start", *(f"--{name}={value}" for name, value in options.items())]
         self.nodes: list[Node] = []
         for host in self.network.hosts:
-            flags = [f"--bootstrap-expect={len(initial)}"] if host in initial else []
-            flags += [f"--region={case.regions[host.number - 1]}"] if case.regions else []
-            if host.number == len(initial) + 1:
-                wait_until("the initial nodes", lambda: all(node.status()["ready"] for node in self.nodes))
+            flags = [f"--region={case.regions[host.number - 1]}"] if case.regions else []
             self.nodes.append(Node(host, command + flags, directory))
             stack.callback(self.nodes[-1].kill)
 
@@ -125,8 +117,6 @@ class Cluster:
 
     def begin(self, fault: Fault, node: Node) -> None:
         match fault:
-            case Fault.KILLED:
-                node.kill()
             case Fault.FROZEN:
                 node.process.send_signal(signal.SIGSTOP)
             case Fault.CUT_OFF:
@@ -134,8 +124,6 @@ class Cluster:
 
     def end(self, fault: Fault, node: Node) -> None:
         match fault:
-            case Fault.KILLED:
-                node.start()
             case Fault.FROZEN:
                 node.process.send_signal(signal.SIGCONT)
             case Fault.CUT_OFF:

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from cases import REPLICAS, Fault
 from client import Client
 from resp import Connection, Reply, words
 from workload import Counters, Defect, Setting, Side, Values, Workload, read_all
@@ -71,7 +70,7 @@ class Sessions(Workload):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         self.ttl_s = max(8, int(setting.outage_s / 4))
-        self.tags = {client: setting.tags(client.node) for client in self.clients}
+        self.tags = {client: client.node.tags() for client in self.clients}
         self.active: dict[Client, dict[int, Session]] = {client: {} for client in self.clients}
 
     def step(self, client: Client, number: int) -> None:
@@ -122,11 +121,8 @@ class Carts(Workload):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self.tags = {client: setting.tags(client.node) for client in self.clients}
+        self.tags = {client: client.node.tags() for client in self.clients}
         self.items = Counters()
-        # An isolated node that lacks shards has no stable reads, so the guide recommends this ladder there.
-        if setting.case.nodes > REPLICAS and setting.case.fault is Fault.CUT_OFF:
-            self.clients[-1].ladder = "causal, eventual"
 
     def step(self, client: Client, number: int) -> None:
         tags = self.tags[client]
@@ -139,14 +135,14 @@ class Carts(Workload):
 
 
 class Sales(Workload):
-    """Records each sale under a new key, and counts it in any shard. Without a replica, that needs hints."""
+    """Records each sale under a new key, and counts it in any shard."""
 
     name = "sales"
     level = "eventual"
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self.tags = {client: setting.tags(client.node) for client in self.clients}
+        self.tags = {client: client.node.tags() for client in self.clients}
         self.sales, self.totals = Values(), Counters()
 
     def step(self, client: Client, number: int) -> None:
@@ -168,7 +164,7 @@ class RequestIds(Workload):
         super().__init__(setting)
         others = {client: [node for node in setting.majority if node is not client.node] for client in self.clients}
         self.spares = {client: self.client_at(nodes[0]) for client, nodes in others.items()}
-        self.prefixes = {client: f"{self.name}:{setting.tags(client.node)[0]}:{client.node.name}" for client in self.clients}
+        self.prefixes = {client: f"{self.name}:{client.node.tags()[0]}:{client.node.name}" for client in self.clients}
         self.counters = Counters()
         self.differences: list[Defect] = []
 

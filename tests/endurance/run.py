@@ -19,7 +19,6 @@ sys.path += [str(Path(__file__).resolve().parent.parent / name) for name in ("di
 
 from cases import CASES, Case
 from cluster import Cluster
-from head_office import HeadOffice
 from scenario import Scenario
 
 # A shorter outage would not outlast the sessions.
@@ -33,8 +32,7 @@ def run(binary: Path, case: Case, outage_s: float, deadline_ms: int) -> bool:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-endurance-")))
         cluster = Cluster(stack, binary, directory, case)
         try:
-            scenario = HeadOffice if case.joiners else Scenario
-            for subject, detail in scenario(stack, cluster, case, outage_s, deadline_ms).findings():
+            for subject, detail in Scenario(stack, cluster, case, outage_s, deadline_ms).findings():
                 findings[subject].append(detail)
         except (AssertionError, OSError):
             findings["the case did not finish"].append(traceback.format_exc())

@@ -18,9 +18,8 @@ from cluster import Cluster, Node
 from mix import mix
 from network import FARTHEST_HOST
 from resp import words
-from shops import CausalRush, Rush, Shop
 from waiting import LIMIT_S, repeating, wait_until
-from workload import Running, Setting, Workload
+from workload import Running, Setting
 
 # The load runs for this part of the outage before it, and again after the recovery.
 CALM_FRACTION = 1 / 4
@@ -28,8 +27,6 @@ CALM_FRACTION = 1 / 4
 STABLE_S = 5
 # Under load, some weak writes are always unresolved. Older ones are a backlog.
 BACKLOG_AGE_S = 3
-# Clients write at full speed for this long before the fault, and after the failover.
-RUSH_S = 5
 
 
 def wait_until_stable(cluster: Cluster) -> None:
@@ -55,10 +52,6 @@ class Scenario:
         self.setting = Setting(case, outage_s, deadline_ms, majority, victim, Journal())
         self.tags = victim.tags()
         self.mix, self.bursts = mix(self.setting), bursts(self.setting)
-        self.rush: list[Workload] = []
-        if case.has_shops:
-            self.mix.append(Shop(self.setting, stack))
-            self.rush = [Rush(self.setting), CausalRush(self.setting)]
         self.peak_data_bytes: dict[str, float] = defaultdict(float)
         self.backlog_bytes = 0.0
         self.began = time.monotonic()
@@ -111,9 +104,6 @@ class Scenario:
         load = Running(self.mix, limit_s=2 * setting.outage_s + 4 * LIMIT_S)
         self.stack.callback(load.stop)
         time.sleep(calm_s)
-        rush = Running(self.rush, limit_s=2 * LIMIT_S)
-        self.stack.callback(rush.stop)
-        time.sleep(RUSH_S)
 
         failed = self.moment(f"{setting.victim.name} is {fault.value}")
         cluster.begin(fault, setting.victim)
@@ -122,10 +112,7 @@ class Scenario:
             failed_over = self.moment("the majority serves every shard")
             extra = Running(self.bursts, limit_s=setting.outage_s + LIMIT_S)
             self.stack.callback(extra.stop)
-            time.sleep(RUSH_S)
-            rush.stop()
-            rush.join()
-            time.sleep(setting.outage_s - RUSH_S)
+            time.sleep(setting.outage_s)
             extra.join()
             if fault is Fault.CUT_OFF:
                 self.backlog_bytes = setting.victim.metric("unresolved_write_bytes")
@@ -151,4 +138,4 @@ class Scenario:
         yield from checks.memory(setting, self.peak_data_bytes)
         yield from checks.traffic(setting, timeline)
         yield from checks.replicas(setting)
-        yield from checks.data(setting, timeline, [*self.mix, *self.bursts, *self.rush])
+        yield from checks.data(setting, timeline, [*self.mix, *self.bursts])

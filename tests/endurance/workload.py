@@ -50,10 +50,6 @@ class Setting:
     def side(self, node: Node) -> Side:
         return Side.VICTIM if node is self.victim else Side.MAJORITY
 
-    def tags(self, node: Node) -> list[str]:
-        """Hash tags for weak writes. Those of the victim stay available while it is cut off."""
-        return node.tags(only_local=node is self.victim)
-
 
 class Workload(ABC):
     """One client at each node of `sides`. Each runs `step` in its own thread, at most every `interval_s`."""
