@@ -2,7 +2,7 @@
 //! in `runner/expected.rs`, so that it cannot return unnoticed.
 
 use sim::runner::expected::EXPECTED;
-use sim::runner::{Options, run};
+use sim::runner::run;
 
 const MAX_SEEDS: u64 = 200;
 
@@ -10,7 +10,7 @@ const MAX_SEEDS: u64 = 200;
 #[ignore = "ci: slow"]
 fn each_expected_failure_is_found() {
     for &expected in EXPECTED {
-        let options = Options { aim: Some(expected.aim), strict: Some(expected), ..Options::default() };
+        let options = expected.search_options();
         let failure = (1..=MAX_SEEDS).find_map(|seed| run(seed, options).failure);
         assert_eq!(failure.map(|failure| failure.invariant), Some(expected.invariant), "{}", expected.name);
     }
