@@ -70,8 +70,6 @@ mod state;
 mod steps;
 mod submission;
 pub mod support;
-#[cfg(test)]
-mod tests;
 
 pub use admission::accept::{Admitted, MAX_LINGERING};
 pub use admission::port::{Mode, Port};
@@ -410,6 +408,11 @@ impl RespFrontend {
             .iter()
             .flatten()
             .all(|connection| connection.lingering_since().is_some() && !connection.is_readable())
+    }
+
+    /// The users and the audit log of its node.
+    pub fn security(&self) -> &Arc<security::Security> {
+        &self.shared.security
     }
 
     /// The request and reply bytes that the node's clients hold.

@@ -6,6 +6,7 @@ mod endurance;
 mod excuses;
 mod expected_failures;
 mod fast_paths;
+mod frontend;
 mod partitions;
 mod planted_stories;
 mod same_seed;

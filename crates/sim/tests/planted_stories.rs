@@ -87,7 +87,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/replaced_origin.rs"),
                 include_str!("../../node/tests/busy.rs"),
                 include_str!("../../node/tests/request_ids.rs"),
-                include_str!("../../resp/src/tests/connections.rs"),
+                include_str!("frontend/connections.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
                 assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");

@@ -66,7 +66,7 @@ impl RespFrontend {
 mod tests {
     use super::super::pipeline::Pending;
     use super::*;
-    use crate::tests::peer;
+    use crate::Peer;
     use proto::ids::{ConnectionId, RequestId};
     use proto::outcome::{Achieved, Certificate, Outcome};
     use proto::reply::Reply;
@@ -74,7 +74,11 @@ mod tests {
 
     /// A connection whose commands arrived at these times.
     fn connection_with(arrivals: &[Mono]) -> Connection {
-        let mut connection = Connection::new(ConnectionId(0), peer(Default::default()), Mono(0));
+        let mut connection = Connection::new(
+            ConnectionId(0),
+            Peer::new(([127, 0, 0, 1], 1).into(), Default::default()),
+            Mono(0),
+        );
         for arrived in arrivals {
             connection.pipeline.push(Pending::new(Version::Resp2, Default::default(), 0, 0, *arrived));
         }

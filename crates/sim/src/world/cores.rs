@@ -291,6 +291,11 @@ impl Cores {
         }
     }
 
+    /// The frontend and the core of the first worker.
+    pub(super) fn first_worker(&mut self) -> Sibling<'_> {
+        Sibling { core: &mut self.node.0[0], frontend: &mut self.threads[0].frontend.resp }
+    }
+
     /// Whether a worker runs a slow command.
     pub(crate) fn is_busy(&self) -> bool {
         self.threads.iter().any(|thread| thread.long_turn.is_some())

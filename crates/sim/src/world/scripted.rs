@@ -16,6 +16,9 @@ use crate::world::settings::Tuning;
 use crate::world::timing::Timing;
 use crate::world::{World, bootstrap, id_of};
 use node::config::Config;
+use node::core::Core;
+use proto::time::Now;
+use resp::RespFrontend;
 
 /// How long a cluster may take to come up, in nanoseconds.
 const STARTUP_TIMEOUT_NS: u64 = 20 * SECOND;
@@ -85,6 +88,21 @@ impl World {
             .ok_or("the node has not bootstrapped")?;
         machine.is_outside = false;
         self.try_start_core(node, identity, set)
+    }
+
+    /// Acts on the first worker of a node, which then takes a turn.
+    ///
+    /// # Panics
+    /// If the node is down.
+    pub fn with_frontend<R>(
+        &mut self,
+        node: usize,
+        action: impl FnOnce(&mut RespFrontend, &mut Core, Now) -> R,
+    ) -> R {
+        self.wake(node);
+        let now = self.machines[node].clocks.now(self.now());
+        let worker = self.machines[node].cores().expect("the node runs").first_worker();
+        action(worker.frontend, worker.core, now)
     }
 
     /// Ends a node's process, and any pause of it. The node stays down until it is started.

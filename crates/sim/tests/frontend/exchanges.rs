@@ -1,10 +1,10 @@
 //! The commands of HTTP requests.
 
 use super::*;
-use crate::{ExchangeRequest, ExchangeResult, Replies, Responder};
 use proto::command::InSession;
 use proto::error::ErrorKind;
 use proto::limits::{MAX_CONNECTION_UNREAD_BYTES, MAX_HTTP_EXCHANGES};
+use resp::{ExchangeRequest, ExchangeResult, Replies, Responder};
 
 /// Where a result arrives. The client has gone when only the frontend holds it.
 #[derive(Clone, Debug, Default)]
@@ -28,18 +28,21 @@ impl Responder for Inbox {
 
 fn begin(node: &mut Node, user: &str, session: InSession, commands: &str) -> Inbox {
     let result = Inbox::default();
+    let security = node.0.with_frontend(0, |frontend, _, _| frontend.security().clone());
     let request = ExchangeRequest {
         commands: (commands.replace("; ", "\r\n") + "\r\n").as_str().into(),
         remote: peer(Port::default()).remote,
         certificate: Default::default(),
-        account: node.security.users.table().get(user.as_bytes()).unwrap().clone(),
+        account: security.users.table().get(user.as_bytes()).unwrap().clone(),
         database: Default::default(),
         consistency: Default::default(),
         default_ladder: Default::default(),
         session,
         request_id: None,
     };
-    node.frontend.begin_exchange(request, Box::new(result.clone()), &mut node.core, node.clock.now());
+    node.0.with_frontend(0, |frontend, core, now| {
+        frontend.begin_exchange(request, Box::new(result.clone()), core, now)
+    });
     result
 }
 

@@ -1,7 +1,7 @@
 //! Pipelines, disconnects, blocking commands and transactions.
 
 use super::*;
-use crate::LINGER_TIMEOUT;
+use resp::LINGER_TIMEOUT;
 
 fn half_close(wire: &mut Wire) {
     wire.is_half_closed = true;

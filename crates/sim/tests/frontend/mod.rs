@@ -1,56 +1,26 @@
-//! Deterministic tests of the frontend with a real core. Transports are in memory, and time passes
-//! only when a test says so. They use only the public interface.
+//! Tests of the Redis frontend that need control over single bytes, half-closed connections or
+//! failing writes. Each brings its own transports to a scripted world.
 
-#[path = "../../../node/tests/cluster/mod.rs"]
-mod cluster;
 mod connections;
 mod exchanges;
 mod statistics;
 
-use crate::lock::{Mutex, locked};
-use crate::security::Security;
-use crate::{FirstWorker, Host, NodeSetup, Peer, Port, Readiness, RespFrontend, Transport};
-use node::core::Core;
-use node::io::{Input, Output};
 use node::planted::Planted;
 use proto::ids::ConnectionId;
-use proto::time::{Mono, Now};
+use resp::{Peer, Port, Readiness, Transport};
+use sim::params::Params;
+use sim::world::World;
+use sim::world::schedule::MILLISECOND;
 use std::collections::VecDeque;
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-pub(super) fn peer(port: Port) -> Peer {
+fn peer(port: Port) -> Peer {
     Peer::new(([127, 0, 0, 1], 1).into(), port)
 }
 
-/// A host with nothing but a virtual clock.
-#[derive(Debug)]
-struct Clock(Mutex<Now>);
-
-impl Clock {
-    fn now(&self) -> Now {
-        *locked(&self.0)
-    }
-}
-
-impl Host for Clock {
-    fn mono(&self) -> Mono {
-        self.now().mono
-    }
-
-    fn wall_us(&self) -> u64 {
-        self.now().wall_ms * 1_000
-    }
-
-    fn fill_random(&self, bytes: &mut [u8]) {
-        bytes.iter_mut().zip(self.mono().0.to_le_bytes()).for_each(|(byte, time)| *byte = time);
-    }
-
-    fn sleep(&self, span: Duration) {
-        let mut now = locked(&self.0);
-        *now = Now { mono: now.mono + span, wall_ms: now.wall_ms + span.as_millis() as u64 };
-    }
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap()
 }
 
 #[derive(Debug, Default)]
@@ -130,14 +100,7 @@ impl Transport for Client {
 }
 
 /// A cluster of one node with four shards.
-struct Node {
-    frontend: RespFrontend,
-    core: Core,
-    disk: cluster::MemoryDisk,
-    first: FirstWorker,
-    security: Arc<Security>,
-    clock: Arc<Clock>,
-}
+struct Node(World);
 
 impl Node {
     fn start() -> Node {
@@ -145,21 +108,18 @@ impl Node {
     }
 
     fn with_bug(planted: Planted) -> Node {
-        let mut cluster = cluster::Cluster::with_bug(1, 4, planted).upgraded();
-        cluster.pass(200);
-        cluster.until("no disk job is in flight", |cluster| cluster.inputs.is_empty());
-        let (mut core, now) = (cluster.cores[0].take().unwrap(), cluster.now);
-        let clock = Arc::new(Clock(Mutex::new(now)));
-        let setup = NodeSetup::new(clock.clone(), ([127, 0, 0, 1], 6379).into());
-        let (security, frontend) = (setup.security.clone(), setup.start([&mut core], now.mono).remove(0));
-        let first = FirstWorker::new(&frontend, now.mono);
-        first.await_users(&core, now.mono);
-        Node { frontend, core, disk: cluster.data_dirs[0].clone(), first, security, clock }
+        let mut node = Node(World::scripted(Params::scripted(1, 4), move |config| config.planted = planted));
+        node.0.start_cluster().unwrap();
+        node.pass(200);
+        node
     }
 
     fn connect(&mut self) -> Client {
         let client = Client { id: ConnectionId(0), wire: Arc::default() };
-        let id = self.frontend.connect(peer(Port::default()), Box::new(client.clone()), self.clock.mono());
+        let transport = Box::new(client.clone());
+        let id = self.0.with_frontend(0, |frontend, _, now| {
+            frontend.connect(peer(Port::default()), transport, now.mono)
+        });
         Client { id, ..client }
     }
 
@@ -168,8 +128,8 @@ impl Node {
         let mut wire = locked(&client.wire);
         change(&mut wire);
         let (is_hung_up, is_read_closed) = (wire.is_half_closed, wire.is_half_closed);
-        self.frontend
-            .ready(client.id, Readiness { is_readable: true, is_writable: true, is_hung_up, is_read_closed });
+        let readiness = Readiness { is_readable: true, is_writable: true, is_hung_up, is_read_closed };
+        self.0.with_frontend(0, |frontend, _, _| frontend.ready(client.id, readiness));
     }
 
     /// Sends commands that are separated by semicolons.
@@ -184,36 +144,14 @@ impl Node {
         client.replies()
     }
 
-    /// Runs the driver's loop once for each millisecond.
     fn pass(&mut self, ms: u64) {
-        let Node { frontend, core, disk, first, clock, .. } = self;
-        let mut scratch = [0; 4_096];
-        for _ in 0..ms {
-            clock.sleep(Duration::from_millis(1));
-            let now = clock.now();
-            frontend.begin_turn(core, now);
-            first.follow_users(core);
-            frontend.turn(core, now, &mut scratch);
-            core.step(now, Input::Tick);
-            loop {
-                for output in frontend.flush_core(core, now) {
-                    if let Some(Output::Disk(job)) = frontend.deliver(output, core, now.mono, || now) {
-                        let result = storage::disk::run(disk, &job.ops);
-                        core.step(now, Input::DiskDone { job: job.id, result });
-                    }
-                }
-                if !frontend.finish_delivery(core, || now) {
-                    break;
-                }
-            }
-            frontend.flush(core, now);
-        }
+        self.0.run_for(ms * MILLISECOND).unwrap();
     }
 
     /// Asserts that no client holds any memory.
     #[track_caller]
-    fn assert_nothing_is_held(&self) {
-        assert_eq!(self.frontend.held_bytes(), 0);
+    fn assert_nothing_is_held(&mut self) {
+        assert_eq!(self.0.with_frontend(0, |frontend, _, _| frontend.held_bytes()), 0);
     }
 }
 
