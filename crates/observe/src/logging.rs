@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn the_level_of_the_server_applies_to_the_redis_frontend() {
-        let logs = |text| chosen(text).unwrap().would_enable("resp::failover", &tracing::Level::WARN);
+        let logs = |text| chosen(text).unwrap().would_enable("resp::failover", &Level::WARN);
         assert_eq!(
             ["server=debug", "server=off,info", "server=off,resp=info"].map(logs),
             [true, false, true]

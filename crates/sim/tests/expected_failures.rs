@@ -7,7 +7,7 @@ use sim::runner::run;
 const MAX_SEEDS: u64 = 200;
 
 #[test]
-#[ignore = "ci: slow"]
+#[ignore = "soak: slow"]
 fn each_expected_failure_is_found() {
     for &expected in EXPECTED {
         let options = expected.search_options();

@@ -72,9 +72,7 @@ impl Build {
     pub(super) fn command(self) -> &'static str {
         match self {
             Build::Test => "cargo test --workspace --locked --no-run --quiet",
-            Build::Soak => {
-                "cargo build --profile soak --locked -p quartet -p sim --bins --features sim/planted"
-            }
+            Build::Soak => "cargo build --profile soak --locked -p quartet -p sim --bins --features planted",
             Build::Release => "cargo build --release --locked -p quartet",
         }
     }

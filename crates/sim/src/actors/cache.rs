@@ -78,10 +78,10 @@ async fn read(mut client: Client, deployment: Deployment) {
         }
         let (page, level) = (draw_page(&mut client, deployment), client.level());
         // A page that is cached must not be read again, or that would hide a missing invalidation.
-        if cache.pages.contains_key(&page) {
-            let _ = client.continue_with(Call::new("PING")).await;
-        } else if let Ok(reply) = client.continue_with(Call::new(format!("GET {page}")).at(level)).await {
-            cache.pages.insert(page, text(&reply));
+        let is_cached = cache.pages.contains_key(&page);
+        let call = if is_cached { Call::new("PING") } else { Call::new(format!("GET {page}")).at(level) };
+        if let Ok(reply) = client.continue_with(call).await {
+            cache.pages.entry(page).or_insert_with(|| text(&reply));
         }
         cache.update(&mut client);
     }

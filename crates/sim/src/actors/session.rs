@@ -42,10 +42,11 @@ impl Session {
 
     /// The invariant that a wrong final value violates.
     fn invariant(&self, deployment: Deployment) -> &'static str {
-        let has = |is_weak: bool| self.writes.iter().any(|write| write.level.is_weak() == is_weak);
+        let has = |is_wanted: fn(Level) -> bool| self.writes.iter().any(|write| is_wanted(write.level));
+        let may_have_hint = !deployment.is_fully_replicated && has(|level| level == Level::Eventual);
         match self.acknowledged().map(|write| write.level.is_weak()) {
-            Some(true) if has(false) => expected::WEAK_FOLLOWS_STRONG,
-            Some(true) if !deployment.is_fully_replicated => expected::HINTS_WIN,
+            Some(true) if has(|level| !level.is_weak()) => expected::WEAK_FOLLOWS_STRONG,
+            Some(true) if may_have_hint => expected::HINTS_WIN,
             _ => INVARIANT,
         }
     }

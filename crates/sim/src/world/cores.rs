@@ -255,7 +255,8 @@ impl Cores {
             }
         }
         let (resp, core) = (&mut self.threads[at].frontend.resp, &mut self.node.0[at]);
-        // The driver schedules the second clock reading for a lease, because a pause can precede it.
+        // The driver schedules the second clock reading for a lease, because a pause can precede
+        // it.
         let flushes_again = resp.finish_delivery(core, || now) && !core.needs_lease_recheck();
         let messages = resp.take_messages();
         if !flushes_again {

@@ -5,6 +5,7 @@
 //!
 //! * `schedule`, `random`: virtual time and the random generator. `timing`: drawn or exact delays.
 //! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts. `settings`: its `Config`.
+//! * `frontend`, `host`: the Redis frontend of a worker. `slow_commands`: turns that take time.
 //! * `wires`, `network`, `links`: send queues, frame delivery and link notifications. `rules`:
 //!   messages that are held, lost or repeated.
 //! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node

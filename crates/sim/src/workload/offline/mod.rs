@@ -78,7 +78,7 @@ impl fmt::Display for OfflineParams {
 
 /// What a request's outcome is needed for.
 enum Purpose {
-    Private(PrivateRequest),
+    Private(Box<PrivateRequest>),
     Shared(SharedRequest),
 }
 
@@ -103,7 +103,7 @@ impl OfflineClients {
             }
             match purpose {
                 Purpose::Private(request) => {
-                    self.private.ended(request, ended, [earliest_ms, self.latest_ms])
+                    self.private.ended(*request, ended, [earliest_ms, self.latest_ms])
                 }
                 Purpose::Shared(request) => self.shared.ended(request, ended, world, node),
             }

@@ -146,7 +146,7 @@ impl PrivateKeys {
         let calls = key.draw_calls(source, world.machines[node].clocks.now(world.now()).wall_ms);
         key.in_flight = calls.len();
         let with_purpose = |(call, is_retry): (Call, bool)| {
-            (call.clone(), Purpose::Private(PrivateRequest { index, call, is_retry }))
+            (call.clone(), Purpose::Private(Box::new(PrivateRequest { index, call, is_retry })))
         };
         Some(calls.into_iter().map(with_purpose).collect())
     }
