@@ -277,6 +277,7 @@ stories! {
         a_retried_expiry_whose_time_has_passed_ends_no_later_value
         a_retry_waits_for_its_acknowledgements_like_the_first_attempt
         a_spare_copy_follows_a_write_that_was_committed_as_the_link_broke
+        a_copy_stays_usable_after_the_first_write_of_its_value_has_expired
         a_spare_copy_travels_with_a_value_that_expires_on_the_way
         a_deletion_holds_after_its_tombstone_was_dropped
         a_graceful_stop_fails_no_forwarded_weak_write

@@ -159,7 +159,8 @@ impl Shard {
                     .any(|at| will_need_copy(machine, &self.holdings, at, &operation, logged_lifetime))
         };
         let machine = ctx.groups.shard(id).filter(needs_copy);
-        let copy = machine.and_then(|machine| self.kept.copy_for(Some(machine), &self.holdings, &operation));
+        let copy =
+            machine.and_then(|machine| self.kept.copy_to_send(Some(machine), &self.holdings, &operation));
         match encoded(&operation, copy, MAX_SPARE_COPY_BYTES, ctx.outbox.version()) {
             Supplied::Nothing => operation,
             copy => with_copy(operation, copy),
@@ -334,9 +335,14 @@ impl Tentative {
         for &dot in dots.iter().take(MAX_COPIES_WANTED) {
             let found = self.shards.get(&id).and_then(|shard| {
                 let operation = &shard.holdings.get(dot)?.operation;
-                let copy = shard.kept.copy_for(ctx.groups.shard(id), &shard.holdings, operation)?;
-                (dot.origin == self.origin || KeptValues::is_complete(&copy, operation))
-                    .then(|| encoded(operation, Some(copy), MAX_COPY_BYTES, ctx.outbox.version()))
+                let (kept, machine) = (&shard.kept, ctx.groups.shard(id));
+                let copy = match dot.origin == self.origin {
+                    true => kept.copy_to_send(machine, &shard.holdings, operation)?,
+                    false => kept
+                        .copy_for(machine, &shard.holdings, operation)
+                        .filter(|copy| KeptValues::is_complete(copy, operation))?,
+                };
+                Some(encoded(operation, Some(copy), MAX_COPY_BYTES, ctx.outbox.version()))
             });
             // Only the origin's node can say that there is no copy.
             let Some(copy) = found.or((dot.origin.node == ctx.outbox.me()).then_some(Supplied::Nothing))

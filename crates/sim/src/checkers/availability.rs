@@ -87,7 +87,7 @@ impl World {
             let is_cut_off = !is_reachable && !self.network.largest_part().contains(&node);
             let before = std::mem::replace(&mut presence.faults, [!runs, is_cut_off, !is_reachable]);
             let has_new_fault = presence.faults.into_iter().zip(before).any(|(has, had)| has && !had);
-            // A leader behind a slow link delays everybody.
+            // A leader behind a slow link delays all clients.
             if has_new_fault || !is_reachable && runs && !is_cut_off && self.leads_something(node) {
                 all.last_departure = Some(now);
             }

@@ -486,6 +486,30 @@ impl KeptValues {
         holdings: &Unresolved,
         operation: &Operation,
     ) -> Option<ValueCopy<Item>> {
+        self.value_for(machine, holdings, operation)?.into_copy(operation)
+    }
+
+    /// The same as its origin sends it, dated as late as possible. While it travels, the earlier
+    /// writes can be resolved, and the origin's next promise then passes what they had seen.
+    pub(super) fn copy_to_send(
+        &self,
+        machine: Option<&ShardMachine>,
+        holdings: &Unresolved,
+        operation: &Operation,
+    ) -> Option<ValueCopy<Item>> {
+        let mut value = self.value_for(machine, holdings, operation)?;
+        if let Some(machine) = machine {
+            value.update_time(machine, single_key(&operation.write)?);
+        }
+        value.into_copy(operation)
+    }
+
+    fn value_for(
+        &self,
+        machine: Option<&ShardMachine>,
+        holdings: &Unresolved,
+        operation: &Operation,
+    ) -> Option<KeptValue> {
         let key = single_key(&operation.write)?;
         let mut held = operation.held.clone();
         held.add(Dot { origin: operation.dot.origin, number: operation.predecessor });
@@ -500,7 +524,7 @@ impl KeptValues {
             }
         };
         base.add(key, machine, holdings, &held);
-        base.value.into_copy(operation)
+        Some(base.value)
     }
 
     /// The kept value of a key.
