@@ -117,6 +117,7 @@ stories! {
     frontend {
         a_pipelined_request_waits_out_a_slow_command
         a_rejected_command_aborts_its_transaction
+        a_read_waits_while_the_followers_apply_a_slow_write
         a_request_waits_out_a_slow_command
         a_script_runs_once_across_a_failover
     }

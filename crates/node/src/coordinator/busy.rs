@@ -86,7 +86,7 @@ impl Coordinator {
                             channel.extend(number, flight.deadline);
                         }
                     }
-                    PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
+                    PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline, now),
                     // Its step is over, so it steps down once the replica has rejected it.
                     PartOperation::Tentative(_) if flight.ladder_position.has_next() => {}
                     PartOperation::Tentative(id) => {

@@ -224,10 +224,12 @@ impl PendingReads {
         }
     }
 
-    /// Sets a later deadline.
-    pub(crate) fn extend(&mut self, id: u64, deadline: Mono) {
+    /// Sets a later deadline. The replica drops the read at the earlier one, so the read must be
+    /// sent again in time, however far its timer has backed off.
+    pub(crate) fn extend(&mut self, id: u64, deadline: Mono, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id) {
             read.deadline = deadline;
+            read.timer.expire_by(now + MIN_REQUEST_TIMEOUT.max((deadline - now) / 2));
         }
     }
 

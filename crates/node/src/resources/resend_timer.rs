@@ -71,6 +71,11 @@ impl ResendTimer {
         is_due
     }
 
+    /// Lets it expire at `latest`, unless it does so earlier.
+    pub(crate) fn expire_by(&mut self, latest: Mono) {
+        self.due = self.due.min(latest);
+    }
+
     /// Keeps it from expiring before `until`.
     pub(crate) fn postpone(&mut self, until: Mono) {
         self.due = self.due.max(until);
