@@ -154,12 +154,12 @@ fn size(result: &RunResult) -> String {
         Some(only) => only.iter().filter(|fault| **fault > 0 && **fault <= result.faults).count() as u64,
         None => result.faults,
     };
-    let clients = limits.only_clients.as_ref().map_or(result.params.workload.clients, |only| only.len());
+    let clients = limits.only_clients.as_ref().map_or(result.params.clients(), |only| only.len());
     format!(
         "{} nodes, {} shards, {faults} faults, {clients} clients, {} operations, {} events, {}.{:03} s",
         result.params.nodes,
         result.params.shards,
-        result.stats.operations,
+        result.stats.operations + result.usage.commands,
         result.events,
         result.virtual_ns / SECOND,
         result.virtual_ns % SECOND / 1_000_000
@@ -225,7 +225,8 @@ fn many(invocation: &Invocation) -> u8 {
         summary.operations as f64 / seconds
     ));
     if !failed.is_empty() {
-        print_error(&format!("{} of {} seeds failed: {failed:?}\n", failed.len(), summary.runs));
+        let (count, runs) = (failed.len(), summary.runs);
+        print_error(&format!("{count} of {runs} seeds failed, as reported above the summary: {failed:?}\n"));
     }
     // Worlds with prescribed options, and cores with planted bugs, need not reach everything.
     if gravest.is_none() && invocation.options.is_general() {

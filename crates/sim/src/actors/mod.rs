@@ -141,7 +141,10 @@ impl World {
         }
         let (nodes, is_uneven) = (self.nodes(), params.is_uneven);
         let deployment = Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven };
-        for &actor in &params.actors {
+        for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {
+            if self.params.limits.only_clients.as_ref().is_some_and(|only| !only.contains(&number)) {
+                continue;
+            }
             let mut random = self.random.fork("actor", actor as u64);
             // A database other than 0 is in one shard.
             let database = u8::from(is_uneven && random.chance(1, 2));

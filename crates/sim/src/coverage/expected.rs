@@ -173,12 +173,6 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Events, "group poisoned", "a failure of the run"),
     (Family::Events, "state differs", "a failure of the run; `node/tests/quarantine.rs` has it"),
     (Family::Events, "quarantined", "as state differs"),
-    (Family::Messages, "subscribers", "no client subscribes; `node/tests/blocking.rs` has it"),
-    (
-        Family::Messages,
-        "changed-keys",
-        "no client uses client-side caching; `node/tests/changed_keys.rs` has it",
-    ),
     (Family::Messages, "transferring", "all values are small; `node/tests/rules/large_values.rs` has it"),
     (
         Family::Messages,
@@ -190,10 +184,8 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "a write was rejected because the outcome of a batch was overdue",
         "a write with a series is returned before that; `node/tests/rules/locks.rs` has it",
     ),
-    (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
     (Family::Messages, "shard-weights", "as usage"),
-    (Family::Replies, "Invalid", "the workload sends no invalid request"),
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
     (

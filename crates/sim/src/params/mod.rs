@@ -343,6 +343,11 @@ impl Params {
         self.pins_sessions && self.workload.weak.is_on() && may_have_all && self.limits.only_clients.is_none()
     }
 
+    /// How many clients `--only-clients` can select: those of the workload, and then the actors.
+    pub fn clients(&self) -> usize {
+        self.workload.clients + self.actors.actors.len()
+    }
+
     /// The number of initial members.
     pub fn initial_members(&self) -> usize {
         self.nodes - self.members.newcomers
@@ -471,7 +476,10 @@ impl fmt::Display for Params {
         if let Some(offline) = self.offline {
             write!(f, "\n  offline clients: {offline}")?;
         }
-        write!(f, "\n  levels: {}", work.weak)
+        if work.clients > 0 {
+            write!(f, "\n  levels: {}", work.weak)?;
+        }
+        Ok(())
     }
 }
 

@@ -185,7 +185,7 @@ pub(crate) struct OverrideArguments {
     /// Wait this long before each fault, such as 1s
     #[arg(long, value_name = "TIME", value_parser = parse_span)]
     calm: Option<u64>,
-    /// Run only these clients, numbered from 0, or "none"
+    /// Run only these clients or actors, numbered from 0, or "none"
     #[arg(long, value_name = "LIST", value_parser = numbers::<usize>)]
     only_clients: Option<BTreeSet<usize>>,
     /// Start at most this many operations before healing

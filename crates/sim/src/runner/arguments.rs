@@ -73,7 +73,7 @@ struct Arguments {
     #[arg(long, value_name = "N", value_parser = number)]
     cores: Option<u64>,
     /// Run the seed once and print one line per event
-    #[arg(long)]
+    #[arg(long, requires = "seed")]
     trace: bool,
     /// Run the seed once and print a log for ShiViz
     #[arg(long)]
@@ -161,6 +161,12 @@ impl Invocation {
             (Some(text), Some(_)) => (1, Some(parse_span(text).map_err(invalid_from)?)),
             (None, _) => (1, None),
         };
+        if from_ns.zip(arguments.to).is_some_and(|(from, to)| from > to) {
+            return Err(invalid_from("it is later than '--to'".to_owned()));
+        }
+        if arguments.seeds == Some(0) {
+            return Err(usage_error("'--seeds' must be at least 1"));
+        }
         let group = arguments.group.map(|group| group as u32);
         let outage_ns = arguments.outage.unwrap_or(DEFAULT_OUTAGE_NS);
         let runs_once = arguments.case.is_some() && arguments.seed.or(arguments.minutes).is_none();

@@ -163,7 +163,7 @@ impl Shrinker<'_> {
     }
 
     fn clients(&mut self) {
-        let all = || (0..self.best.result.params.workload.clients).collect();
+        let all = || (0..self.best.result.params.clients()).collect();
         let present: BTreeSet<usize> = self.best.overrides.limits.only_clients.clone().unwrap_or_else(all);
         self.thin(present, |limits, only| limits.only_clients = Some(only));
     }
