@@ -60,6 +60,9 @@ excuses! {
     /// A renewed value was recorded, because an unseen write of another origin was compacted.
     CompactedRival "compacted-rival" = CONSISTENCY =>
         "After compaction, an assignment loses to an unseen write of the same key or field by others",
+    /// The same for a write that its origin had seen, because filters keep only coarse times.
+    RecentRival "recent-rival" = CONSISTENCY =>
+        "After compaction, a write by others in the last second before the partition counts as unseen",
     /// The first writes of a private key had expired in the log, and its origin lost its replica.
     FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
         "they can remain only in the conflict file: when the node's replica moves away",
