@@ -289,7 +289,9 @@ impl ClusterTime {
         // Of two clocks, use the earlier: a key that expires late is less harmful than one that
         // expires early.
         let counted: Vec<_> = offsets.iter().copied().filter(|(.., node)| counts(*node)).collect();
-        let median_us = counted.get(counted.len().saturating_sub(1) / 2).map_or(self.own_us, |clock| clock.0);
+        let median = counted.get(counted.len().saturating_sub(1) / 2);
+        let median_us =
+            median.map_or(self.own_us, |(shown_us, error_us, _)| self.estimate(*shown_us, *error_us));
         let is_off = |shown_us: i64, error_us: i64| {
             shown_us.abs_diff(median_us) > TOLERANCE_US.saturating_add(error_us) as u64
         };
@@ -321,6 +323,16 @@ impl ClusterTime {
             events.push(Event::ClocksDisputed { disputed: self.dispute.is_wrong });
         }
         events
+    }
+
+    /// The likeliest time of a clock. A reading that may agree with the anchor moves it only as far
+    /// as its error bound proves. A queue that grows in one direction of this node's links would
+    /// otherwise drag the anchor along, by half its delay.
+    fn estimate(&self, shown_us: i64, error_us: i64) -> i64 {
+        let nearest_us =
+            self.anchor_us.clamp(shown_us.saturating_sub(error_us), shown_us.saturating_add(error_us));
+        let may_agree = nearest_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
+        if self.basis == Basis::Majority && may_agree { nearest_us } else { shown_us }
     }
 
     /// Moves the anchor to the time on which a majority agrees.
@@ -515,6 +527,19 @@ mod tests {
             let time = self.times[by].as_ref().expect("the node is running");
             time.ahead_ms(NodeId(node as u64 + 1)).is_some()
         }
+    }
+
+    #[test]
+    fn a_queue_that_grows_towards_a_node_does_not_set_its_time_back() {
+        let mut nodes = Nodes::new(&[0, 0, 0]);
+        nodes.pass(1_000);
+        for queued_ms in (0..3_000).step_by(50) {
+            let is_new = |arrival_ms: u64, to: usize| arrival_ms == nodes.at_ms + 1 && to == 2;
+            nodes.in_flight.iter_mut().filter(|it| is_new(it.0, it.2)).for_each(|it| it.0 += queued_ms + 7);
+            nodes.pass(100);
+            assert_eq!(nodes.off(2), 0, "with a queue of {queued_ms} ms");
+        }
+        assert_eq!(nodes.events, []);
     }
 
     #[test]
