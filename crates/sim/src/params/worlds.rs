@@ -357,6 +357,8 @@ pub(super) fn regions(params: &mut Params, random: &mut Random) {
     let layout = Layout::draw(random);
     (params.nodes, params.network.regions) = (layout.nodes(), Some(layout));
     (params.moves.is_on, params.pins_sessions) = (true, true);
+    // The nodes of a region share a cut only while there are causal requests.
+    params.use_weak_levels(random);
     params.faults.kinds[0] = Kind::Partition;
     params.members = MemberParams::draw(random, params);
 }
