@@ -117,6 +117,6 @@ pub fn session_tokens(bytes: &[u8]) {
         }
         let sealed = key.seal(&session);
         assert_eq!(key.open(sealed.as_bytes()), Ok(session.clone()));
-        assert_eq!(Session::claimed(sealed.as_bytes()), Some(session));
+        assert_eq!(Session::claimed(sealed.as_bytes()), Some(Session::new(session.hlc, session.dots)));
     }
 }

@@ -47,8 +47,7 @@ impl Clock {
     /// Returns a timestamp for a tentative write that this node accepts, above every time that it
     /// has seen.
     pub fn next_operation(&mut self, wall_ms: u64) -> Timestamp {
-        let seen = self.newest_operation.max(self.last);
-        self.newest_operation = seen.next().max(Timestamp::from_wall_ms(wall_ms));
+        self.newest_operation = self.newest_stamp().next().max(Timestamp::from_wall_ms(wall_ms));
         self.newest_operation
     }
 
@@ -60,6 +59,11 @@ impl Clock {
     /// How far the time of the next tentative write is ahead of the current time, in milliseconds.
     pub(crate) fn operation_lead_ms(&self, wall_ms: u64) -> u64 {
         self.newest_operation.wall_ms().saturating_sub(self.peek(wall_ms).wall_ms())
+    }
+
+    /// The newest timestamp that this node has seen of any log or tentative write.
+    pub(crate) fn newest_stamp(&self) -> Timestamp {
+        self.newest_operation.max(self.last)
     }
 
     /// The newest timestamp that this node has seen of any log.

@@ -157,5 +157,6 @@ kinds! {
         Idle "idle" = Message::Idle { .. },
         SummariesWanted "summaries-wanted" = Message::SummariesWanted { .. },
         Summaries "summaries" = Message::Summaries { .. },
+        Heard "heard" = Message::Heard { .. },
     }
 }

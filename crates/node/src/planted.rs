@@ -343,4 +343,24 @@ planted! {
     WaitingStepNotExtended,
     /// An oversized command does not abort its transaction.
     OversizedCommandSkipped,
+    /// A weak write does not follow the commits of which its node knows only from replies.
+    RepliesNotHeard,
+    /// A prompt write follows only what its node has heard of.
+    PromptWriteLoses,
+    /// A write counts as prompt however late the log resolves it.
+    LateWriteIsPrompt,
+    /// For arbitration, a part of a batch counts at the entry of its outcome.
+    BatchCountsAtOutcome,
+    /// A hint follows no commit.
+    HintHearsNothing,
+    /// A strong request does not wait for its node's weak writes of its keys.
+    StrongOvertakesWeak,
+    /// A strong write of an element counts for all elements of a key that has no history.
+    ElementMarksKey,
+    /// A weak change of the expiry supersedes an older SET or DEL.
+    RenewalSupersedesValue,
+    /// A session that has made no causal request waits for its dots until the deadline.
+    StrongSessionWaits,
+    /// A pending watermark spans a whole backlog, and is completed only for an absent origin.
+    WatermarkOfWholeBacklog,
 }

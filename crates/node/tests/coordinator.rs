@@ -47,7 +47,7 @@ fn dot(node: u64, number: u64) -> Dot {
 }
 
 fn session(hlc: u64, dots: &[Dot]) -> Session {
-    Session { hlc: Timestamp(hlc), dots: dots.iter().copied().collect() }
+    Session::new(Timestamp(hlc), dots.iter().copied().collect())
 }
 
 fn done() -> Outcome {

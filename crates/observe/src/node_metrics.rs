@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 32] = [
+const GAUGES: [Reading; 33] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -97,6 +97,11 @@ const GAUGES: [Reading; 32] = [
         "Replies to forwarded causal writes that wait for those writes to reach other replicas",
         |_, stats| stats.delayed_replies,
     ),
+    (
+        "ordered_keys",
+        "Keys with unresolved weak writes of this node, which its strong requests follow",
+        |_, stats| stats.ordered_keys,
+    ),
     ("log_memory_bytes", "Log entries in memory, including those kept for lagging followers", |_, stats| {
         stats.log_memory_bytes
     }),
@@ -147,7 +152,12 @@ const GAUGES: [Reading; 32] = [
     ("watches_waiting", "Watches that wait for their turn to start", |_, stats| stats.watches.waiting),
 ];
 
-const COUNTERS: [Reading; 7] = [
+const COUNTERS: [Reading; 8] = [
+    (
+        "passed_weak_writes",
+        "Strong requests that went ahead of a weak write, because it was not resolved in time",
+        |_, stats| stats.passed_weak_writes,
+    ),
     ("keyspace_hits", "Keys that this node's clients looked up and found", |_, stats| stats.lookups.hits),
     ("keyspace_misses", "Keys that this node's clients looked up and did not find", |_, stats| {
         stats.lookups.misses
@@ -258,10 +268,20 @@ struct BuildLabels {
     version: &'static str,
 }
 
+/// One gauge for each of `GAUGES`. An array of this length has no default.
+#[derive(Debug)]
+struct Gauges([Gauge; GAUGES.len()]);
+
+impl Default for Gauges {
+    fn default() -> Gauges {
+        Gauges(std::array::from_fn(|_| Gauge::default()))
+    }
+}
+
 /// A part of [`Metrics`](crate::metrics::Metrics).
 #[derive(Debug, Default)]
 pub struct NodeMetrics {
-    gauges: [Gauge; GAUGES.len()],
+    gauges: Gauges,
     counters: [Counter; COUNTERS.len()],
     peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
     regions: Family<RegionLabels, Gauge>,
@@ -291,7 +311,7 @@ impl NodeMetrics {
     pub(crate) fn register(&self, r: &mut Registry) {
         GAUGES
             .iter()
-            .zip(&self.gauges)
+            .zip(&self.gauges.0)
             .for_each(|((name, help, _), gauge)| r.register(*name, *help, gauge.clone()));
         COUNTERS
             .iter()
@@ -368,7 +388,7 @@ impl NodeMetrics {
 
     /// Takes the values of the node.
     pub fn update(&self, status: &Status, stats: &InfoStats) {
-        GAUGES.iter().zip(&self.gauges).for_each(|((_, _, read), gauge)| set(gauge, read(status, stats)));
+        GAUGES.iter().zip(&self.gauges.0).for_each(|((_, _, read), gauge)| set(gauge, read(status, stats)));
         for ((_, _, read), counter) in COUNTERS.iter().zip(&self.counters) {
             counter.inc_by(read(status, stats).saturating_sub(counter.get()));
         }

@@ -2,7 +2,7 @@
 //! file. The replicated conflict log (`superseded`) has only shortened recent entries.
 
 use crate::hlc::Timestamp;
-use crate::ops::Write;
+use crate::ops::{KeyWrite, Write};
 use crate::tentative::{Dot, Operation, SupersedeReason};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -50,8 +50,13 @@ pub enum Loss {
 }
 
 impl Loss {
-    /// Whether a single Redis server would not have kept it either.
+    /// Whether no data is missing because of it: a single Redis server would not have kept the
+    /// write either, or it only set an expiry.
     pub fn is_routine(&self) -> bool {
-        matches!(self, Loss::Expired(_) | Loss::Duplicate(_))
+        match self {
+            Loss::Expired(_) | Loss::Duplicate(_) => true,
+            Loss::Superseded(writes, _) => matches!(writes[..], [Write::Key(KeyWrite::ExpireAt { .. })]),
+            Loss::LateExpiry(_) | Loss::NotRestored(_) => false,
+        }
     }
 }

@@ -7,7 +7,7 @@
 use crate::hlc::Timestamp;
 use crate::ops::Write;
 use crate::reply::Reply;
-use crate::tentative::{Dots, Stamp};
+use crate::tentative::{Dots, Heard, Stamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,10 @@ pub struct Details {
     /// In a log entry, the value from which the write starts if its key is absent. Elsewhere, the
     /// origin's spare copy, which the leader uses if that node falls silent.
     pub copy: Option<Supplied>,
+    /// What an origin adds from protocol 15 on. A write without it follows only what it has seen.
+    /// It is encoded after the other fields.
+    #[serde(skip)]
+    pub heard: Option<Heard>,
 }
 
 impl Details {

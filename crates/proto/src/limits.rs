@@ -381,6 +381,12 @@ pub const MAX_HELD_BYTES: u64 = 1024 * 1024 * 1024;
 pub const MAX_WAITING_TENTATIVE: usize = 16_384;
 /// Replies to forwarded causal writes that one worker delays. Further ones are sent at once.
 pub const MAX_DELAYED_REPLIES: usize = 16_384;
+/// Keys of its node's unresolved weak writes that one worker records, so that strong requests can
+/// follow those writes. A further write counts for every key of its shard.
+pub const MAX_ORDERED_KEYS: usize = 32_768;
+/// A weak write of a connected node follows all earlier commits if the log resolves it within this
+/// time. Stored log entries depend on this value.
+pub const PROMPT_WRITE_MS: u64 = 1_000;
 /// Unresolved writes of each origin that a replica examines for missing dependencies, to hide them
 /// from a causal request. Later ones can still make the request wait.
 pub const MAX_EXAMINED_WRITES: usize = 16_384;

@@ -10,7 +10,7 @@ use crate::batch::{BatchCommit, BatchId, BatchPart};
 use crate::entry_run;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
-use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
+use crate::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
 use crate::quota::Quota;
 use crate::returned::Return;
@@ -363,6 +363,22 @@ pub enum LogEntry {
         /// The cluster's stage.
         stage: crate::migration::Stage,
     },
+    /// From this entry on, the shard follows the rules of this protocol version. It follows the
+    /// shard's first quota.
+    Rules {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The version, 15 or later.
+        version: u8,
+    },
+    /// Names the members that may store hints for the shard. Each has a promise and a filter, like
+    /// a listed origin.
+    HintOrigins {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The members that have no listed origin.
+        nodes: Vec<NodeId>,
+    },
 }
 
 impl LogEntry {
@@ -386,6 +402,8 @@ impl LogEntry {
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Migration { proposed, .. }
+            | LogEntry::Rules { proposed, .. }
+            | LogEntry::HintOrigins { proposed, .. }
             | LogEntry::Decided { proposed, .. }
             | LogEntry::BatchPrepare { proposed, .. }
             | LogEntry::BatchCommit { proposed, .. }

@@ -16,12 +16,16 @@
 //! That is 34 bytes, or 46 characters. With twelve dots it is 254 characters, the most that fit in
 //! [`MAX_TOKEN_BYTES`]. In a healthy cluster, dots are resolved within milliseconds.
 //!
+//! Released clients decode these bytes. So only the label in the HMAC tells whether the session has
+//! made a causal request. Tokens from before protocol 15 count as causal.
+//!
 //! Invariant: joining two sessions loses no dependency of either.
 
 use crate::hlc::Timestamp;
 use crate::ids::{ClusterId, NodeId};
 use crate::limits::{MAX_JOINED_TOKENS, MAX_SESSION_DOTS, MAX_TOKEN_BYTES};
 use crate::tentative::{Dot, Dots, Origin};
+use crate::versions::Versions;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
@@ -34,6 +38,9 @@ const HEAD_BYTES: usize = 1 + CLUSTER_BYTES + 8 + 1;
 const PROOF_BYTES: usize = 16;
 
 const DOT_BYTES: usize = 13;
+/// The key has other uses, so the MAC includes one of these labels. Neither begins with the other.
+const CAUSAL_LABEL: &[u8] = b"quartet session token";
+const STRONG_ONLY_LABEL: &[u8] = b"quartet strong-only session token";
 /// Separates several tokens in one request. No token contains it.
 pub const BETWEEN_TOKENS: u8 = b'.';
 /// The placeholder token for a session without dependencies. Clients cannot create tokens, and a
@@ -47,6 +54,10 @@ pub struct Session {
     pub hlc: Timestamp,
     /// The tentative writes that it depends on and that may not be resolved yet.
     pub dots: Dots,
+    /// Whether it has made a causal request. If not, its requests wait for its dots only for a
+    /// limited time. Only its coordinator needs this, so messages omit it.
+    #[serde(skip)]
+    pub is_causal: bool,
 }
 
 /// The key that signs and verifies tokens. It is the same on every node of a cluster.
@@ -54,6 +65,8 @@ pub struct Session {
 pub struct TokenKey {
     cluster: ClusterId,
     key: [u8; 32],
+    /// Whether all nodes accept `STRONG_ONLY_LABEL`.
+    has_both_labels: bool,
 }
 
 /// Why a token was rejected. `Display` gives a message without an error code.
@@ -82,7 +95,12 @@ impl BadToken {
 impl Session {
     /// A session without dots.
     pub fn at(hlc: Timestamp) -> Session {
-        Session { hlc, dots: Dots::NONE }
+        Session::new(hlc, Dots::NONE)
+    }
+
+    /// A session with these dependencies that has made no causal request.
+    pub fn new(hlc: Timestamp, dots: Dots) -> Session {
+        Session { hlc, dots, is_causal: false }
     }
 
     /// Records a commit timestamp that the session has seen.
@@ -94,6 +112,7 @@ impl Session {
     pub fn join(&mut self, other: &Session) {
         self.see(other.hlc);
         self.dots.join(&other.dots);
+        self.is_causal |= other.is_causal;
     }
 
     /// Decodes a token without verifying its signature. This is for clients, which got the token
@@ -124,7 +143,12 @@ impl Session {
 impl TokenKey {
     /// The key of a cluster.
     pub fn new(cluster: ClusterId, key: [u8; 32]) -> TokenKey {
-        TokenKey { cluster, key }
+        TokenKey { cluster, key, has_both_labels: true }
+    }
+
+    /// The key that signs only such tokens as a cluster with this protocol version can verify.
+    pub fn for_protocol(self, version: u8) -> TokenKey {
+        TokenKey { has_both_labels: version >= Versions::MIXED_LEVELS, ..self }
     }
 
     /// Encodes and signs a session.
@@ -145,7 +169,7 @@ impl TokenKey {
             bytes.extend_from_slice(&incarnation.to_be_bytes()[1..]);
             bytes.extend_from_slice(&dot.number.to_be_bytes()[2..]);
         }
-        let proof = self.mac(&bytes).finalize().into_bytes();
+        let proof = self.mac(session.is_causal || !self.has_both_labels, &bytes).finalize().into_bytes();
         bytes.extend_from_slice(&proof[..PROOF_BYTES]);
         URL_SAFE_NO_PAD.encode(bytes)
     }
@@ -182,14 +206,14 @@ impl TokenKey {
         if head[1..=CLUSTER_BYTES] != self.cluster.0[..CLUSTER_BYTES] {
             return Err(BadToken::Foreign);
         }
-        self.mac(head).verify_truncated_left(proof).map_err(|_| BadToken::Forged)?;
-        read_head(head).ok_or(BadToken::Newer)
+        let is_signed = |is_causal: &bool| self.mac(*is_causal, head).verify_truncated_left(proof).is_ok();
+        let is_causal = [false, true].into_iter().find(is_signed).ok_or(BadToken::Forged)?;
+        Ok(Session { is_causal, ..read_head(head).ok_or(BadToken::Newer)? })
     }
 
-    fn mac(&self, bytes: &[u8]) -> Hmac<Sha256> {
+    fn mac(&self, is_causal: bool, bytes: &[u8]) -> Hmac<Sha256> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.key).expect("HMAC accepts keys of any length");
-        // The key has other uses, so the MAC includes a domain label.
-        mac.update(b"quartet session token");
+        mac.update(if is_causal { CAUSAL_LABEL } else { STRONG_ONLY_LABEL });
         mac.update(bytes);
         mac
     }
@@ -212,7 +236,7 @@ fn read_head(head: &[u8]) -> Option<Session> {
         },
         number: number(&dot[7..]),
     });
-    Some(Session { hlc: Timestamp(number(&fixed[1 + CLUSTER_BYTES..HEAD_BYTES - 1])), dots: dots.collect() })
+    Some(Session::new(Timestamp(number(&fixed[1 + CLUSTER_BYTES..HEAD_BYTES - 1])), dots.collect()))
 }
 
 impl std::fmt::Debug for TokenKey {
@@ -267,12 +291,24 @@ mod tests {
     }
 
     #[test]
+    fn only_the_signature_tells_whether_a_session_is_causal() {
+        let strong = Session::at(Timestamp(7));
+        let causal = Session { is_causal: true, ..strong.clone() };
+        let tokens = [&strong, &causal].map(|session| key(1, 2).seal(session));
+        assert_eq!(key(1, 2).open(tokens[1].as_bytes()), Ok(causal.clone()));
+        assert_eq!(Session::claimed(tokens[1].as_bytes()), Some(strong.clone()));
+        assert_eq!(key(1, 2).open_all(tokens.join(".").as_bytes()), Ok(causal));
+        assert_eq!(key(1, 2).for_protocol(14).seal(&strong), tokens[1]);
+        assert_eq!(key(1, 2).for_protocol(14).open(tokens[0].as_bytes()), Ok(strong));
+    }
+
+    #[test]
     fn twelve_dots_fit_and_round_trip() {
         let dots = (1..=MAX_SESSION_DOTS as u64).map(|at| Dot {
             origin: Origin { node: NodeId((1 << 24) - at), core: 7, incarnation: 3 + at as u32 },
             number: (1 << 48) - at,
         });
-        let session = Session { hlc: Timestamp(9), dots: dots.collect() };
+        let session = Session::new(Timestamp(9), dots.collect());
         let token = key(1, 2).seal(&session);
         assert!(token.len() <= MAX_TOKEN_BYTES, "{}", token.len());
         assert_eq!(key(1, 2).open(token.as_bytes()), Ok(session));
@@ -281,8 +317,7 @@ mod tests {
     #[test]
     fn tokens_named_together_are_one_session_that_has_seen_all() {
         let dot = |node, number| Dot { origin: Origin::first_of(NodeId(node)), number };
-        let session =
-            |hlc, dots: &[Dot]| Session { hlc: Timestamp(hlc), dots: dots.iter().copied().collect() };
+        let session = |hlc, dots: &[Dot]| Session::new(Timestamp(hlc), dots.iter().copied().collect());
         let (one, two) = (session(5, &[dot(1, 7)]), session(9, &[dot(1, 3), dot(2, 1)]));
         let tokens = format!("{}.{}", key(1, 2).seal(&one), key(1, 2).seal(&two));
         let both = key(1, 2).open_all(tokens.as_bytes()).expect("both are genuine");

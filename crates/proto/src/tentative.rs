@@ -13,6 +13,7 @@
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
 use crate::lifetime::{Details, Found, Lifetime};
+use crate::limits::PROMPT_WRITE_MS;
 use crate::log_entry::ClientRequestId;
 use crate::ops::Write;
 use serde::{Deserialize, Serialize};
@@ -166,6 +167,15 @@ pub struct PendingWatermark {
     pub unresolved: Vec<(GroupId, u64)>,
 }
 
+/// What a write's node knew about the shard's log, beyond the state that the write has seen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heard {
+    /// The newest commit timestamp of the shard of which the node had heard.
+    pub time: Timestamp,
+    /// Whether the origin could reach the shard's leader.
+    pub is_live: bool,
+}
+
 /// A tentative write, as its origin accepted it.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "StoredOperation")]
@@ -211,6 +221,18 @@ impl Operation {
     /// Its position in the order in which the newest write wins.
     pub fn stamp(&self) -> Stamp {
         (self.time, self.dot)
+    }
+
+    /// What its node had heard. `None` for a write of protocol 14 or earlier.
+    pub fn heard(&self) -> Option<Heard> {
+        self.details.as_ref()?.heard
+    }
+
+    /// Whether it is *prompt* if the log resolves it at this time: its origin could reach the
+    /// leader, and it has not been long in transit.
+    pub fn is_prompt_at(&self, at: Timestamp) -> bool {
+        self.heard().is_some_and(|heard| heard.is_live)
+            && at.wall_ms() < self.time.wall_ms() + PROMPT_WRITE_MS
     }
 
     /// The lifetime that it had when it was accepted or sent.
@@ -266,6 +288,7 @@ enum Additions<Id, D> {
     None,
     Id(Id),
     Details(Option<Id>, D),
+    Heard(Option<Id>, D, Heard),
 }
 
 impl From<StoredOperation> for Operation {
@@ -275,6 +298,10 @@ impl From<StoredOperation> for Operation {
             Additions::None => (None, None),
             Additions::Id(client) => (Some(client), None),
             Additions::Details(client, details) => (client, Some(details)),
+            Additions::Heard(client, mut details, heard) => {
+                details.heard = Some(heard);
+                (client, Some(details))
+            }
         };
         Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details, write }
     }
@@ -286,7 +313,10 @@ impl Serialize for Operation {
         let additions = match (client.as_ref(), details) {
             (None, None) => Additions::None,
             (Some(client), None) => Additions::Id(client),
-            (client, Some(details)) => Additions::Details(client, details),
+            (client, Some(details)) => match details.heard {
+                Some(heard) => Additions::Heard(client, details, heard),
+                None => Additions::Details(client, details),
+            },
         };
         (dot, predecessor, time, seen, held, dep_hlc, dots, additions, write).serialize(serializer)
     }

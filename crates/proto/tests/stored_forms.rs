@@ -322,6 +322,8 @@ fn samples() -> Vec<(String, LogEntry)> {
         ),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
         ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
+        ("rules", LogEntry::Rules { proposed, version: 15 }),
+        ("hint origins", LogEntry::HintOrigins { proposed, nodes: vec![NodeId(4), NodeId(5)] }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
     all.extend(
@@ -426,7 +428,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
     ]
 }
 
-fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 2] {
+fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 3] {
     let copy = ValueCopy {
         item: b("item"),
         as_of: at(3),
@@ -442,12 +444,17 @@ fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 2] {
         later_writes: vec![parsed("PERSIST k")],
         reply: Some(Reply::Int(7)),
         copy: Some(Supplied::Value(Box::new(copy))),
+        heard: None,
     };
+    let heard =
+        Details { heard: Some(proto::tentative::Heard { time: at(4), is_live: true }), ..Details::default() };
     let repeat = Details { is_repeat: true, copy: Some(Supplied::Nothing), ..Details::default() };
-    [("tentative with details", full), ("tentative repeat", repeat)].map(|(name, details)| {
-        let operation = Operation { details: Some(Box::new(details)), ..operation() };
-        (name, LogEntry::Tentative { proposed, operation })
-    })
+    [("tentative with details", full), ("tentative repeat", repeat), ("tentative that has heard", heard)].map(
+        |(name, details)| {
+            let operation = Operation { details: Some(Box::new(details)), ..operation() };
+            (name, LogEntry::Tentative { proposed, operation })
+        },
+    )
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -487,9 +494,11 @@ fn the_log_entry_encoding_of_version_1_is_stable() {
 fn the_session_token_encoding_of_version_1_is_stable() {
     let key = TokenKey::new(ClusterId([7; 16]), [9; 32]);
     let wide: Dots = (1..=12).map(|node| dot(node, node << 40)).collect();
+    let causal = |session| Session { is_causal: true, ..session };
     let sessions = [
-        ("plain", Session::at(at(1_700_000_000_000))),
-        ("dots", Session { hlc: at(1_700_000_000_000).next(), dots: wide }),
+        ("plain", causal(Session::at(at(1_700_000_000_000)))),
+        ("strong-only", Session::at(at(1_700_000_000_000))),
+        ("dots", causal(Session::new(at(1_700_000_000_000).next(), wide))),
     ];
     let (recorded, mut missing) = (recorded(TOKENS), String::new());
     for (name, session) in sessions {

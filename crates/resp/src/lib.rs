@@ -18,7 +18,8 @@
 //! 3. First worker: step the core with the inputs of links and disks, then `first.follow_users`.
 //! 4. Unless `first.is_settling`: `connect` new clients (or `admit` and `open_connection`), then
 //!    `turn`. Until then, no other worker may get a client.
-//! 5. First worker: step 2 again. If a tick is due, step it, then `first.announce_master`.
+//! 5. Step 2 again, for what other workers sent before the requests of step 4 arrived. First
+//!    worker: if a tick is due, step it, then `first.announce_master`.
 //! 6. `flush_core`, and `deliver` for each output; the driver executes those that come back.
 //!    Repeat this while `finish_delivery` returns true.
 //! 7. First worker: `first.settle_users`. If any frontend `needs_all_workers`, pause them all and

@@ -198,7 +198,7 @@ impl Coordinator {
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);
         let nothing = plain(Reply::NilArray);
-        let since_ms = self.wall_ms.saturating_sub(blocking.waited_ms);
+        let since_ms = self.now.wall_ms.saturating_sub(blocking.waited_ms);
         let steps: Vec<Step> = match blocking.tries.first() {
             Some((_, Step::Read(Read::Stream(_)) | Step::Write(Write::Stream(_)))) => {
                 blocking.into_one().into_iter().collect()
@@ -270,7 +270,15 @@ impl Coordinator {
         let until = now + Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
         let session = client.session.clone();
         self.start_part(
-            RequestPart { connection, request, body, session, until, extended: Duration::ZERO },
+            RequestPart {
+                connection,
+                request,
+                body,
+                session,
+                until,
+                extended: Duration::ZERO,
+                wait: Default::default(),
+            },
             now,
             routing,
         );
@@ -294,7 +302,15 @@ impl Coordinator {
             None if now >= until => Outcome::Failed(no_quorum()),
             None => {
                 return self.start_part(
-                    RequestPart { connection, request, body, session, until, extended: Duration::ZERO },
+                    RequestPart {
+                        connection,
+                        request,
+                        body,
+                        session,
+                        until,
+                        extended: Duration::ZERO,
+                        wait: Default::default(),
+                    },
                     now,
                     routing,
                 );

@@ -30,6 +30,7 @@
 
 use crate::coordinator::pipelining::{SequencedActivity, SequencedKind};
 use crate::coordinator::plan::Operation;
+use crate::coordinator::precedence::Horizon;
 use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::returns::{Retry, ReturnedRequests};
 use crate::coordinator::script_order::ScriptsInFlight;
@@ -99,6 +100,8 @@ pub struct Connection {
     pub(crate) planned: Option<RequestPlan>,
     /// When to check the connection again, because its first queued request waits for its session.
     pub(crate) wake: Option<Mono>,
+    /// The weak writes of this node that its queued requests follow at most.
+    pub(crate) horizon: Option<Box<Horizon>>,
     pub(crate) sequenced: SequencedActivity,
     pub(crate) returned: Option<Box<ReturnedRequests>>,
     pub(crate) scripts: ScriptsInFlight,
@@ -193,7 +196,7 @@ impl Connection {
             && self.waiting.is_empty()
             && self.returned.is_none()
             && self.session.is_empty()
-            && !self.is_causal
+            && !(self.is_causal || self.session.is_causal)
             && self.written.is_empty()
             && self.wait.is_none()
     }

@@ -9,6 +9,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::planted::Planted;
+use proto::command::InSession;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::level::Level;
@@ -27,9 +28,11 @@ impl Coordinator {
         self.cut = KnownCut { time, is_isolated };
     }
 
-    /// Records that a connection has made a request with a causal step.
-    pub(crate) fn note_causal(&mut self, id: ConnectionId) {
-        self.connections.entry(id).or_default().is_causal = true;
+    /// Records that a connection has made a request with a causal step, in this session.
+    pub(crate) fn note_causal(&mut self, id: ConnectionId, session: &InSession) {
+        let connection = self.connections.entry(id).or_default();
+        connection.is_causal = true;
+        connection.session.is_causal |= *session == InSession::Connection;
     }
 
     /// Whether a connection has made such a request.

@@ -10,6 +10,7 @@
 use crate::coordinator::atomic_reads::AtomicRead;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
+use crate::coordinator::precedence::Patience;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::returns::Retry;
 use crate::coordinator::transactions::homes::ScriptHash;
@@ -126,6 +127,8 @@ pub(crate) struct RequestInFlight {
     pub(crate) session: Session,
     /// Whether the session came with the request and is not that of its connection.
     pub(crate) has_own_session: bool,
+    /// How long it waits for the dots of a session that has made no causal request.
+    pub(crate) patience: Patience,
     pub(crate) max_staleness_ms: Option<u64>,
     pub(crate) acks: u8,
     /// The client's request ID. A retry at a lower ladder step uses the same ID.
@@ -267,6 +270,11 @@ impl LadderPosition {
             _ => share,
         };
         Some(self.deadline.min(now + span))
+    }
+
+    /// Whether its last step is at a weak level.
+    pub(crate) fn ends_weak(&self) -> bool {
+        self.steps().last().is_some_and(|step| step.level.is_weak())
     }
 
     /// Whether a step follows the current one.

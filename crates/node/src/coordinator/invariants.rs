@@ -48,6 +48,7 @@ impl Coordinator {
         }
 
         let mut waiters = self.reads.check_invariants(&self.waits) + self.tentative.check_invariants();
+        waiters -= self.precedence.check_invariants();
         for (group, channel) in self.channels.iter() {
             waiters += channel.check_invariants();
             assert!(

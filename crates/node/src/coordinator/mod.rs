@@ -10,7 +10,8 @@
 //! handles the reads that do. `watching` runs reads of change streams.
 //!
 //! `connections`, `pipelining` and `script_order` order the requests of a connection, and `waiting`
-//! holds a request with its `request_plan` until it can start.
+//! holds a request with its `request_plan` until its `readiness` lets it start. `precedence` orders
+//! it after this node's weak writes.
 //!
 //! `in_flight` tracks a running request's ladder and its session at the start, `step_down` acts
 //! when a step times out or is `out_of_reach`, and `stepped_down` keeps the resulting writes
@@ -38,6 +39,8 @@ mod parts;
 pub(crate) mod pipelining;
 pub(crate) mod placed_reads;
 pub mod plan;
+pub(crate) mod precedence;
+mod readiness;
 pub mod reads;
 pub(crate) mod replies;
 mod request_plan;
@@ -66,6 +69,7 @@ use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
 use crate::coordinator::cut_sessions::KnownCut;
 use crate::coordinator::in_flight::{Body, Observed, Part, PartOperation, RequestInFlight};
 use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::precedence::Precedence;
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::returns::Returns;
@@ -83,6 +87,7 @@ use crate::coordinator::watching::Watching;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::fast_paths::{FastPath, FastPaths};
 use crate::planted::Planted;
+use crate::resources::heard::HeardTimes;
 use crate::resources::outbox::Outbox;
 use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
@@ -91,6 +96,7 @@ use proto::abridged::Omission;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, RequestId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
@@ -98,7 +104,8 @@ use proto::outcome::{Achieved, Certificate, Lookups, Outcome, WrittenKey};
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
-use proto::time::Mono;
+use proto::time::{Mono, Now};
+use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -153,6 +160,12 @@ pub struct Coordinator {
     pub(crate) reads: PendingReads,
     pub(crate) tentative: PendingWeakWrites,
     pub(crate) watermarks: Watermarks,
+    pub(crate) heard: HeardTimes,
+    pub(crate) precedence: Precedence,
+    /// Whether the cluster uses `Versions::MIXED_LEVELS`.
+    mixes_levels: bool,
+    /// The newest time that this node has seen of any log or tentative write.
+    pub(crate) newest_stamp: Timestamp,
     cut: KnownCut,
     pub(crate) stranded: StrandedOrigins,
     pub(crate) stepped_down: SteppedDown,
@@ -177,8 +190,8 @@ pub struct Coordinator {
     parts_waiting: Vec<RequestPart>,
     /// Pub/Sub requests from clients, for the subscribers of all nodes.
     orders: Vec<(ConnectionId, RequestId, ToSubscribers)>,
-    /// The wall clock. It orders blocked clients.
-    pub(crate) wall_ms: u64,
+    /// The clocks at the current input. The wall clock orders blocked clients.
+    pub(crate) now: Now,
     /// Whether the disks are full: the local log accepts no entries, and no other node can accept a
     /// write.
     pub(crate) has_no_room: bool,
@@ -223,6 +236,10 @@ impl Coordinator {
             reads: PendingReads::default(),
             tentative: PendingWeakWrites::default(),
             watermarks: Watermarks::default(),
+            heard: HeardTimes::default(),
+            precedence: Precedence::default(),
+            mixes_levels: false,
+            newest_stamp: Timestamp::ZERO,
             cut: KnownCut::default(),
             stranded: StrandedOrigins::default(),
             stepped_down: SteppedDown::default(),
@@ -240,7 +257,7 @@ impl Coordinator {
             awaits_protocol: false,
             parts_waiting: Vec::new(),
             orders: Vec::new(),
-            wall_ms: 0,
+            now: Now { mono: Mono(0), wall_ms: 0 },
             has_no_room: false,
             reports_commits: false,
             too_wide: BTreeSet::new(),
@@ -254,6 +271,11 @@ impl Coordinator {
             fast_paths: FastPaths::default(),
             planted: Planted::Nothing,
         }
+    }
+
+    /// Records the protocol version that the cluster uses.
+    pub(crate) fn follow_protocol(&mut self, version: u8) {
+        (self.key, self.mixes_levels) = (self.key.for_protocol(version), version >= Versions::MIXED_LEVELS);
     }
 
     /// The number of requests in flight or queued.
@@ -283,7 +305,8 @@ impl Coordinator {
     pub fn next_deadline(&self) -> Option<Mono> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wake = self.wakes.first().map(|(wake, _)| *wake);
-        let others = [self.waits.next_deadline(), self.blocked.next_deadline()];
+        let others =
+            [self.waits.next_deadline(), self.blocked.next_deadline(), self.precedence.next_deadline()];
         deadline.into_iter().chain(wake).chain(others.into_iter().flatten()).min()
     }
 
@@ -443,6 +466,7 @@ impl Coordinator {
         // That happens to a request that was returned.
         let has_step_ended = now >= until && now < deadline && ladder_position.has_next();
         let atomic_read = AtomicRead::of(&body.command, &parts, &self.known_times);
+        let has_dots = !session.dots.is_empty();
         self.deadlines.insert((until, flight));
         self.in_flight.insert(
             flight,
@@ -459,6 +483,7 @@ impl Coordinator {
                 ladder_position,
                 ordering,
                 session,
+                patience: Default::default(),
                 has_own_session: body.session != InSession::Connection,
                 max_staleness_ms: body.max_staleness_ms,
                 acks: body.acks.unwrap_or(1),
@@ -480,6 +505,9 @@ impl Coordinator {
             return self.finish(flight);
         }
         if writes.is_empty() {
+            if has_dots {
+                self.limit_wait_of(flight, now);
+            }
             self.begin_reads(flight, 0..missing)
         } else if has_step_ended {
             self.deadlines.remove(&(until, flight));
@@ -512,8 +540,11 @@ impl Coordinator {
             }
         }
         self.confirm_resent(outbox);
+        self.end_due_waits(now);
+        self.queue_probes(now);
         self.reads.send(self.incarnation, now, routing, outbox);
-        self.tentative.send(self.incarnation, now, routing, outbox);
+        let heard = self.mixes_levels.then_some((&self.heard, self.newest_stamp));
+        self.tentative.send(self.incarnation, (&mut self.precedence, heard), now, routing, outbox);
         self.send_registrations(now, routing, outbox);
     }
 

@@ -17,7 +17,14 @@ use std::ops::Range;
 
 impl Coordinator {
     /// Sends every part of a write, at the request's current ladder step.
-    pub(crate) fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
+    pub(crate) fn begin_writes(&mut self, flight_id: u64, mut writes: Vec<EntryAction>) {
+        let is_weak =
+            || self.in_flight.get(&flight_id).is_some_and(|it| it.ladder_position.level().is_weak());
+        if let Some(EntryAction::Sequence { request, .. }) =
+            writes.pop_if(|write| matches!(write, EntryAction::Sequence { .. }) && is_weak())
+        {
+            writes = self.split_for_weak_step(flight_id, *request);
+        }
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
@@ -75,7 +82,7 @@ impl Coordinator {
         let uses_cut = self.uses_cut(flight.connection, level);
         let flight = &mut self.in_flight[&flight_id];
         self.watermarks.fold_session_until(&mut flight.session, limit);
-        let ends_weak = flight.ladder_position.steps().last().is_some_and(|step| step.level.is_weak());
+        let ends_weak = flight.ladder_position.ends_weak();
         for (number, part) in flight.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
             let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
             part.outcome = None;
@@ -90,7 +97,7 @@ impl Coordinator {
             let demand = match level {
                 Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, &awaited()),
                 Level::Sequential if uses_cut => {
-                    let session = Session { hlc: flight.session.hlc, dots: awaited() };
+                    let session = Session::new(flight.session.hlc, awaited());
                     ReadRequirement::AtCut { session, max_staleness_ms }
                 }
                 Level::Sequential => {

@@ -9,6 +9,7 @@
 use crate::by_id::IdMap;
 use crate::coordinator::nearest::next_replica;
 use crate::coordinator::out_of_reach::Rejections;
+use crate::coordinator::precedence::remove_covered;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -19,7 +20,7 @@ use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};
 use proto::peer::{Message, ReadRequirement};
 use proto::session::Session;
-use proto::tentative::Watermark;
+use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
 
@@ -143,6 +144,24 @@ impl PendingReads {
                 (read.target, read.timer) = (None, ResendTimer::default());
                 self.unsent.push(*id);
             }
+        }
+    }
+
+    /// Sends a read again without these dots, if it waits for any of them.
+    pub(super) fn forget_dots(&mut self, id: u64, forgotten: &Dots) {
+        let Some(read) = self.reads.get_mut(&id) else { return };
+        let (ReadRequirement::Everything { dots, .. }
+        | ReadRequirement::EverythingAt { dots, .. }
+        | ReadRequirement::UpTo { dots, .. }
+        | ReadRequirement::AtCut { session: Session { dots, .. }, .. }) = &mut read.demand
+        else {
+            return;
+        };
+        let before = dots.len();
+        remove_covered(dots, forgotten);
+        if dots.len() < before {
+            (read.target, read.timer) = (None, ResendTimer::default());
+            self.unsent.push(id);
         }
     }
 

@@ -15,8 +15,9 @@ use crate::coordinator::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder
 use crate::coordinator::in_flight::{Body, Observed, PartOperation, behind};
 use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
+use crate::coordinator::precedence::PROBE;
 use crate::coordinator::reads::ReadReply;
-use crate::coordinator::tentative::overtaken;
+use crate::coordinator::tentative::{WeakWrite, overtaken};
 use crate::coordinator::transactions::read_lists;
 use crate::coordinator::write_channel::Rejection;
 use crate::coordinator::write_channel::{PartId, no_quorum};
@@ -30,7 +31,7 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::level::Level;
-use proto::outcome::{Achieved, Lookups, Outcome, State};
+use proto::outcome::{Achieved, Certificate, Lookups, Outcome, State};
 use proto::peer::{RejectReason, RejectedRequest};
 use proto::reply::Reply;
 use proto::returned::ReturnReason;
@@ -119,6 +120,9 @@ impl Coordinator {
             return;
         }
         let Some(part) = self.reads.part_of(id) else { return };
+        if part == PROBE {
+            return self.end_probe(id, Some(&answered.outcome));
+        }
         let answered = self.finish_short_read(part, answered);
         self.reads.forget(id);
         let Some(answered) = answered else { return };
@@ -288,8 +292,11 @@ impl Coordinator {
             }
             return;
         }
-        let Some(part) = self.tentative.answered(id) else { return };
+        let Some(asked @ WeakWrite { part, .. }) = self.tentative.answered(id) else { return };
         let (is_tentative, dot) = (dot.is_some(), dot.filter(|dot| dot.number != NOTHING_LOGGED));
+        if let Some(dot) = dot {
+            self.weak_write_accepted(&asked, dot);
+        }
         let Some(outcome) = self.finish_short_eventual(part.flight, outcome, dot) else { return };
         if let Some(flight) = self.in_flight.get_mut(&part.flight) {
             let observed = &mut flight.observed;
@@ -362,7 +369,21 @@ impl Coordinator {
         }
     }
 
+    /// Lets this node's later weak writes follow the state behind a reply. They follow that of the
+    /// local replica anyway.
+    #[inline]
+    pub(super) fn hear(&mut self, group: GroupId, certificate: &Certificate) {
+        if certificate.served_by != self.me.node() && !self.planted.is(Planted::RepliesNotHeard) {
+            self.heard.share(group, certificate.as_of);
+        }
+    }
+
     pub(crate) fn part_done(&mut self, id: PartId, outcome: Outcome) {
+        if let (Some(flight), Outcome::Done { certificate, .. }) = (self.in_flight.get(&id.flight), &outcome)
+            && flight.parts[id.part].group != SEQUENCER_CHANNEL
+        {
+            self.hear(flight.parts[id.part].group, certificate);
+        }
         let Some(flight) = self.in_flight.get_mut(&id.flight) else { return impossible() };
         let part = &mut flight.parts[id.part];
         if part.outcome.is_some() {
@@ -404,7 +425,7 @@ impl Coordinator {
             self.deadlines.insert((flight.until, id));
             reached(Mark::SessionTooWide);
             self.too_wide.insert(id);
-            return;
+            return self.limit_wait_of(id, self.now.mono);
         }
         // The position of a sequential read depends on what it observed, not on watermarks that
         // arrived in the meantime.

@@ -4,6 +4,7 @@ use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::precedence::UnaskedWait;
 use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::ScriptHash;
@@ -27,12 +28,14 @@ pub(crate) struct RequestPlan {
     pub(crate) script_order: ScriptOrder,
     /// Whether it goes to the sequencer by choice.
     pub(crate) is_passenger: bool,
-    /// Its position on its ladder. Once a step has started, the request waits only for its session.
+    /// Its position on its ladder. Once a step has started, the request waits only for weak writes.
     pub(crate) ladder_position: LadderPosition,
     /// The end of the current step.
     pub(crate) until: Option<Mono>,
     /// The error to return if its session does not become ready in time.
     pub(crate) blocker: Option<Failure>,
+    /// Its wait for weak writes at the current step.
+    pub(crate) wait: UnaskedWait,
     /// Its session before any watermark replaced a dot. Only a planted bug uses it.
     pub(crate) unfolded: Option<Session>,
 }

@@ -17,6 +17,8 @@ use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::coordinator::{ClientReply, Coordinator, busy};
 use crate::fast_paths::FastPath;
 use crate::marks::{Mark, reached};
+use crate::state_machine::batch::locks::keys_of_write;
+use crate::state_machine::query;
 use crate::tentative::WeakAction;
 use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
@@ -90,7 +92,9 @@ impl Coordinator {
         }
         let (group, deadline) = (routing.shard_of(slot).group(), now + Duration::from_millis(deadline_ms));
         let started = match &body.command {
-            Command::Write { write, .. } if !level.is_weak() => {
+            Command::Write { write, .. }
+                if !level.is_weak() && !self.precedence.may_delay(group, || keys_of_write(write)) =>
+            {
                 self.send_write(connection, (group, slot), write, body.orders_writes, deadline)
             }
             Command::Write { write, .. }
@@ -102,7 +106,10 @@ impl Coordinator {
             {
                 self.send_eventual(connection, group, write, deadline)
             }
-            Command::Read { read, .. } if level == Level::Linearizable => {
+            Command::Read { read, .. }
+                if level == Level::Linearizable
+                    && !self.precedence.may_delay(group, || query::keys_of(read)) =>
+            {
                 self.send_read(connection, group, read, deadline)
             }
             _ => None,
@@ -228,6 +235,7 @@ impl Coordinator {
             return Some(outcome);
         };
         self.known_times.note(short.group, certificate.as_of);
+        self.hear(short.group, certificate);
         if matches!(short.what, ShortOperation::Write { returns_old_value: true, .. }) && !reply.is_error() {
             self.lookups.add(*reply != Reply::Nil);
         }
@@ -286,6 +294,7 @@ impl Coordinator {
         connection.end(short.group, OrderingClass::Read);
         self.update_read_queue(update);
         self.known_times.note(short.group, as_of);
+        self.hear(short.group, certificate);
         self.lookups.join(answered.lookups);
         self.reply_to_short(
             &short,
@@ -334,6 +343,7 @@ impl Coordinator {
         };
         let ShortRequest { slot, level, orders_writes, .. } = short;
         let deadline_ms = (!short.may_extend).then(|| (short.deadline - short.begun).as_millis() as u64);
+        let is_causal = self.connections.get(&short.connection).is_some_and(|it| it.session.is_causal);
         let promoted = RequestInFlight {
             connection: short.connection,
             request: short.request,
@@ -350,8 +360,9 @@ impl Coordinator {
             extension_left: if short.may_extend { busy::MAX_EXTENSION } else { Duration::ZERO },
             ladder_position: LadderPosition::at_only_step(short.level, short.deadline),
             ordering,
-            session: Session::at(short.session),
+            session: Session { is_causal, ..Session::at(short.session) },
             has_own_session: false,
+            patience: Default::default(),
             max_staleness_ms: None,
             acks: 1,
             client: None,

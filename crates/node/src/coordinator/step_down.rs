@@ -131,7 +131,7 @@ impl Coordinator {
     }
 
     /// Sends a request at its next ladder step. No node has any of its `writes`.
-    pub(super) fn begin_next_step(&mut self, id: u64, mut writes: Vec<EntryAction>, now: Mono) {
+    pub(super) fn begin_next_step(&mut self, id: u64, writes: Vec<EntryAction>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let Some(until) = flight.ladder_position.next(now) else { return impossible() };
         reached(Mark::LadderStepsDown);
@@ -142,11 +142,6 @@ impl Coordinator {
         flight.observed = Observed::default();
         self.deadlines.insert((until, id));
         flight.atomic_read.iter_mut().for_each(|read| read.restart());
-        if let Some(EntryAction::Sequence { request, .. }) =
-            writes.pop_if(|write| matches!(write, EntryAction::Sequence { .. }))
-        {
-            writes = self.split_for_weak_step(id, *request);
-        }
         if writes.is_empty() { self.begin_reads(id, 0..usize::MAX) } else { self.begin_writes(id, writes) }
     }
 }

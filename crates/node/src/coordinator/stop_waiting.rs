@@ -63,7 +63,7 @@ impl Coordinator {
     pub(crate) fn stop_waiting(&mut self, id: ConnectionId, mut is_held_back: bool, now: Mono) {
         self.unblock_watch(id, Reply::NilArray);
         // The end of this millisecond: the order of events within it is unknown.
-        let stopped = Timestamp(Timestamp::from_wall_ms(self.wall_ms + 1).0 - 1);
+        let stopped = Timestamp(Timestamp::from_wall_ms(self.now.wall_ms + 1).0 - 1);
         if let Some(request) = self.blocked.stop(id, stopped) {
             self.abandon_attempt(id, request);
             self.expire_blocked(id, now);

@@ -1,5 +1,5 @@
-//! Explains the failures of sessions that depend on *stranded* writes: tentative writes that only
-//! an absent node has.
+//! Explains the failures of causal sessions that depend on *stranded* writes: tentative writes that
+//! only an absent node has.
 //!
 //! Such a session stays unusable until that node returns. The error therefore offers a token for
 //! the session without its unresolved writes. The client decides whether to give them up.
@@ -28,7 +28,7 @@ impl StrandedOrigins {
 impl Coordinator {
     /// The time of a session without its unresolved writes, if one of them is stranded.
     fn time_if_stranded(&self, session: &Session) -> Option<Timestamp> {
-        let mut session = (!self.stranded.is_empty()).then(|| session.clone())?;
+        let mut session = (session.is_causal && !self.stranded.is_empty()).then(|| session.clone())?;
         self.watermarks.fold_session(&mut session);
         session.dots.iter().any(|dot| self.stranded.0.contains(&dot.origin.node)).then_some(session.hlc)
     }
@@ -46,7 +46,8 @@ impl Coordinator {
         if matches!(failure.kind, ErrorKind::NoQuorum | ErrorKind::Behind)
             && let Some(time) = self.time_if_stranded(session)
         {
-            failure.message = stranded_message(&self.key.seal(&Session::at(time)));
+            failure.message =
+                stranded_message(&self.key.seal(&Session { is_causal: true, ..Session::at(time) }));
         }
     }
 }

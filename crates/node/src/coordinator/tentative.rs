@@ -13,9 +13,12 @@
 //!
 //! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
 //! happens if this node has no replica of the shard, and either has reached none for a while or the
-//! deadline is close. The node waits first because links recover, and a hint is the weakest write:
-//! as an assignment it loses to any strong write. A write with ACKS above 1 never becomes a hint,
-//! nor does one that must read its key, or that would overtake another write of its connection.
+//! deadline is close. The node waits first because links recover, and no read shows a hint. A write
+//! with ACKS above 1 never becomes a hint, nor does one that must read its key, or that would
+//! overtake another write of its connection.
+//!
+//! Only the writes of one origin keep their order. So a write goes to the origin that has this
+//! node's unresolved writes of its key, or waits for those (`Entry::behind`).
 //!
 //! Invariants: at most one node has a write at a time. The writes of one group are sent to a node
 //! in the order in which the clients sent them.
@@ -23,17 +26,21 @@
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::nearest::next_replica;
 use crate::coordinator::out_of_reach::Rejections;
+use crate::coordinator::precedence::{Patience, Precedence};
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
+use crate::resources::heard::HeardTimes;
 use crate::resources::outbox::Outbox;
 use crate::small_map::SmallMap;
 use crate::tentative::{Extensions, WeakAction};
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::peer::Message;
 use proto::session::Session;
+use proto::tentative::Dot;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -85,6 +92,45 @@ struct Entry {
     has_timed_out: bool,
     rejections: Rejections,
     send_at: Mono,
+    /// How long it waits for an earlier write at another origin.
+    patience: Patience,
+}
+
+impl WeakWrite {
+    fn can_be_hint(&self) -> bool {
+        self.session.is_none() && self.acks <= 1 && !self.action.reads_at_origin()
+    }
+}
+
+impl Entry {
+    /// The target of a write whose key has this `earlier` unresolved write at another origin than
+    /// the `usual` target. `None` if it must wait.
+    fn behind(
+        &mut self,
+        earlier: Dot,
+        usual: Option<NodeId>,
+        now: Mono,
+        routing: &Routing,
+        outbox: &Outbox,
+    ) -> Option<NodeId> {
+        reached(Mark::WeakFollowsOtherOrigin);
+        let (asked, node) = (&self.asked, earlier.origin.node);
+        let replicas = routing.replicas(asked.group);
+        let is_forwarded = !replicas.contains(&outbox.me());
+        let is_usable = replicas.contains(&node) && outbox.may_hand_to(node) && !outbox.is_stopping(node);
+        if is_forwarded && is_usable && self.rejected_by.is_none() {
+            return Some(node);
+        }
+        // Becoming a hint at once would keep the order too, but a busy key would stay hinted.
+        if now < self.patience.ends(now, asked.until) && outbox.is_available(asked.group, routing) {
+            return None;
+        }
+        match is_forwarded && earlier.origin.is_hints() {
+            true if asked.can_be_hint() => Some(outbox.me()),
+            true if asked.session.is_some() => None,
+            _ => usual,
+        }
+    }
 }
 
 /// The pending weak writes of this node's clients.
@@ -111,6 +157,7 @@ impl PendingWeakWrites {
             has_timed_out: false,
             rejections: Rejections::default(),
             send_at: Mono(0),
+            patience: Patience::default(),
         })
     }
 
@@ -138,10 +185,12 @@ impl PendingWeakWrites {
         replicas.iter().map(since).max().unwrap_or(started)
     }
 
-    /// Sends each write that no node has, if a target is reachable.
+    /// Sends each write that no node has, if a target is reachable. Another node first learns what
+    /// this one has `heard`, and its newest stamp.
     pub(crate) fn send(
         &mut self,
         incarnation: Incarnation,
+        (precedence, heard): (&mut Precedence, Option<(&HeardTimes, Timestamp)>),
         now: Mono,
         routing: &Routing,
         outbox: &mut Outbox,
@@ -150,7 +199,7 @@ impl PendingWeakWrites {
         if self.unsent.is_empty() {
             return;
         }
-        let mut still_unsent = BTreeSet::new();
+        let (mut still_unsent, mut informed) = (BTreeSet::new(), BTreeSet::new());
         let mut waiting: BTreeSet<(ConnectionId, GroupId)> = BTreeSet::new();
         for id in std::mem::take(&mut self.unsent) {
             let Some(entry) = self.entries.get(&id) else { continue };
@@ -159,27 +208,31 @@ impl PendingWeakWrites {
             let place = (asked.connection, asked.group);
             let is_hint = || {
                 let has_waited = now - self.unreachable_since(replicas) >= HINT_DELAY;
-                asked.session.is_none()
-                    && asked.acks <= 1
-                    && !asked.action.reads_at_origin()
-                    && (has_waited || asked.until - now <= DEADLINE_MARGIN)
-                    && !waiting.contains(&place)
+                asked.can_be_hint() && (has_waited || asked.until - now <= DEADLINE_MARGIN)
             };
             // If one replica without a vote is catching up, the others may be too.
             let voters = routing.voters(asked.group);
             let learner = entry.rejected_by.filter(|node| replicas.contains(node) && !voters.contains(node));
             let target = learner.and_then(|_| next_replica(voters, learner, outbox));
             let target = target.or_else(|| next_replica(replicas, entry.rejected_by, outbox));
-            let target = target.or_else(|| is_hint().then(|| outbox.me()));
+            let earlier =
+                target.and_then(|target| precedence.write_elsewhere(asked.group, &asked.action, target));
+            let mut target = target.or_else(|| is_hint().then(|| outbox.me()));
+            let entry = self.entries.get_mut(&id).expect("the entry was just found");
+            if let Some(earlier) = earlier {
+                target = entry.behind(earlier, target, now, routing, outbox);
+                if target.is_none() {
+                    precedence.probe(entry.asked.group, earlier);
+                }
+            }
+            let asked = &entry.asked;
             let needed = if entry.has_timed_out { MIN_TIME_AFTER_TIMEOUT } else { Duration::ZERO };
-            let is_time = now >= entry.send_at && now + needed < asked.until;
+            let is_time = now >= entry.send_at && now + needed < asked.until && !waiting.contains(&place);
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
                 still_unsent.insert(id);
                 waiting.insert(place);
                 continue;
             };
-            let entry = self.entries.get_mut(&id).expect("the entry was just found");
-            let asked = &entry.asked;
             entry.holder = Some(target);
             let left = asked.until - now;
             let deadline_ms =
@@ -187,6 +240,13 @@ impl PendingWeakWrites {
             entry.local_deadline = (target == outbox.me()).then(|| now + Duration::from_millis(deadline_ms));
             let (group, session, client, acks) =
                 (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
+            if let Some((heard, clock)) = heard
+                && target != outbox.me()
+                && informed.insert((target, group))
+            {
+                outbox
+                    .send(target, Message::Heard { group, at: heard.of(group), clock, wants_promise: false });
+            }
             let message = match asked.action.clone() {
                 WeakAction::Command(write) => Message::ForwardTentative {
                     group,
@@ -283,10 +343,10 @@ impl PendingWeakWrites {
         self.entries.get(&id).map(|entry| entry.asked.part)
     }
 
-    /// Removes a write whose reply has arrived. Returns the waiting part.
-    pub(crate) fn answered(&mut self, id: u64) -> Option<PartId> {
+    /// Removes a write whose reply has arrived, and returns it.
+    pub(crate) fn answered(&mut self, id: u64) -> Option<WeakWrite> {
         self.unsent.remove(&id);
-        self.entries.remove(&id).map(|entry| entry.asked.part)
+        self.entries.remove(&id).map(|entry| entry.asked)
     }
 
     /// Whether no node has the write.

@@ -1,10 +1,7 @@
 //! Queued requests: each waits for earlier requests of its connection and for its session.
 //!
-//! A strong write starts only when every tentative write that its session depends on is resolved,
-//! because the log must order it after them (`docs/internals/protocol.md`, *Sessions*, rule 1). It
-//! waits here, with all later requests of its connection, until watermarks cover the session's
-//! dots. If its ladder step ends first, it moves to the next step. A request also waits if its
-//! session could get more dots than fit in a token.
+//! A request that must wait for weak writes (`readiness`) does so here, with all later requests of
+//! its connection.
 //!
 //! A blocking command consists of several sub-requests (`blocking`). Each waits for its session in
 //! the same way, so it depends on what the previous one observed.
@@ -15,9 +12,11 @@
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest};
-use crate::coordinator::in_flight::{LadderPosition, behind, unsupported_level};
+use crate::coordinator::in_flight::{LadderPosition, unsupported_level};
 use crate::coordinator::pipelining::{self, SequencedKind};
 use crate::coordinator::plan::{self, Gather, Operation};
+use crate::coordinator::precedence::UnaskedWait;
+use crate::coordinator::readiness::{Gate, Readiness, session_of};
 use crate::coordinator::request_plan::RequestPlan;
 use crate::coordinator::script_order::ScriptOrder;
 use crate::coordinator::transactions::cross_shard;
@@ -34,22 +33,11 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
 use proto::level::Level;
-use proto::limits::MAX_SESSION_DOTS;
 use proto::outcome::Outcome;
-use proto::session::{Session, TokenKey};
+use proto::session::Session;
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
-
-/// Whether a request's session allows it to start.
-enum Readiness {
-    /// The request begins in this session.
-    Ready(Session),
-    /// The request waits for a watermark, at most until this time.
-    Waits(Mono),
-    /// The request ends with this failure.
-    Rejected(Failure),
-}
 
 /// A sub-request of a request that has started.
 #[derive(Debug)]
@@ -62,10 +50,11 @@ pub(crate) struct RequestPart {
     pub(crate) until: Mono,
     /// By how much `busy` has extended that deadline.
     pub(crate) extended: Duration,
+    pub(crate) wait: UnaskedWait,
 }
 
 impl Coordinator {
-    /// Starts a sub-request, or holds it until its session has no dots.
+    /// Starts a sub-request, or holds it while it must wait for weak writes.
     pub(super) fn start_part(&mut self, mut part: RequestPart, now: Mono, routing: &Routing) {
         let planned = plan_request(self.me.node(), self.seed, &part.body, routing);
         let mut planned = match planned {
@@ -78,8 +67,20 @@ impl Coordinator {
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
         self.watermarks.fold_session(session);
+        // A watch only checks its rights here.
+        if !self.watching.has(part.connection) {
+            let (watermarks, precedence, planted) = (&self.watermarks, &mut self.precedence, self.planted);
+            std::mem::swap(&mut planned.wait, &mut part.wait);
+            Gate { now, routing, watermarks, precedence, planted }.examine(
+                &mut planned,
+                session,
+                (now, &mut None),
+                part.until,
+            );
+            std::mem::swap(&mut planned.wait, &mut part.wait);
+        }
         let session = session.clone();
-        if let Some(failure) = blocker(&session, planned.ordering, planned.ladder_position.level()) {
+        if let Some(failure) = planned.blocker.take() {
             match now >= part.until || self.waits_in_vain(&part.body, &session) {
                 true => self.reject_part(&part, failure),
                 false => self.parts_waiting.push(part),
@@ -113,13 +114,19 @@ impl Coordinator {
         if !self.watermarks.learn(watermark) {
             return;
         }
+        self.resolve_own_writes(&watermark);
         self.reads.folded(&watermark);
         self.stepped_down.folded(&watermark);
-        self.check_waiting_parts(now, routing);
         self.recount_waits(routing);
         for flight in std::mem::take(&mut self.too_wide) {
             self.finish(flight);
         }
+        self.resume_waiting(now, routing);
+    }
+
+    /// Examines the requests that wait for weak writes.
+    pub(super) fn resume_waiting(&mut self, now: Mono, routing: &Routing) {
+        self.check_waiting_parts(now, routing);
         let waiting: Vec<ConnectionId> = self.wakes.iter().map(|(_, id)| *id).collect();
         for id in waiting {
             self.advance(id, now, routing);
@@ -273,7 +280,9 @@ impl Coordinator {
                 planned.unfolded =
                     session_of(body, &connection.session, (&Watermarks::default(), None), &self.key).ok();
             }
-            match readiness(connection, &mut planned, now, (&self.watermarks, limit), &self.key) {
+            let (watermarks, precedence, planted) = (&self.watermarks, &mut self.precedence, self.planted);
+            let mut gate = Gate { now, routing, watermarks, precedence, planted };
+            match gate.first_of(connection, &mut planned, (limit, &self.key), &mut self.step_downs) {
                 Readiness::Rejected(failure) => self.reject_first(id, failure),
                 Readiness::Waits(until) => {
                     reached(Mark::SessionAwaitsDecision);
@@ -367,94 +376,6 @@ fn channel_of(planned: &RequestPlan) -> Option<GroupId> {
     }
 }
 
-/// Replaces the dots that watermarks cover in the session of the first queued request. Returns
-/// whether the request may start at its current ladder step, or at the next one if that has
-/// expired.
-fn readiness(
-    connection: &mut Connection,
-    planned: &mut RequestPlan,
-    now: Mono,
-    (watermarks, limit): (&Watermarks, Option<Timestamp>),
-    key: &TokenKey,
-) -> Readiness {
-    watermarks.fold_session_until(&mut connection.session, limit);
-    let Some(QueuedRequest { body, .. }) = connection.waiting.front() else {
-        return Readiness::Ready(Session::default());
-    };
-    let limit = limit.filter(|_| !matches!(body.command, Command::Changes(_)));
-    let mut session = match session_of(body, &connection.session, (watermarks, limit), key) {
-        Ok(session) => session,
-        Err(failure) => return Readiness::Rejected(failure),
-    };
-    loop {
-        let until = match planned.until {
-            Some(until) => until,
-            None => match planned.ladder_position.next(now) {
-                Some(until) => *planned.until.insert(until),
-                None => return Readiness::Rejected(planned.blocker.take().unwrap_or_else(no_quorum)),
-            },
-        };
-        // Each attempt of a blocking command waits for the session, until its own deadline.
-        if matches!(body.command, Command::Blocking(_)) {
-            return Readiness::Ready(session);
-        }
-        let level = planned.ladder_position.level();
-        if blocker(&session, planned.ordering, level).is_some() {
-            watermarks.fold_session(&mut session);
-        }
-        planned.blocker = blocker(&session, planned.ordering, level);
-        if planned.blocker.is_none() {
-            return Readiness::Ready(session);
-        }
-        if now < until {
-            return Readiness::Waits(until);
-        }
-        planned.until = None;
-    }
-}
-
-/// The session in which a request begins.
-fn session_of(
-    body: &Request,
-    connection: &Session,
-    (watermarks, limit): (&Watermarks, Option<Timestamp>),
-    key: &TokenKey,
-) -> Result<Session, Failure> {
-    let open = |token| key.open_all(token).map_err(|bad| invalid(bad.to_string()));
-    let mut session = match (&body.session, &body.command) {
-        (InSession::Token(token), _) => open(token)?,
-        (InSession::Connection, Command::SessionResume { token }) => {
-            let mut both = open(token)?;
-            both.join(connection);
-            both
-        }
-        (InSession::Connection, _) => connection.clone(),
-    };
-    watermarks.fold_session_until(&mut session, limit);
-    Ok(session)
-}
-
-/// Why a request of this class and level cannot start in this session, if it cannot.
-fn blocker(session: &Session, ordering: OrderingClass, level: Level) -> Option<Failure> {
-    if session.dots.is_empty() {
-        return None;
-    }
-    let is_write = !matches!(ordering, OrderingClass::Read | OrderingClass::OrderedRead);
-    let is_full = session.dots.len() >= MAX_SESSION_DOTS && level == Level::Causal;
-    if session.is_too_wide() || (is_write && is_full) {
-        return Some(behind());
-    }
-    (is_write && !level.is_weak()).then(unresolved_dependencies)
-}
-
-/// The error for a strong write whose session still has dots at the deadline.
-fn unresolved_dependencies() -> Failure {
-    Failure::new(
-        ErrorKind::NoQuorum,
-        "this session depends on tentative writes that were not resolved before the deadline, its own or those that it has read; nothing was applied: retry when their nodes are reachable and have caught up, or write in a new session",
-    )
-}
-
 /// The error for a request that was held until its deadline.
 fn protocol_not_enabled() -> Failure {
     Failure::new(
@@ -522,6 +443,7 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         ladder_position,
         until: None,
         blocker: None,
+        wait: UnaskedWait::default(),
         unfolded: None,
     };
     let is_for_sequencer = cross_shard::request_in(&planned.operations).is_some();

@@ -132,6 +132,7 @@ impl Coordinator {
                 session: Session::default(),
                 until,
                 extended: Duration::ZERO,
+                wait: Default::default(),
             },
             now,
             routing,
@@ -152,7 +153,7 @@ impl Coordinator {
         checked.into_iter().for_each(|answer| self.start_checked(answer, now, routing));
         let mut ctx = WatchContext {
             now,
-            wall_ms: self.wall_ms,
+            wall_ms: self.now.wall_ms,
             incarnation: self.incarnation,
             routing,
             outbox,
@@ -184,7 +185,7 @@ impl Coordinator {
             (.., Ok(streams)) => {
                 let (session, blocks) = (client.session.hlc, client.blocks);
                 let until = timeout_ms.filter(|_| blocks).map(|ms| end_of_wait(now, ms));
-                let clock = Timestamp::from_wall_ms(self.wall_ms + 1).max(session);
+                let clock = Timestamp::from_wall_ms(self.now.wall_ms + 1).max(session);
                 let terms = Terms { query, rights, session, clock, blocks, began: now, until, end: None };
                 return self.watching.watches.begin(connection, Watcher::new(streams, terms));
             }

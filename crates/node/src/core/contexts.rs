@@ -118,6 +118,7 @@ impl Core {
             dirty: &mut self.dirty,
             snapshots: &self.snapshots,
             stable: &mut self.stable,
+            heard: &mut self.coordinator.heard,
             learnt: Vec::new(),
         };
         let result = body(&mut self.tentative, &mut ctx);

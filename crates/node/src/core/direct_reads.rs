@@ -53,9 +53,11 @@ impl Core {
         }
         if body.ladder.has(Level::Causal) {
             self.stable.note_request(self.now.mono, &mut self.outbox);
-            self.coordinator.note_causal(connection);
+            self.coordinator.note_causal(connection, &body.session);
         }
-        if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
+        // A sibling's message that this request must follow can still arrive before the flush.
+        if self.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. })
+        {
             self.take_slow_path(connection, request, body);
         } else {
             self.arrived.push((connection, request, body));
@@ -142,6 +144,8 @@ impl Core {
             && self.config.fast_paths.has(FastPath::DirectReads)
             && body.session == InSession::Connection
             && (body.ladder.steps().len() == 1 || !self.coordinator.stepped_down.has(group))
+            && !(level == Level::Linearizable
+                && self.coordinator.precedence.may_delay(group, || query::keys_of(read)))
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
             && !read.is_keyspace_read()

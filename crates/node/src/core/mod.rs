@@ -44,6 +44,7 @@ mod members;
 mod migration;
 mod network;
 mod partitions;
+mod precedents;
 mod prefetch;
 mod sibling_reads;
 mod sleeping;
@@ -387,12 +388,13 @@ impl Core {
         let adjusted = self.time.adjust(now, self.clock.newest());
         self.clock.set_wall_guessed(!self.time.is_known_for_logs());
         self.now = if self.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
-        self.coordinator.wall_ms = self.now.wall_ms;
+        self.coordinator.now = self.now;
     }
 
     /// Repeats until no component makes progress.
     fn settle(&mut self) {
         loop {
+            self.coordinator.newest_stamp = self.clock.newest_stamp();
             self.coordinator.send(self.now.mono, &self.routing, &mut self.outbox);
             let mut moved = false;
             while let Some(message) = self.outbox.next_loopback() {
@@ -421,6 +423,7 @@ impl Core {
             moved |= self.coordinator.accept_ready_reads();
             moved |= self.coordinator.resume_connections(self.now.mono, &self.routing);
             moved |= self.coordinator.resume_blocked(self.now.mono, &self.routing);
+            moved |= self.coordinator.follow_precedence(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
                 self.broadcast_to_subscribers(order, Some((self.layout.me, connection, request)));

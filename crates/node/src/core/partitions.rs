@@ -28,6 +28,7 @@ impl Core {
     /// Called once per tick.
     pub(super) fn follow_partitions(&mut self) {
         self.coordinator.resume_held_ladders(self.now.mono);
+        self.coordinator.follow_reach(self.now.mono, &self.routing, &self.outbox);
         let mut stranded: Vec<NodeId> = Vec::new();
         if self.outbox.has_absences() {
             self.coordinator.give_up_unreachable(self.now.mono, &self.routing, &self.outbox);

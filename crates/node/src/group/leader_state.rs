@@ -85,6 +85,8 @@ pub struct LeaderState {
     has_seen_lifetime: bool,
     /// The time of the quota that this leadership has last proposed to replace.
     replaced_quota: Option<Timestamp>,
+    /// The protocol version whose rules it has proposed.
+    proposed_rules: u8,
     /// The newest rebuild of each replica that was proposed in this leadership.
     rebuilds: SmallMap<ReplicaId, Rebuild>,
     /// The origins whose closing was proposed in this leadership.
@@ -114,7 +116,7 @@ impl LeaderState {
         self.expiring = Expiring::Not;
         self.poison_noted = false;
         self.has_seen_lifetime = false;
-        self.replaced_quota = None;
+        (self.replaced_quota, self.proposed_rules) = (None, 0);
         self.rebuilds.clear();
         self.closed.clear();
         self.left.clear();
@@ -270,6 +272,21 @@ impl LeaderState {
         if self.replaced_quota.replace(since) != Some(since) {
             self.push_front(Proposal::Quota(quota, seed));
         }
+    }
+
+    /// Proposes the rules of a protocol version once: ahead of the queued writes, but never ahead
+    /// of the shard's first quota.
+    pub(super) fn propose_rules(&mut self, version: u8, has_quota: bool) {
+        match std::mem::replace(&mut self.proposed_rules, version) < version {
+            true if has_quota => self.push_front(Proposal::Rules(version)),
+            true => self.push(Proposal::Rules(version)),
+            false => {}
+        }
+    }
+
+    /// Proposes the members that may store hints.
+    pub(crate) fn propose_hint_origins(&mut self, nodes: Vec<proto::ids::NodeId>) {
+        self.push(Proposal::HintOrigins(nodes));
     }
 
     /// Whether a queued tentative write needs a quota.

@@ -63,6 +63,10 @@ pub enum Proposal {
     RecordScopes(Vec<Scope>, u64),
     /// Sets the memory for bookkeeping, with the key for the filters' hashes.
     Quota(Quota, u64),
+    /// Switches the shard to the rules of this protocol version.
+    Rules(u8),
+    /// Names the members that may store hints.
+    HintOrigins(Vec<proto::ids::NodeId>),
     /// Records promises.
     Promises {
         /// Those of some origins.
@@ -125,7 +129,8 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
     match proposal {
         Proposal::Write { forward, .. } => forward.action.weight_bytes(),
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
-        Proposal::Quota(..) => 48,
+        Proposal::Quota(..) | Proposal::Rules(_) => 48,
+        Proposal::HintOrigins(nodes) => 16 + 8 * nodes.len(),
         Proposal::Promises { promises, watermarks, .. } => 32 * (1 + promises.len() + watermarks.len()),
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::Evict(victims) => victims.weight_bytes(),
@@ -194,6 +199,8 @@ pub(super) fn push_entry(
             LogEntry::Admitted { proposed, replica, nonce, data_dir, base }
         }
         &mut Proposal::Closed(origin) => LogEntry::Closed { proposed, origin },
+        &mut Proposal::Rules(version) => LogEntry::Rules { proposed, version },
+        Proposal::HintOrigins(nodes) => LogEntry::HintOrigins { proposed, nodes: take(nodes) },
         &mut Proposal::Migration(stage) => LogEntry::Migration { proposed, stage },
         &mut Proposal::Left(origin, since) => LogEntry::Left { proposed, origin, since },
         &mut Proposal::Stepped(by_ms) => LogEntry::Stepped { proposed, by_ms },

@@ -8,6 +8,7 @@ use crate::quotas::{budget_bytes, first_quota};
 use crate::state_machine::ShardMachine;
 use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
+use proto::versions::Versions;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -52,6 +53,11 @@ impl Group {
             let quota = first_quota(budget_bytes(ctx.config, ctx.memory.limit_bytes()), ctx.shards);
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
+        }
+        if let Some(shard) = self.machine.as_shard().filter(|shard| shard.arbitration.rules() < ctx.protocol)
+            && ctx.protocol >= Versions::MIXED_LEVELS
+        {
+            self.leader_state.propose_rules(ctx.protocol, shard.quota().is_some());
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.

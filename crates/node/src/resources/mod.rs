@@ -9,6 +9,7 @@ pub mod batch_stats;
 pub(crate) mod changed_keys;
 pub mod disk_health;
 mod displaced;
+pub(crate) mod heard;
 pub mod memory;
 pub mod outbox;
 pub mod peers;

@@ -3,6 +3,7 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
+use crate::coordinator::precedence::OwnWrite;
 use crate::io::{Input, Output, record_weight_bytes};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::EvictionState;
@@ -26,6 +27,7 @@ use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
 use proto::time::Mono;
+use std::sync::Arc;
 use storage::log::Record;
 
 /// All messages from one flush of a worker to one sibling.
@@ -34,10 +36,25 @@ pub struct WorkerBatch {
     pub(crate) from: CoreId,
     /// The sender's clock, which the receiver merges.
     pub(crate) clock: Clock,
+    pub(crate) precedents: Option<Arc<Precedents>>,
     pub(crate) worker_messages: Vec<WorkerMessage>,
 }
 
+/// What the next request of any of this node's clients follows.
+#[derive(Debug, Default)]
+pub(crate) struct Precedents {
+    /// Commit timestamps of these shards.
+    pub(crate) heard: Vec<(GroupId, Timestamp)>,
+    /// Weak writes that the node has acknowledged.
+    pub(crate) writes: Vec<OwnWrite>,
+}
+
 impl WorkerBatch {
+    /// Whether the receiver must be woken. Otherwise the batch can wait for its next turn.
+    pub fn is_urgent(&self) -> bool {
+        !self.worker_messages.is_empty()
+    }
+
     /// About how much memory it holds that no other limit covers, for `MAX_CORE_QUEUE_BYTES`.
     pub fn weight_bytes(&self) -> usize {
         let content = |worker_message: &WorkerMessage| match worker_message {
@@ -64,6 +81,11 @@ impl WorkerBatch {
         self.worker_messages
             .iter()
             .map(|worker_message| size_of::<WorkerMessage>() + content(worker_message))
+            .chain(
+                self.precedents
+                    .as_ref()
+                    .map(|it| size_of::<Self>() + size_of_val(&it.heard[..]) + size_of_val(&it.writes[..])),
+            )
             .sum()
     }
 }
@@ -90,6 +112,8 @@ pub(crate) enum WorkerMessage {
     Eviction(EvictionState),
     /// A write of this shard has stepped down its ladder.
     SteppedDown(GroupId, Dot),
+    /// This node's hints for this shard are resolved up to this one.
+    HintsResolved(GroupId, Dot),
     /// The sender's weak writes may wait longer at this shard.
     Extended(GroupId, Extensions),
     /// About the node's cut.

@@ -121,6 +121,7 @@ impl Layout {
             | Message::Summaries { group, .. }
             | Message::HintPromiseWanted { group, .. }
             | Message::HintPromise { group, .. }
+            | Message::Heard { group, .. }
             | Message::ChangeQuota { group, .. }
             | Message::GcFloorWanted { group, .. }
             | Message::GcFloorPromise { group, .. }

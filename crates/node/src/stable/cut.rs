@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_session_within_the_cut_sees_stable_and_own_writes() {
-        let lens = lens(&Session { hlc: Timestamp(7), dots: dots(&[(1, 99), (2, 4)]) });
+        let lens = lens(&Session::new(Timestamp(7), dots(&[(1, 99), (2, 4)])));
         assert!(lens.is_shared() && lens.time() == Timestamp(10));
         assert!(lens.allows(Timestamp(10), &dots(&[(1, 500), (2, 5)])));
         assert!(!lens.allows(Timestamp(11), &Dots::NONE));
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_session_ahead_of_the_cut_sees_what_it_depends_on() {
-        let by_dots = lens(&Session { hlc: Timestamp(7), dots: dots(&[(2, 8)]) });
+        let by_dots = lens(&Session::new(Timestamp(7), dots(&[(2, 8)])));
         assert!(!by_dots.is_shared() && by_dots.allows(Timestamp(10), &dots(&[(2, 8)])));
         assert!(!by_dots.allows(Timestamp(10), &dots(&[(2, 9)])));
         let by_time = lens(&Session::at(Timestamp(12)));

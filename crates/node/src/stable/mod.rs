@@ -565,7 +565,7 @@ impl StableReads {
     pub(crate) fn check_invariants(&self, groups: &GroupMap<Group>) {
         let Publication { cut, announced, is_serving, .. } = &self.state;
         assert!(
-            announced.covers(&Session { hlc: cut.time, dots: cut.dots.clone() }, self.own),
+            announced.covers(&Session::new(cut.time, cut.dots.clone()), self.own),
             "the cut would move backward"
         );
         assert!(self.is_on() || !is_serving, "requests use a cut without images");

@@ -11,10 +11,11 @@
 //! Invariant: after every entry, each part is within its quota, except for the newest reply.
 
 use super::ShardMachine;
-use super::origin_filters::OriginFilters;
+use super::origin_filters::{OriginFilters, speaks_for};
 use crate::planted::Planted;
 use crate::resources::status::FalseMatchRates;
 use proto::hlc::Timestamp;
+use proto::ids::NodeId;
 use proto::quota::Quota;
 use proto::tentative::{Origin, Watermark};
 use serde::{Deserialize, Serialize};
@@ -86,6 +87,20 @@ impl ShardMachine {
         self.dedup.ids.set_quota(quota, seed, at);
     }
 
+    /// Applies a `LogEntry::Rules`. Only a shard with a quota can store what they need.
+    pub(super) fn set_rules(&mut self, version: u8) {
+        if self.quota.is_some() {
+            self.arbitration.set_rules(version);
+        }
+    }
+
+    /// Applies a `LogEntry::HintOrigins`.
+    pub(super) fn set_hint_origins(&mut self, nodes: &[NodeId]) {
+        if self.arbitration.mixes_levels() {
+            self.filters.follow_hint_origins(nodes, self.arbitration.horizon());
+        }
+    }
+
     /// Call this after the list of origins has changed.
     pub(super) fn follow_origins(&mut self) {
         if self.quota.is_some() {
@@ -111,7 +126,11 @@ impl ShardMachine {
                 && self.origins.iter().any(|other| other.node == origin.node && other > origin)
         };
         let newest = |(origin, recorded): (Origin, Timestamp)| {
-            promises.iter().filter(|(of, _)| *of == origin).map(|(_, at)| *at).fold(recorded, Timestamp::max)
+            promises
+                .iter()
+                .filter(|(of, _)| speaks_for(*of, origin))
+                .map(|(_, at)| *at)
+                .fold(recorded, Timestamp::max)
         };
         self.filters
             .promises()

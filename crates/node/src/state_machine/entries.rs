@@ -134,6 +134,14 @@ impl StateMachine {
                         shard.set_quota(quota, seed, at);
                         Applied::Quietly
                     }
+                    Some(&mut LogEntry::Rules { version, .. }) => {
+                        shard.set_rules(version);
+                        Applied::Quietly
+                    }
+                    Some(LogEntry::HintOrigins { nodes, .. }) => {
+                        shard.set_hint_origins(nodes);
+                        Applied::Quietly
+                    }
                     Some(&mut LogEntry::Left { origin, since, .. }) => {
                         shard.origins.leave(origin, since);
                         shard.follow_origins();

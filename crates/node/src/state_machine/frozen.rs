@@ -10,7 +10,7 @@ use super::dedup::{DedupTable, StoredQuotaState};
 use super::filter::Filter;
 use super::history::{Account, ChangeHistory, StoredHistory};
 use super::legacy::two_phase::TwoPhase;
-use super::origin_filters::OriginFilters;
+use super::origin_filters::{OriginFilters, Rows};
 use super::origins::Origins;
 use crate::impossible::impossible;
 use crate::planted::Planted;
@@ -33,9 +33,9 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
-/// values, what the shard has gained with its quota, its filters, and its stage of migration.
-/// Trailing parts that a shard does not use are omitted, so tables of earlier versions end before
-/// them.
+/// values, what the shard has gained with its quota, its filters, its stage of migration, the
+/// version of its rules, and the filters for hints. Trailing parts that a shard does not use are
+/// omitted, so tables of earlier versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -61,10 +61,12 @@ impl ShardTables {
             return None;
         };
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
-        let (migration, _) = optional::<Stage>(rest)?;
+        let (migration, rest) = optional::<Stage>(rest)?;
+        let ((rules, of_hints), _) = optional::<(u8, Option<Rows>)>(rest)?;
+        self.arbitration.set_rules(rules);
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
-            && filters.restore())
+            && filters.restore(of_hints.unwrap_or_default()))
         .then_some((quota, filters, accounts, migration))
     }
 }
@@ -179,6 +181,15 @@ impl StateMachine {
                         let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
                         let tables = (tables, locks, history, staged, later, filters);
                         match history {
+                            _ if shard.arbitration.rules() > 0 => encode(&(
+                                tables,
+                                history.map(ChangeHistory::accounts).unwrap_or_default(),
+                                shard.migration,
+                                (
+                                    shard.arbitration.rules(),
+                                    with_filters.then(|| shard.filters.rows_of_hints()),
+                                ),
+                            )),
                             _ if shard.migration != Stage::default() => encode(&(
                                 tables,
                                 history.map(ChangeHistory::accounts).unwrap_or_default(),
@@ -253,7 +264,7 @@ impl StateMachine {
                 ];
                 let is_valid = batches.restore_staged(&staged)
                     && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
-                    && (quota.is_none() || filters.promises().map(|(origin, _)| origin).eq(origins.iter()))
+                    && (quota.is_none() || filters.are_for(&origins))
                     && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
                 if !is_valid {
                     return false;

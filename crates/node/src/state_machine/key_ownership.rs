@@ -115,6 +115,8 @@ impl StateMachine {
             | LogEntry::Admitted { .. }
             | LogEntry::Left { .. }
             | LogEntry::Migration { .. }
+            | LogEntry::Rules { .. }
+            | LogEntry::HintOrigins { .. }
             | LogEntry::Decided { .. }
             | LogEntry::Finished { .. }
             | LogEntry::BatchCommit { .. }

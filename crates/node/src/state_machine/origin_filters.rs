@@ -5,7 +5,8 @@
 //! IDs that no longer fit in the quota enter its filters. So an absent origin costs only hashes,
 //! and its writes lose only on what others wrote, apart from false matches.
 //!
-//! All hints share one promise, which covers only request IDs.
+//! The hints of a member without a listed origin have a promise too, for what they have heard. For
+//! request IDs, all hints share one promise and one filter.
 //!
 //! Invariant: a listed origin's filters have everything that was forgotten and is later than its
 //! promise.
@@ -13,6 +14,7 @@
 use super::filter::{Filter, Name};
 use super::origins::Origins;
 use proto::hlc::Timestamp;
+use proto::ids::NodeId;
 use proto::limits::IDEMPOTENT_REPLY_RETENTION_MS;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Operation, Origin};
@@ -47,7 +49,7 @@ impl Trace<'_> {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Row {
+pub(super) struct Row {
     promise: Timestamp,
     /// The keys and elements that others wrote.
     written: Filter,
@@ -74,13 +76,20 @@ impl Row {
     }
 }
 
+/// The promise and the filters of each of some origins.
+pub(super) type Rows = Vec<(Origin, Row)>;
+
 /// The promises and filters of one shard. They are empty until it has a quota.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct OriginFilters {
     seed: u64,
     /// In the order of the shard's list.
-    origins: Vec<(Origin, Row)>,
+    origins: Rows,
+    /// The request IDs that are kept for all hints.
     hints: Row,
+    /// One for each member that may store hints. Snapshots store them separately.
+    #[serde(skip)]
+    hint_origins: Rows,
     /// Derived: the sum over all filters.
     #[serde(skip)]
     bytes: u64,
@@ -92,15 +101,19 @@ impl OriginFilters {
     }
 
     fn row(&self, origin: Origin) -> Option<&Row> {
-        self.origins.iter().find(|(known, _)| *known == origin).map(|(_, row)| row)
+        self.rows().find(|(known, _)| *known == origin).map(|(_, row)| row)
+    }
+
+    fn rows(&self) -> impl Iterator<Item = &(Origin, Row)> {
+        self.origins.iter().chain(&self.hint_origins)
     }
 
     fn rows_mut(&mut self) -> impl Iterator<Item = &mut Row> {
-        self.origins.iter_mut().map(|(_, row)| row).chain([&mut self.hints])
+        self.origins.iter_mut().chain(&mut self.hint_origins).map(|(_, row)| row).chain([&mut self.hints])
     }
 
     fn filters(&self) -> impl Iterator<Item = &Filter> {
-        self.origins.iter().map(|(_, row)| row).chain([&self.hints]).flat_map(Row::filters)
+        self.rows().map(|(_, row)| row).chain([&self.hints]).flat_map(Row::filters)
     }
 
     fn recount(&mut self) {
@@ -117,18 +130,49 @@ impl OriginFilters {
         self.recount();
     }
 
+    /// The same for the members that may store hints.
+    pub(super) fn follow_hint_origins(&mut self, nodes: &[NodeId], forgotten: Timestamp) {
+        let mut old = std::mem::take(&mut self.hint_origins);
+        for &node in nodes {
+            let kept = old.iter().position(|(known, _)| known.node == node).map(|at| old.swap_remove(at));
+            let new = || (Origin::hints_of(node), Row { promise: forgotten, ..Row::default() });
+            self.hint_origins.push(kept.unwrap_or_else(new));
+        }
+        self.recount();
+    }
+
+    /// Those members, each with its recorded promise.
+    pub(crate) fn hint_origins(&self) -> impl Iterator<Item = (NodeId, Timestamp)> {
+        self.hint_origins.iter().map(|(origin, row)| (origin.node, row.promise))
+    }
+
+    /// Their part of a snapshot.
+    pub(super) fn rows_of_hints(&self) -> &Rows {
+        &self.hint_origins
+    }
+
+    /// Whether exactly these listed origins have filters.
+    pub(super) fn are_for(&self, listed: &Origins) -> bool {
+        self.origins.iter().map(|(origin, _)| *origin).eq(listed.iter())
+    }
+
     /// Records promises, and drops the hashes that they have passed.
     pub(super) fn advance(&mut self, promises: &[(Origin, Timestamp)], hints: Timestamp) {
-        for (origin, row) in &mut self.origins {
-            promises.iter().filter(|(of, _)| of == origin).for_each(|(_, promise)| row.advance(*promise));
+        for (origin, row) in self.origins.iter_mut().chain(&mut self.hint_origins) {
+            for &(of, promise) in promises {
+                if speaks_for(of, *origin) {
+                    *origin = of;
+                    row.advance(promise);
+                }
+            }
         }
         self.hints.advance(hints);
         self.recount();
     }
 
-    /// The recorded promise of each listed origin.
+    /// The recorded promise of each listed origin, and of each member's hints.
     pub(crate) fn promises(&self) -> impl Iterator<Item = (Origin, Timestamp)> {
-        self.origins.iter().map(|(origin, row)| (*origin, row.promise))
+        self.rows().map(|(origin, row)| (*origin, row.promise))
     }
 
     /// Whether any request ID is kept for hints.
@@ -149,7 +193,9 @@ impl OriginFilters {
     /// Records a part of a history that is dropped. `at` returns its time, as far as it matters to
     /// an origin.
     pub(super) fn forget(&mut self, key: &[u8], trace: Trace<'_>, at: &dyn Fn(Origin) -> Timestamp) {
-        for (origin, row) in &mut self.origins {
+        // A hint has found no committed value, so it cannot have missed an expiry.
+        let of_hints = self.hint_origins.iter_mut().filter(|_| !matches!(trace, Trace::Timed));
+        for (origin, row) in self.origins.iter_mut().chain(of_hints) {
             let at = at(*origin);
             if at > row.promise {
                 let filter = if matches!(trace, Trace::Timed) { &mut row.timed } else { &mut row.written };
@@ -218,7 +264,7 @@ impl OriginFilters {
         self.rows_mut().flat_map(Row::filters_mut).for_each(Filter::start_over);
     }
 
-    /// The part of that which is not for hints.
+    /// The part of that which is not for the request IDs of hints.
     pub(super) fn listed_bytes(&self) -> u64 {
         self.bytes - self.hints.ids.bytes()
     }
@@ -249,7 +295,7 @@ impl OriginFilters {
                 .into_iter()
                 .fold(0.0, |any, rate| any + (1.0 - any) * rate)
         };
-        self.origins.iter().map(|(_, row)| of_row(row)).fold(0.0, f64::max)
+        self.rows().map(|(_, row)| of_row(row)).fold(0.0, f64::max)
     }
 
     /// The same for the request IDs that are kept for hints.
@@ -264,13 +310,20 @@ impl OriginFilters {
     }
 
     /// Completes filters that were just deserialized. Returns `false` if they are invalid.
-    pub(super) fn restore(&mut self) -> bool {
+    pub(super) fn restore(&mut self, of_hints: Rows) -> bool {
+        self.hint_origins = of_hints;
         let is_valid = self.rows_mut().flat_map(Row::filters_mut).all(Filter::restore);
         if is_valid {
             self.recount();
         }
         is_valid
     }
+}
+
+/// Whether a promise of one origin counts for a recorded one. Hints end with their data directory,
+/// so those of the next one take their place.
+pub(crate) fn speaks_for(origin: Origin, recorded: Origin) -> bool {
+    origin == recorded || recorded.is_hints() && origin.node == recorded.node && origin > recorded
 }
 
 /// A time before every attempt with the request ID of a hint that is accepted at `time`.
@@ -281,7 +334,7 @@ pub(crate) fn earliest_attempt(time: Timestamp) -> Timestamp {
 #[cfg(debug_assertions)]
 impl OriginFilters {
     pub(super) fn check_invariants(&self, listed: &Origins) {
-        assert!(self.promises().map(|(origin, _)| origin).eq(listed.iter()), "an origin has no filters");
+        assert!(self.are_for(listed), "an origin has no filters");
         let bytes: u64 = self.filters().map(Filter::bytes).sum();
         assert_eq!(self.bytes, bytes, "the filters have miscounted their bytes");
     }

@@ -8,8 +8,8 @@
 //! older than the value that the overlay hides. The session also joins the time at which the shard
 //! listed the origin, so the next replica lists it too (`state_machine::origins`).
 //!
-//! With stable reads, a causal write has seen only what its lens shows. It would lose to a strong
-//! write that the cut hides, so it first waits briefly for the cut to pass that write.
+//! With stable reads, a causal write has seen only what its lens shows. It still follows all
+//! commits of which its node has heard (`resources::heard`), so it need not wait for them.
 //!
 //! An origin does not accept a write if the shard does not list the origin, if that would break its
 //! promise (`gc_floor`), or if there is no room. Such a write consumes no number, nor does a
@@ -25,7 +25,7 @@ use super::estimates::{Estimate, combine_replies};
 use super::overlays::Viewer;
 use super::weak_action::WeakAction;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
-use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, answer};
+use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, answer, protocol_14};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -36,6 +36,8 @@ use crate::state_machine::arbitration::strong_time;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
+use proto::lifetime::Details;
+use proto::limits::MAX_CLOCK_OFFSET_MS;
 use proto::ops::single_key;
 use proto::ops::{WeakSemantics, Write};
 use proto::outcome::{Certificate, Outcome};
@@ -43,7 +45,7 @@ use proto::peer::RejectReason;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Operation};
+use proto::tentative::{Dot, Heard, Operation};
 use proto::wire::SharedOperation;
 
 /// The number in the dot of a reply that reflects unresolved writes, if the command itself logged
@@ -219,7 +221,7 @@ impl Tentative {
             let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
             let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
             let scene = Scene { lens: turn.lens, past: past.as_ref() };
-            let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
+            let mut estimate = views.estimate(ctx, scene, &key, part, client.as_ref())?;
             scene.join_own_writes(views.source, &key, &mut estimate.dots);
             let basis =
                 estimate.draft.as_ref().map(|it| Basis::of(it, scene.committed(views.source), turn.lens));
@@ -227,9 +229,8 @@ impl Tentative {
                 if ctx.stable.waits_for_changes() {
                     awaited.join(&estimate.hidden);
                 }
-                let strong = strong_time(machine, &key);
-                if estimate.draft.as_ref().is_some_and(can_lose) && basis.is_some_and(|it| it.seen < strong) {
-                    awaited.see(strong);
+                if let Some(basis) = basis.filter(|_| estimate.draft.as_ref().is_some_and(can_lose)) {
+                    awaited.see(protocol_14::awaited_cut(ctx, machine, &key, basis.seen));
                 }
             }
             if let Some(session) = session.as_mut().filter(|_| reads) {
@@ -293,6 +294,12 @@ impl Tentative {
         if let Some(session) = &mut session {
             session.see(listed);
         }
+        let heard = (!protocol_14::is_used(ctx)).then(|| Heard {
+            time: ctx.heard.of(id).max(machine.state.last()),
+            // A stamp that is far ahead would stay prompt throughout a partition.
+            is_live: ctx.outbox.is_available(id, ctx.routing)
+                && ctx.clock.operation_lead_ms(ctx.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
+        });
         let mut last = None;
         for (draft, Basis { seen, hidden }) in drafts {
             let hidden = hidden.max(listed);
@@ -307,7 +314,7 @@ impl Tentative {
                 dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
-                details: Some(Box::new(draft.details)),
+                details: Some(Box::new(Details { heard, ..draft.details })),
                 write: draft.write,
             });
             if shard.holdings.is_retry(&operation) {

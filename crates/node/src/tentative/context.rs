@@ -18,6 +18,7 @@ use crate::group::leader_state::LeaderState;
 use crate::group::proposal::GrowthRejection;
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshots::Snapshots;
+use crate::resources::heard::HeardTimes;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
@@ -67,6 +68,8 @@ pub(crate) struct TentativeContext<'a> {
     pub(crate) snapshots: &'a Snapshots,
     /// The node's cut.
     pub(crate) stable: &'a mut StableReads,
+    /// The commits of which this node has heard.
+    pub(crate) heard: &'a mut HeardTimes,
     /// New watermarks, for the coordinator.
     pub(crate) learnt: Vec<Watermark>,
 }

@@ -3,7 +3,8 @@
 //! The trial gives the estimated reply, and the details that the log needs later: the value that
 //! the write found, and its lifetime. It also decides the commands that have no rule of their own:
 //!
-//! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing.
+//! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing. If EXPIRE NX finds no
+//!   key, it keeps its condition, because the key may be on its way to this replica.
 //! * ZREMRANGEBYSCORE and its siblings become a ZREM of the members that the origin saw.
 //! * An expiry in the past becomes a DEL.
 //! * A transaction becomes one tentative write, without its reads and without the writes that
@@ -117,7 +118,8 @@ impl<'a> Trial<'a> {
         };
         let reply = datatypes::apply(&mut self.state, at, &write).reply;
         let after = expiry(&self.state);
-        if reply.is_error() || write.is_decided_by_origin() && before == after {
+        let keeps_condition = write.is_expire_nx() && before.is_none() && self.writes.is_empty();
+        if reply.is_error() || write.is_decided_by_origin() && before == after && !keeps_condition {
             return reply;
         }
         let sets_expiry = write.changes_only_expiry() || write.is_decided_by_origin();
@@ -129,6 +131,7 @@ impl<'a> Trial<'a> {
         self.is_rewritten |= sets_expiry;
         self.returns_value = after.is_some() && matches!(write, Write::String(StringWrite::GetEx { .. }));
         let logged = match after {
+            _ if keeps_condition => write,
             None if is_in_past || sets_expiry && before.is_some() || is_set(&write) => {
                 self.is_rewritten = true;
                 Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] })

@@ -5,6 +5,7 @@ use super::drafts::{Draft, Trial};
 use super::overlays::Viewer;
 use super::weak_action::WeakAction;
 use super::weak_requests::MissingDependency;
+use super::{TentativeContext, protocol_14};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
@@ -35,6 +36,7 @@ impl Views<'_> {
     /// Tries an action from `WeakAction::split`. It counts as the newest write of its key.
     pub(super) fn estimate(
         &mut self,
+        ctx: &TentativeContext<'_>,
         scene: Scene<'_>,
         key: &Bytes,
         action: WeakAction,
@@ -85,7 +87,8 @@ impl Views<'_> {
             WeakAction::Command(write) => trial.write(write),
             WeakAction::Transaction(steps) => trial.transaction(steps),
         };
-        Ok(Estimate { draft: trial.finish(client.map(|_| &reply)), reply, ..estimate })
+        let is_supported = |draft: &Draft| !(draft.write.is_expire_nx() && protocol_14::is_used(ctx));
+        Ok(Estimate { draft: trial.finish(client.map(|_| &reply)).filter(is_supported), reply, ..estimate })
     }
 }
 

@@ -9,18 +9,21 @@
 //! newest watermark up to that floor. A later one would put the readers of a key ahead of their
 //! node's cut.
 //!
+//! The other members promise for their hints (`hint_floors`).
+//!
 //! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
 //! of a lost data directory, because other nodes may hold its unresolved writes. The others'
 //! promises are still logged, so that only its own filters grow (`state_machine::origin_filters`).
 
 use super::journal::JournalEntry;
 use super::watermarks::Watermarks;
-use super::{Pending, Shard, Tentative, TentativeContext};
+use super::{Pending, Shard, Tentative, TentativeContext, hint_floors};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
+use crate::state_machine::origin_filters::speaks_for;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
@@ -36,6 +39,8 @@ const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct FloorCollection {
     promises: SmallMap<Origin, Timestamp>,
     query: ResendTimer,
+    /// The members whose promise for their hints is missing in this round.
+    awaited_members: Vec<NodeId>,
     /// The leader that asked this node last, and receives its promise.
     asker: Option<NodeId>,
     /// The sum of all watermarks' numbers when a gc floor was last proposed.
@@ -55,7 +60,7 @@ impl Tentative {
         if !wants_floor && !machine.filters.promises().any(lags) {
             return;
         }
-        let is_urgent = wants_floor && machine.origins.iter().all(is_heard);
+        let is_urgent = wants_floor && machine.filters.promises().all(|(origin, _)| is_heard(origin));
         let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
         if !shard
             .gc_floor
@@ -66,7 +71,15 @@ impl Tentative {
         }
         // Some origin did not reply to the last request.
         self.propose_promises(ctx, id);
-        let Some((machine, _)) = ctx.groups.led(id) else { return };
+        let (Some((machine, leader_state)), Some(shard)) = (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
+        if let Some(nodes) = hint_floors::unrecorded_members(machine, ctx.routing) {
+            leader_state.propose_hint_origins(nodes);
+            ctx.dirty.insert(id);
+        }
+        shard.gc_floor.awaited_members = hint_floors::request_promises(id, machine, ctx.outbox);
         let nodes: BTreeSet<NodeId> = machine.origins.iter().map(|origin| origin.node).collect();
         for node in nodes {
             ctx.outbox.send(node, Message::GcFloorWanted { group: id });
@@ -84,6 +97,7 @@ impl Tentative {
         let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else {
             return self.resume_leaving(ctx, id);
         };
+        let last = self.limit_by_hints(id, last);
         let Some(Shard { holdings, gc_floor, kept, .. }) = self.shards.get_mut(&id) else { return };
         let promise =
             holdings.least_seen(origin).map_or(last, |seen| seen.min(last)).min(ctx.stable.highest_promise());
@@ -126,31 +140,31 @@ impl Tentative {
         origin: Origin,
         gc_floor: Timestamp,
     ) {
-        if origin.node != from || origin.is_hints() {
+        if origin.node != from {
             return;
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let Some((machine, _)) = ctx.groups.led(id) else { return };
-        if machine.origins.get(origin).is_none() {
+        if !machine.filters.promises().any(|(recorded, _)| speaks_for(origin, recorded)) {
             return;
         }
         shard.gc_floor.promises.insert(origin, gc_floor);
+        shard.gc_floor.awaited_members.retain(|node| *node != from);
         let has_replied =
             |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
-        if machine.origins.iter().all(has_replied) {
+        if machine.origins.iter().all(has_replied) && shard.gc_floor.awaited_members.is_empty() {
             self.propose_promises(ctx, id);
         }
     }
 
-    /// Ends a round of requests. In a shard with a quota, proposes its promises if they are of any
-    /// use.
+    /// Ends a round of requests. Proposes its promises if they are of any use.
     fn propose_promises(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (Some((machine, leader_state)), Some(shard)) = (ctx.groups.led(id), self.shards.get_mut(&id))
         else {
             return;
         };
         let promises: Vec<_> = std::mem::take(&mut shard.gc_floor.promises).into_iter().collect();
-        if promises.is_empty() || machine.quota().is_none() {
+        if promises.is_empty() || hint_floors::unrecorded_members(machine, ctx.routing).is_some() {
             return;
         }
         let gc_floor = machine.floor_with(&promises);
@@ -182,5 +196,7 @@ fn watermarks_for(gc_floor: Timestamp, known: &Watermarks, planted: Planted) -> 
 /// Whether one of these promises advances a recorded one that is older than a client's write.
 fn passes_write(machine: &ShardMachine, promises: &[(Origin, Timestamp)]) -> bool {
     let mut older = machine.filters.promises().filter(|(_, recorded)| *recorded < machine.written_at);
-    older.any(|(origin, recorded)| promises.iter().any(|(of, promise)| *of == origin && *promise > recorded))
+    older.any(|(origin, recorded)| {
+        promises.iter().any(|(of, promise)| speaks_for(*of, origin) && *promise > recorded)
+    })
 }

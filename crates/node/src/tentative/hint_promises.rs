@@ -54,7 +54,7 @@ impl Tentative {
         let now = ctx.clock.peek(ctx.now.wall_ms);
         let future =
             if ctx.routing.replicas(id).contains(&ctx.outbox.me()) { now } else { earliest_attempt(now) };
-        let promise = self.hints.oldest_time(id).map_or(future, |time| earliest_attempt(time).min(future));
+        let promise = self.hints.oldest(id).map_or(future, |hint| earliest_attempt(hint.time).min(future));
         if ctx.time.is_known() {
             ctx.outbox.send(from, Message::HintPromise { group: id, promise });
         }

@@ -2,17 +2,14 @@
 //! replica is reachable.
 //!
 //! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_data_dir`). It
-//! has no dependencies and has seen nothing, so its holder needs none of the shard's state. Nothing
-//! depends on it either: it is in no overlay, no session or key has its dot, and no gc floor or
-//! watermark waits for it.
+//! has no dependencies and has seen no state, but follows the commits of which its node has heard
+//! (`hint_floors`). It is never prompt. Nothing depends on it: it is in no overlay, no session or
+//! key has its dot, and no watermark waits for it.
 //!
 //! The node appends a hint to its journal before replying. It then sends the hint to the leader, or
 //! to another replica that forwards it. If no replica reports it as resolved in time, the node
 //! sends only its oldest hint again, and the others once that is resolved. Duplicates are harmless,
 //! because the shard resolves each number once, in order.
-//!
-//! Arbitration applies a hint that is an effect. A hint that is an assignment takes effect only if
-//! it overwrites nothing that is resolved or may have been forgotten.
 //!
 //! Invariants:
 //! * A number is used once, even across restarts: `JournalEntry::Handed` outlives its hints.
@@ -32,7 +29,7 @@ use super::replicate::{LAST_NUMBER, invalid_write_message, is_valid};
 use super::unresolved::Unresolved;
 use super::weak_action::{WeakAction, needs_strong_level};
 use super::weak_requests::{Weak, WeakRequest};
-use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
+use super::{Pending, PendingReply, Tentative, TentativeContext, answer, protocol_14};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -45,12 +42,13 @@ use crate::state_machine::StateMachine;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, Term};
+use proto::lifetime::Details;
 use proto::log_entry::ClientRequestId;
 use proto::outcome::{Certificate, Outcome};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::tentative::{Dot, Dots, Heard, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 
@@ -112,9 +110,18 @@ impl Hints {
         self.shards.values_mut().for_each(|hinted| hinted.holdings.finish_recovery());
     }
 
-    /// When the oldest hint of a shard was accepted.
-    pub(super) fn oldest_time(&self, group: GroupId) -> Option<Timestamp> {
-        Some(self.shards.get(&group)?.holdings.next(self.origin, 0)?.operation.time)
+    pub(super) fn origin(&self) -> Origin {
+        self.origin
+    }
+
+    /// The hints of each shard.
+    pub(super) fn holdings(&self) -> impl Iterator<Item = (GroupId, &Unresolved)> {
+        self.shards.iter().map(|(id, hinted)| (*id, &hinted.holdings))
+    }
+
+    /// The oldest hint of a shard. No later one has heard less.
+    pub(super) fn oldest(&self, group: GroupId) -> Option<&Operation> {
+        Some(&self.shards.get(&group)?.holdings.next(self.origin, 0)?.operation)
     }
 
     /// Updates the node's count of memory after a change here.
@@ -232,8 +239,9 @@ impl Tentative {
                 now_ms,
             };
             let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
-            let estimate =
-                views.estimate(Scene::default(), &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
+            let estimate = views
+                .estimate(ctx, Scene::default(), &key, part, client)
+                .map_err(|_| Outcome::Failed(busy()))?;
             if estimate.reply.is_error() {
                 return Err(Outcome::Done { reply: estimate.reply, certificate });
             }
@@ -255,6 +263,9 @@ impl Tentative {
         let Weak::Write { client, .. } = &request.what else { return impossible() };
         let Hints { origin, newest, shards, .. } = &mut self.hints;
         let hinted = shards.entry(id).or_default();
+        let time =
+            if ctx.config.planted.is(Planted::HintHearsNothing) { Timestamp::ZERO } else { ctx.heard.of(id) };
+        let heard = (!protocol_14::is_used(ctx)).then_some(Heard { time, is_live: false });
         let (mut last, mut at) = (None, self.journal.newest());
         for draft in drafts {
             *newest = self.layout.number_after(*newest);
@@ -268,7 +279,7 @@ impl Tentative {
                 dep_hlc: Timestamp::ZERO,
                 dots: Dots::NONE,
                 client: client.clone(),
-                details: Some(Box::new(draft.details)),
+                details: Some(Box::new(Details { heard, ..draft.details })),
                 write: draft.write,
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
@@ -387,6 +398,11 @@ impl Tentative {
         }
     }
 
+    /// The newest of this node's hints for a shard that is known to be resolved.
+    pub(crate) fn resolved_hint(&self, id: GroupId) -> Dot {
+        Dot { origin: self.hints.origin, number: self.hints.resolved_up_to(id) }
+    }
+
     /// Handles a replica's report that this node's hints for its shard are resolved up to `number`.
     pub(crate) fn hints_taken(
         &mut self,
@@ -437,6 +453,7 @@ pub(super) fn report_resolved(
 pub(super) fn depends_on_nothing(operation: &Operation) -> bool {
     operation.seen == Timestamp::ZERO
         && operation.dep_hlc == Timestamp::ZERO
+        && operation.heard().is_none_or(|heard| !heard.is_live)
         && operation.held.is_empty()
         && operation.dots.is_empty()
         && operation.predecessor <= LAST_NUMBER

@@ -142,6 +142,9 @@ impl Tentative {
     /// Call this before a replica's state is replaced or removed.
     pub(crate) fn keep_values(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         self.tentative_applied(ctx, id);
+        if let Some(machine) = ctx.groups.shard(id) {
+            ctx.heard.share(id, machine.state.last());
+        }
         self.with_keeper(ctx, id, |kept, keeper, machine| {
             machine.into_iter().for_each(|it| kept.keep_all(keeper, it))
         });

@@ -56,7 +56,7 @@ pub enum JournalEntry {
     /// A tentative write of a shard that this node replicates. Its origin is this node or another.
     Operation(GroupId, Operation),
     /// This origin's promise for a shard: none of its unresolved or future writes has a lower
-    /// `seen`.
+    /// `seen`. On a node without a replica, it is for what its hints have heard.
     Promise(GroupId, Timestamp),
     /// A hint: a tentative write of a shard that this node does not replicate.
     Hint(GroupId, Operation),
@@ -108,7 +108,7 @@ impl JournalEntry {
         let (_, rest) = postcard::take_from_bytes::<Head>(data).ok()?;
         let ((lifetime, found, removes, is_repeat, later_writes, reply, copy), write) =
             postcard::take_from_bytes(rest).ok()?;
-        let details = Details { lifetime, found, removes, is_repeat, later_writes, reply, copy };
+        let details = Details { lifetime, found, removes, is_repeat, later_writes, reply, copy, heard: None };
         let details = postcard::to_stdvec(&details).ok()?;
         postcard::from_bytes(&[&data[..data.len() - rest.len()], &details[..], write].concat()).ok()
     }
@@ -436,7 +436,7 @@ impl Tentative {
                 JournalEntry::Operation(group, Operation::clone(&held.operation))
             }
             Oldest::Promise(group) => {
-                JournalEntry::Promise(group, self.shards.get(&group)?.holdings.promised)
+                JournalEntry::Promise(group, self.promised(group).max(self.hint_floors.promised(group)))
             }
             Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
             Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },

@@ -20,8 +20,9 @@
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
 //! * `backlog_pause` lets the replicas catch up before a large backlog is sent.
 //! * `left_behind` handles writes of shards whose local replica is gone.
-//! * `gc_floor` and `hint_promises` collect the promises that let a shard forget deletions and
-//!   request IDs.
+//! * `gc_floor`, `hint_floors` and `hint_promises` collect the promises that let a shard forget
+//!   deletions and request IDs.
+//! * `protocol_14` has the waits of a cluster that is not yet upgraded.
 //! * `closed_origins` closes origins whose data directory is gone.
 //! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
 //! * `lost_state` lets this origin continue without a damaged snapshot.
@@ -45,6 +46,7 @@ mod delayed_replies;
 mod drafts;
 mod estimates;
 mod gc_floor;
+mod hint_floors;
 mod hint_promises;
 mod hints;
 mod holder;
@@ -59,6 +61,7 @@ mod overlays;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
+mod protocol_14;
 mod renewals;
 mod replicate;
 mod request_queue;
@@ -106,7 +109,7 @@ use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::session::Session;
-use proto::tentative::{Dot, Dots, Origin};
+use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use std::collections::VecDeque;
 use storage::log::RecoveredGroup;
@@ -121,6 +124,8 @@ enum Pending {
     Covered(GroupId, Dot),
     /// A promise can be sent.
     Promise(GroupId, Timestamp),
+    /// The promise for this node's hints can be sent to this leader.
+    HintFloor(GroupId, NodeId, Timestamp),
     /// This node holds a hint.
     Hint(GroupId, Dot),
 }
@@ -158,6 +163,7 @@ pub struct Tentative {
     /// When to ask again for the acknowledgements that replies wait for.
     acknowledgement_query: ResendTimer,
     hints: Hints,
+    hint_floors: hint_floors::HintFloors,
     /// The watermarks of all origins.
     pub watermarks: Watermarks,
     to_complete: PendingWatermarks,
@@ -201,6 +207,7 @@ pub struct Shard {
     turned_away: SmallMap<Origin, NodeId>,
     gc_floor: gc_floor::FloorCollection,
     hint_promises: hint_promises::HintPromises,
+    informant: hint_floors::Informant,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
     /// The hint origins that have sent hints here, with the number up to which they were reported
@@ -247,6 +254,7 @@ impl Tentative {
             backlog_pause: BacklogPause::default(),
             acknowledgement_query: ResendTimer::default(),
             hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
+            hint_floors: Default::default(),
             watermarks: Watermarks::default(),
             to_complete: PendingWatermarks::default(),
             once: SeenForwards::default(),
@@ -275,6 +283,9 @@ impl Tentative {
                         tentative.own.durable(group, dot.number);
                     }
                     shard.holdings.recover(operation, at, &marks);
+                }
+                JournalEntry::Promise(group, heard) if !groups.contains(&group) => {
+                    tentative.hint_floors.record(group, heard);
                 }
                 JournalEntry::Promise(group, gc_floor) => {
                     if let Some(shard) = tentative.shards.get_mut(&group) {
@@ -323,6 +334,17 @@ impl Tentative {
             core.layout = Layout { me: CoreId(me), ..layout };
             (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);
         }
+    }
+
+    /// All unresolved writes on this worker, hints included.
+    pub(crate) fn writes(&self) -> impl Iterator<Item = (GroupId, &Operation)> {
+        let all = self.shards.iter().map(|(id, shard)| (*id, &shard.holdings)).chain(self.hints.holdings());
+        all.flat_map(|(id, holdings)| holdings.iter().map(move |write| (id, write)))
+    }
+
+    /// The commits of which the journal shows that this node has heard.
+    pub(crate) fn journaled_times(&self) -> impl Iterator<Item = (GroupId, Timestamp)> {
+        self.writes().filter_map(|(id, write)| Some((id, write.heard()?.time))).chain(self.hint_floors.iter())
     }
 
     /// This node's origin with its newest durable number.

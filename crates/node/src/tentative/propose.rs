@@ -160,7 +160,10 @@ impl Tentative {
 /// The write with the time that the leader's clock has admitted, which is nearly always its own.
 fn with_time(mut operation: SharedOperation, time: Timestamp) -> SharedOperation {
     if operation.time != time {
-        operation.edit().time = time;
+        let operation = operation.edit();
+        operation.time = time;
+        // The new time does not tell how long the write was in transit.
+        operation.details.iter_mut().flat_map(|it| &mut it.heard).for_each(|heard| heard.is_live = false);
     }
     operation
 }

@@ -78,6 +78,12 @@ impl Tentative {
                     }
                 }
                 Pending::Promise(group, gc_floor) => self.promise_durable(ctx, group, gc_floor),
+                Pending::HintFloor(group, asker, gc_floor) => {
+                    ctx.outbox.send(
+                        asker,
+                        Message::GcFloorPromise { group, origin: self.hints.origin(), gc_floor },
+                    );
+                }
                 Pending::Hint(group, dot) => {
                     hinted.insert(group);
                     self.hints.durable(group, dot);
@@ -235,6 +241,9 @@ impl Tentative {
                 return; // the sender repeats it
             }
             ctx.clock.merge_operation(operation.time, ctx.now.wall_ms);
+            if let Some(heard) = operation.heard().filter(|it| ctx.clock.accepts(it.time, ctx.now.wall_ms)) {
+                ctx.heard.note(id, heard.time);
+            }
         }
         if after > here {
             reached(Mark::HeldAfterGap);

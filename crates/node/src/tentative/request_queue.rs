@@ -6,10 +6,10 @@
 //!
 //! Invariant: no write is accepted while an earlier one of its pipeline waits.
 
+use super::protocol_14::LockWait;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, is_wait_query, not_taken};
 use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
-use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
@@ -31,8 +31,6 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(400);
 /// Such attempts are at least as far apart, and further for each unresolved write of the shard.
 const WITHHOLD_AFTER: Duration = Duration::from_millis(200);
 const WITHHOLD_PAUSE_PER_WRITE: Duration = Duration::from_micros(10);
-/// How long an eventual write waits for the outcome of a batch.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a causal assignment of a locked key delays the writes behind it. It then goes back to
 /// its coordinator, which knows whether any of them are of the same pipeline.
 const ORDERED_LOCK_TIMEOUT: Duration = Duration::from_millis(400);
@@ -50,9 +48,7 @@ struct WaitingRequest {
     wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
     awaited: Option<Session>,
-    /// For an eventual write: the first batch whose lock it has met, and until when it waits for
-    /// it.
-    lock: Option<(BatchId, Mono)>,
+    lock: LockWait,
     /// Whether its last attempt, without a cut, lacked only the dependencies of its result.
     awaits_result: bool,
     /// Whether it was found overdue, so that later writes of its pipeline may have passed it.
@@ -92,21 +88,6 @@ impl WaitingRequest {
             && ctx.outbox.may_hand_to(leader)
             && undelivered.is_none_or(|first| first.operation.dot.number > needed)
             && round_trips.distance(leader).is_some_and(|distance| waited >= CATCH_UP_TIMEOUT + distance)
-    }
-
-    /// The time that an eventual write briefly waits for, if a batch has just locked its key. That
-    /// batch may already be acknowledged, and would supersede a write that has not seen it.
-    fn awaited_outcome(&mut self, ctx: &TentativeContext<'_>, id: GroupId) -> Option<Timestamp> {
-        let (Weak::Write { action, .. }, None) = (&self.request.what, &self.request.session) else {
-            return None;
-        };
-        let prepared = ctx.groups.shard(id)?.batches.prepared()?;
-        let age = Duration::from_millis(ctx.now.wall_ms.saturating_sub(prepared.locked_at.wall_ms()));
-        if age >= LOCK_TIMEOUT || !action.writes().any(|write| prepared.locks.block_write(write)) {
-            return None;
-        }
-        let (batch, until) = *self.lock.get_or_insert((prepared.part.id, ctx.now.mono + LOCK_TIMEOUT));
-        (batch == prepared.part.id && ctx.now.mono < until).then_some(prepared.locked_at)
     }
 }
 
@@ -165,7 +146,7 @@ impl Tentative {
                     excused: Duration::ZERO,
                     wait_ends: None,
                     awaited: None,
-                    lock: None,
+                    lock: LockWait::default(),
                     awaits_result: false,
                     was_skipped: false,
                 });
@@ -213,7 +194,7 @@ impl Tentative {
                 still.push(waiting);
                 continue;
             }
-            if let Some(at) = waiting.awaited_outcome(ctx, id) {
+            if let Some(at) = waiting.lock.awaited_outcome(ctx, id, &waiting.request) {
                 (holds_writes, wanted) = (true, wanted.max(at));
             }
             holds_writes |= ctx.memory.delays_weak_writes()

@@ -73,6 +73,7 @@ impl Tentative {
             ctx.outbox.send(node, Message::Watermark { watermarks });
         }
         self.resend_hints(ctx);
+        self.shards.values_mut().for_each(|shard| shard.informant = Default::default());
     }
 
     /// Handles the loss of the frames to a node. It gets this origin's unacknowledged writes again.
@@ -96,6 +97,7 @@ impl Tentative {
         self.tick_holdings(ctx, &ids);
         for id in ids {
             self.collect_floor(ctx, id);
+            self.inform_hint_origins(ctx, id);
             self.collect_hint_promises(ctx, id);
             self.close_lost_origins(ctx, id);
             self.drop_overdue(ctx, id);

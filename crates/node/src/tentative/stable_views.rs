@@ -170,7 +170,7 @@ impl<'a> StableSource<'a> {
 
 /// The session of a write's readers.
 fn session_of(write: &Operation) -> Session {
-    let mut session = Session { hlc: write.dep_hlc, dots: write.dots.clone() };
+    let mut session = Session::new(write.dep_hlc, write.dots.clone());
     session.dots.add(write.dot);
     session
 }

@@ -37,7 +37,7 @@ impl Watermarks {
     }
 
     /// The number of an origin's newest watermark; 0 if it has none.
-    pub(super) fn newest_of(&self, origin: Origin) -> u64 {
+    pub(crate) fn newest_of(&self, origin: Origin) -> u64 {
         self.0.get(&origin).and_then(|watermarks| watermarks.last()).map_or(0, |newest| newest.number)
     }
 
@@ -138,7 +138,7 @@ mod tests {
         assert!(watermarks.learn(fold(6, 60)));
         watermarks.fold_session(&mut session);
         let left: Dots = [dot(2, 1)].into_iter().collect();
-        assert_eq!(session, Session { hlc: Timestamp(60), dots: left }, "another origin's stays");
+        assert_eq!(session, Session::new(Timestamp(60), left), "another origin's stays");
     }
 
     #[test]

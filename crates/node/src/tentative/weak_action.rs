@@ -47,7 +47,7 @@ impl WeakAction {
             || self.writes().any(Write::reads_at_origin)
     }
 
-    pub(super) fn writes(&self) -> impl Iterator<Item = &Write> {
+    pub(crate) fn writes(&self) -> impl Iterator<Item = &Write> {
         let (write, steps) = match self {
             WeakAction::Command(write) => (Some(write), &[][..]),
             WeakAction::Transaction(steps) => (None, &steps[..]),

@@ -90,11 +90,16 @@ impl Write {
     /// Whether the origin replaces this write by its result on the value that it sees: a plain
     /// change of the expiry, a removal of named members, or nothing.
     pub fn is_decided_by_origin(&self) -> bool {
+        self.is_expire_nx() || self.reads_at_origin()
+    }
+
+    /// Whether this is `EXPIRE … NX`. An origin that finds no key leaves its condition to the log.
+    pub fn is_expire_nx(&self) -> bool {
         match self {
             Write::Key(KeyWrite::ExpireAt { condition, .. } | KeyWrite::ExpireAfter { condition, .. }) => {
                 *condition == ExpireCondition { nx: true, ..ExpireCondition::default() }
             }
-            other => other.reads_at_origin(),
+            _ => false,
         }
     }
 

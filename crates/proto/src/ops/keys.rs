@@ -129,7 +129,7 @@ impl KeyWrite {
                 matches!(condition, Condition::Always).then_some(WeakSemantics::Assigns)
             }
             KeyWrite::ExpireAt { condition, .. } => {
-                (*condition == ExpireCondition::default()).then_some(WeakSemantics::Assigns)
+                (!(condition.xx || condition.gt || condition.lt)).then_some(WeakSemantics::Assigns)
             }
             KeyWrite::Persist { .. } => Some(WeakSemantics::Assigns),
             KeyWrite::ExpireAfter { .. }

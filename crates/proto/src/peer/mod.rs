@@ -582,4 +582,16 @@ pub enum Message {
         /// The leader's state.
         report: Box<ValuesReport>,
     },
+    /// What the receiver's next weak writes of a shard follow. A leader sends it to the members
+    /// that may store hints, and a coordinator ahead of the weak writes that it forwards.
+    Heard {
+        /// The shard's group.
+        group: GroupId,
+        /// The newest commit timestamp of the shard of which the sender has heard.
+        at: Timestamp,
+        /// No earlier weak write of the sender's clients has a later time.
+        clock: Timestamp,
+        /// Whether the leader asks for the `GcFloorPromise` of the receiver's hints.
+        wants_promise: bool,
+    },
 }

@@ -3,7 +3,7 @@
 
 use super::{Reader, Wire, put_derived};
 use crate::lifetime::{Details, Lifetime};
-use crate::tentative::Operation;
+use crate::tentative::{Heard, Operation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
@@ -13,6 +13,8 @@ use std::sync::Arc;
 const MAX_DUPLICATED_BYTES: usize = 512;
 /// The byte before the request ID of a write with details.
 const WITH_DETAILS: u8 = 2;
+/// The same if the details include what its node has heard.
+const WITH_HEARD: u8 = 3;
 
 /// An [`Operation`] with its encoding. It is cheap to clone.
 #[derive(Clone, Deserialize)]
@@ -36,7 +38,7 @@ impl SharedOperation {
         let mut record;
         if encoded.is_empty() {
             let dots = operation.held.len() + operation.dots.len();
-            record = Vec::with_capacity(prefix.len() + 32 + 8 * dots + operation.write.weight_bytes());
+            record = Vec::with_capacity(prefix.len() + 48 + 8 * dots + operation.write.weight_bytes());
             record.extend_from_slice(prefix);
             put_header(operation, &mut record);
             *write_at = record.len() - prefix.len();
@@ -102,9 +104,13 @@ fn put_header(operation: &Operation, out: &mut Vec<u8>) {
     operation.dep_hlc.put(out);
     operation.dots.put(out);
     let Some(details) = &operation.details else { return operation.client.put(out) };
-    out.push(WITH_DETAILS);
+    out.push(if details.heard.is_some() { WITH_HEARD } else { WITH_DETAILS });
     operation.client.put(out);
     details.put(out);
+    if let Some(Heard { time, is_live }) = details.heard {
+        time.put(out);
+        out.push(u8::from(is_live));
+    }
 }
 
 impl Wire for Box<Details> {
@@ -119,6 +125,7 @@ impl Wire for Box<Details> {
                 later_writes,
                 reply: None,
                 copy: None,
+                heard: _,
             } if *lifetime == Lifetime::default() && later_writes.is_empty() => {
                 out.extend_from_slice(&plain_details(*removes));
             }
@@ -145,9 +152,13 @@ fn plain_details(removes: bool) -> [u8; 8] {
 fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Option<Operation> {
     let (dot, predecessor, time, seen) = (input.take()?, input.take()?, input.take()?, input.take()?);
     let (held, dep_hlc, dots) = (input.take()?, input.take()?, input.take()?);
-    let has_details = input.skip([WITH_DETAILS]);
+    let has_heard = input.skip([WITH_HEARD]);
+    let has_details = has_heard || input.skip([WITH_DETAILS]);
     let client = input.take()?;
-    let details = if has_details { Some(input.take()?) } else { None };
+    let mut details: Option<Box<Details>> = if has_details { Some(input.take()?) } else { None };
+    if let Some(details) = details.as_mut().filter(|_| has_heard) {
+        details.heard = Some(Heard { time: input.take()?, is_live: input.skip([1]) || input.derived()? });
+    }
     at_write(input.rest);
     Some(Operation {
         dot,

@@ -8,7 +8,6 @@ use crate::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
 use crate::outcome::{Certificate, Lookups, Outcome};
 use crate::reply::Reply;
 use crate::resp;
-use crate::session::Session;
 use crate::tentative::{Dot, Dots, Origin};
 use bytes::Bytes;
 
@@ -142,7 +141,6 @@ wire_struct!(Certificate { version, as_of, served_by });
 wire_struct!(Lookups { hits, misses });
 wire_struct!(Origin { node, core, incarnation });
 wire_struct!(Dot { origin, number });
-wire_struct!(Session { hlc, dots });
 
 impl Wire for Dots {
     #[inline]

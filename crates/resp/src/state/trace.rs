@@ -196,6 +196,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::ShardWeights
             | MessageKind::Region
             | MessageKind::Idle
+            | MessageKind::Heard
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

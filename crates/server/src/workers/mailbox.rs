@@ -57,8 +57,8 @@ impl Mailbox {
             .collect()
     }
 
-    /// Sends a message and wakes the receiving thread. This fails only while the process is
-    /// exiting.
+    /// Sends a message and wakes the receiving thread, unless it can wait. This fails only while
+    /// the process is exiting.
     pub(super) fn send(&self, to: CoreId, thread_message: ThreadMessage) {
         let address = &self.addresses[to.index()];
         let bytes = match &thread_message {
@@ -67,8 +67,10 @@ impl Mailbox {
             ThreadMessage::Client(_) => size_of::<AcceptedClient>(),
             ThreadMessage::Lend => 0,
         };
+        let can_wait = matches!(&thread_message, ThreadMessage::Mail(mail) if !mail.is_urgent());
         address.bytes.fetch_add(bytes, Ordering::Relaxed);
         if address.queue.send((thread_message, bytes)).is_ok()
+            && !can_wait
             && !address.is_woken.swap(true, Ordering::AcqRel)
         {
             let _ = address.waker.wake();

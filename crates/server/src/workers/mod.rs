@@ -126,6 +126,7 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
             true => std::thread::sleep(PAUSE_WHILE_FULL),
             false => worker.read_clients(now, &mut scratch),
         }
+        worker.receive_messages(now);
         worker.drain();
         worker.flush();
         worker.watched.end_turn();

@@ -101,6 +101,8 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         | LogEntry::Expire { .. }
         | LogEntry::GcFloor { .. }
         | LogEntry::Quota { .. }
+        | LogEntry::Rules { .. }
+        | LogEntry::HintOrigins { .. }
         | LogEntry::Promises { .. }
         | LogEntry::Metadata { .. } => None,
         LogEntry::Rebuilt { replica, .. } | LogEntry::Admitted { replica, .. } => {

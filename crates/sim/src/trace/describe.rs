@@ -86,6 +86,7 @@ fn message(message: &Message) -> String {
         | Message::ChangeQuota { group, .. }
         | Message::HintPromiseWanted { group, .. }
         | Message::HintPromise { group, .. }
+        | Message::Heard { group, .. }
         | Message::CopiesWanted { group, .. }
         | Message::Copies { group, .. }
         | Message::SummariesWanted { group, .. }

@@ -248,6 +248,9 @@ impl Cores {
     fn end_turn(&mut self, at: usize, flushed: Vec<Output>, now: Now, outputs: &mut Vec<Output>) {
         for output in flushed {
             match self.threads[at].frontend.deliver(output, &mut self.node.0[at], now) {
+                Some(Output::WorkerBatch { to, batch }) if !batch.is_urgent() => {
+                    self.threads[to.index()].mail.push(Mail::ForCore(Box::new(Input::WorkerBatch(batch))));
+                }
                 Some(Output::WorkerBatch { to, batch }) => {
                     self.post(to.index(), Mail::ForCore(Box::new(Input::WorkerBatch(batch))), now.mono);
                 }

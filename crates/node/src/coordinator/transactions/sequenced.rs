@@ -10,6 +10,7 @@ use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::impossible::impossible;
+use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation};
@@ -54,6 +55,9 @@ impl Coordinator {
         let Some(flight) = self.in_flight.get_mut(&flight) else { return impossible() };
         let any_shard = || ((1..=self.shards).map(GroupId).collect(), Vec::new());
         let (mut written, keys) = self.written_by_reply.take().unwrap_or_else(any_shard);
+        if !self.planted.is(Planted::RepliesNotHeard) {
+            written.iter().for_each(|group| self.heard.share(*group, committed));
+        }
         if let Some(connection) = self.connections.get_mut(&flight.connection).filter(|_| !written.is_empty())
         {
             written.iter().chain([&HOME]).for_each(|group| connection.written.committed(*group, committed));

@@ -16,6 +16,7 @@ use crate::cluster_time::ClusterTime;
 use crate::config::Config;
 use crate::consensus::{InitialState, Replica, bootstrap_point};
 use crate::coordinator::Coordinator;
+use crate::coordinator::precedence::Precedence;
 use crate::core::Core;
 use crate::core::disk::batching::Batching;
 use crate::core::disk::damage::{DamagedSnapshots, unreplicated_groups, with_remedy};
@@ -122,6 +123,7 @@ impl Core {
             RecoveredCore::read(config, disk, now).map_err(|error| with_remedy(error, config, disk))?;
         let mut cores: Vec<Core> = found.into_iter().map(begin).collect();
         pending.replay(&mut cores, disk).map_err(|error| with_remedy(error.into(), config, disk))?;
+        Core::recover_precedents(&mut cores);
         Ok(cores)
     }
 
@@ -138,6 +140,8 @@ impl Core {
         coordinator.planted = config.planted;
         coordinator.fast_paths = config.fast_paths;
         coordinator.shards = layout.shards;
+        coordinator.precedence = Precedence::new(config.seed, !layout.is_alone());
+        coordinator.follow_protocol(metadata.1.protocol());
         let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
         let worker = (layout, tentative.own().origin);
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);

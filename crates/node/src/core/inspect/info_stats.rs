@@ -38,6 +38,10 @@ pub struct InfoStats {
     pub oldest_unresolved: Duration,
     /// Replies to forwarded causal writes that wait for those writes to reach other replicas.
     pub delayed_replies: u64,
+    /// The most keys of this node's unresolved weak writes that a worker has recorded.
+    pub ordered_keys: u64,
+    /// How often a request has gone ahead of a weak write that it would normally follow.
+    pub passed_weak_writes: u64,
     /// The size of the log entries that the local replicas have in memory.
     pub log_memory_bytes: u64,
     /// The size of the deleted data that is not yet freed.
@@ -100,6 +104,12 @@ impl<C: Borrow<Core>> WholeNode<C> {
             step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
             oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.cores().map(|core| core.tentative.delayed_replies() as u64).sum(),
+            ordered_keys: self
+                .cores()
+                .map(|core| core.coordinator.precedence.ordered_keys() as u64)
+                .max()
+                .unwrap_or(0),
+            passed_weak_writes: self.cores().map(|core| core.coordinator.precedence.passed()).sum(),
             log_memory_bytes: self.cores().map(|core| core.tail_bytes() as u64).sum(),
             lazy_free_bytes: self.cores().map(|core| core.remains.bytes()).sum(),
             replay_work: self.cores().map(|core| core.snapshots.replay_work(&core.groups)).sum(),

@@ -85,6 +85,7 @@ impl Core {
             return self.out.push(Output::Fatal { message });
         }
         self.outbox.set_version(used);
+        self.coordinator.follow_protocol(used);
         if self.layout.is_first() {
             self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
         }

@@ -156,7 +156,7 @@ impl Core {
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => self.target_received(&reply),
             Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
                 let joins = !self.config.planted.is(Planted::ReadDoesNotJoinDots);
-                let observed = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };
+                let observed = Session::new(seen, if joins { dots } else { Dots::NONE });
                 let answered = ReadReply { outcome, observed, state, age_ms, lookups };
                 self.coordinator.handle_read_reply(incarnation, id, answered);
             }
@@ -220,6 +220,11 @@ impl Core {
             }
             Message::HintsTaken { group, origin, number } => {
                 self.with_tentative(|tentative, ctx| tentative.hints_taken(ctx, from, group, origin, number));
+                self.share_resolved_hints(group);
+            }
+            Message::Heard { group, at, clock, wants_promise } => {
+                let asker = wants_promise.then_some(from);
+                self.with_tentative(|tentative, ctx| tentative.hear(ctx, group, (at, clock), asker));
             }
             Message::StateDigests { digests } => {
                 if self.layout.is_first() {

@@ -26,9 +26,12 @@ impl Core {
     pub(in crate::core) fn receive_worker_batch(
         &mut self,
         now: Now,
-        WorkerBatch { from, clock, worker_messages }: WorkerBatch,
+        WorkerBatch { from, clock, precedents, worker_messages }: WorkerBatch,
     ) {
         self.clock.merge_sibling(&clock);
+        if let Some(precedents) = precedents {
+            self.learn_precedents(&precedents);
+        }
 
         for worker_message in worker_messages {
             match worker_message {
@@ -54,6 +57,7 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
                 WorkerMessage::SteppedDown(group, dot) => self.coordinator.note_stepped_down(group, dot),
+                WorkerMessage::HintsResolved(group, dot) => self.coordinator.hints_resolved(group, dot),
                 WorkerMessage::Extended(group, extensions) => {
                     self.extend_weak_writes(from, group, extensions)
                 }
@@ -187,12 +191,13 @@ impl Core {
             }
         }
         self.tentative.tell_siblings(&mut self.outbox);
-        let (from, clock) = (self.layout.me, self.clock);
-
+        let (from, clock, precedents) = (self.layout.me, self.clock, self.take_precedents());
         let batch = self.layout.siblings().filter_map(|to| {
+            let worker_messages =
+                self.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
             Some(Output::WorkerBatch {
                 to,
-                batch: WorkerBatch { from, clock, worker_messages: self.outbox.take_worker_messages(to)? },
+                batch: WorkerBatch { from, clock, precedents: precedents.clone(), worker_messages },
             })
         });
         self.out.splice(..0, batch);

@@ -73,6 +73,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::Watermark { .. }
             | Message::HintPromiseWanted { .. }
             | Message::HintPromise { .. }
+            | Message::Heard { .. }
             | Message::ChangeQuota { .. }
             | Message::CausalUse { .. }
             | Message::GcFloorWanted { .. }

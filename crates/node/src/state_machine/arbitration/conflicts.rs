@@ -157,6 +157,9 @@ fn format_write(write: &Write) -> String {
             format!("SET{}{expiry}", quoted(value))
         }
         Write::Key(KeyWrite::Del { .. } | KeyWrite::Delete { .. }) => "DEL".to_owned(),
+        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) if write.is_expire_nx() => {
+            format!("PEXPIREAT {at_ms} NX")
+        }
         Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => format!("PEXPIREAT {at_ms}"),
         Write::Key(KeyWrite::Persist { .. }) => "PERSIST".to_owned(),
         Write::Hash(HashWrite::Set { fields, .. }) => {

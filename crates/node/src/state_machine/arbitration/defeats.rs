@@ -1,10 +1,12 @@
 //! The reasons why a tentative write, or a part of it, loses. Nothing here changes the shard.
 //!
 //! * An effect never loses.
-//! * An assignment loses to a strong write that its origin had not seen, to a newer tentative
-//!   write, and to whatever may be either of them and was forgotten. No promise waits for hints, so
-//!   a hint loses to anything that may have been forgotten.
-//! * A removal spares what its origin had not observed.
+//! * An assignment loses to a strong write that it does not follow, to a newer tentative write, and
+//!   to whatever may be either of them and was forgotten.
+//! * A removal spares what was added by a write that it does not follow.
+//!
+//! A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited for
+//! it. So it loses to anything that may have been forgotten.
 
 use super::Arbitration;
 use super::elements::is_there;
@@ -86,8 +88,20 @@ impl Contest<'_> {
         self.arbitration.keys.get(self.key)
     }
 
-    fn is_hint(&self) -> bool {
-        self.operation.dot.origin.is_hints()
+    pub(super) fn is_blind_hint(&self) -> bool {
+        self.operation.dot.origin.is_hints() && self.operation.heard().is_none()
+    }
+
+    /// The write follows all commits up to this time: those that its node had seen or heard of,
+    /// and if it is prompt, all up to the end of the millisecond in which it was accepted.
+    pub(super) fn follows(&self) -> Timestamp {
+        let (operation, planted) = (self.operation, self.arbitration.planted);
+        let heard = operation.seen.max(operation.heard().unwrap_or_default().time);
+        let at = if planted.is(Planted::LateWriteIsPrompt) { operation.time } else { self.place.log_time() };
+        match operation.is_prompt_at(at) && !planted.is(Planted::PromptWriteLoses) {
+            true => heard.max(Timestamp(Timestamp::from_wall_ms(operation.time.wall_ms() + 1).0 - 1)),
+            false => heard,
+        }
     }
 
     /// Why an assignment loses to a write of the whole key that the shard no longer has a history
@@ -95,7 +109,7 @@ impl Contest<'_> {
     pub(super) fn unrecorded(&self) -> Option<SupersedeReason> {
         let (gc_floor, known) = (self.arbitration.gc_floor, &self.known);
         let of_database = || self.unseen(self.arbitration.flush_of_database(self.key));
-        if self.is_hint() {
+        if self.is_blind_hint() {
             // A present key without a history counts as written strongly, and the histories that
             // are kept are compared elsewhere. So only a forgotten deletion or a compacted write
             // could be undone.
@@ -106,8 +120,7 @@ impl Contest<'_> {
             self.place.reached(Mark::HintBelowForgottenDeletion);
             return Some(SupersedeReason::Floor(gc_floor.max(forgotten)));
         }
-        let is_below =
-            self.operation.seen < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
+        let is_below = self.follows() < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
         is_below
             .then_some(SupersedeReason::Floor(gc_floor))
             .or_else(|| self.compacted(&[Trace::Whole]))
@@ -122,25 +135,24 @@ impl Contest<'_> {
             && self.filters.may_be_written(self.operation.dot.origin, self.key, traces, seen)
     }
 
-    /// Why a write loses to such a compacted write. Hints have no filters.
+    /// Why a write loses to such a compacted write. Blind hints have no filters.
     fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
-        (!self.is_hint() && self.is_in_filter(traces, self.operation.seen)).then(|| {
+        (!self.is_blind_hint() && self.is_in_filter(traces, self.follows())).then(|| {
             self.place.reached(Mark::FilterSupersedes);
             SupersedeReason::Floor(self.arbitration.horizon())
         })
     }
 
-    /// Why a write loses if its origin had not seen the strong write at this time.
+    /// Why a write loses if it does not follow the strong write at this time.
     pub(super) fn unseen(&self, strong: Timestamp) -> Option<SupersedeReason> {
-        let is_overlay = matches!(self.place, Context::Overlay(_));
-        if strong <= self.operation.seen
-            || is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules)
+        let is_overlay = matches!(self.place, Context::Overlay { .. });
+        if strong <= self.follows() || is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules)
         {
             return None;
         }
         // A version at or below the gc floor may also be that of a tentative write whose history
         // was dropped.
-        if self.is_hint() && strong <= self.arbitration.gc_floor {
+        if self.is_blind_hint() && strong <= self.arbitration.gc_floor {
             self.place.reached(Mark::StrongTimeUnsure);
             return Some(SupersedeReason::Floor(self.arbitration.gc_floor));
         }
@@ -173,7 +185,7 @@ impl Contest<'_> {
     fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
         let Some(history) = self.history() else { return self.unseen(self.known.strong) };
         let newer = |winner| self.newer(winner).filter(|_| yields_to_newer);
-        if self.is_hint() {
+        if self.is_blind_hint() {
             // Marks of elements are forgotten one by one. The gc floor that makes up for that does
             // not hold for hints, so a hint must beat the newest write of any element.
             return self.unseen(history.strong).or_else(|| newer(history.winner));
@@ -195,16 +207,19 @@ impl Contest<'_> {
         let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
             // No record remains of the write that added the member.
             let horizon = self.arbitration.horizon();
-            let forgotten = || match self.is_hint() {
+            let forgotten = || match self.is_blind_hint() {
                 true => (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon)),
                 false => self.unrecorded().or_else(compacted),
             };
             return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
         };
-        let unobserved = element.adds.iter().find(|(dot, at)| !has_observed(self.operation, *dot, *at));
+        let unobserved =
+            element.adds.iter().find(|(dot, at)| !has_observed(self.operation, self.follows(), *dot, *at));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
         let of_hint = || {
-            (self.is_hint() && self.known.forgotten > Timestamp::ZERO).then(|| self.unrecorded()).flatten()
+            (self.is_blind_hint() && self.known.forgotten > Timestamp::ZERO)
+                .then(|| self.unrecorded())
+                .flatten()
         };
         self.unseen(element.strong).or(newer).or_else(compacted).or_else(of_hint)
     }
@@ -239,7 +254,8 @@ pub(super) fn is_conflict(why: &SupersedeReason) -> bool {
     matches!(why, SupersedeReason::Strong(_) | SupersedeReason::Floor(_))
 }
 
-/// Whether a write's origin had observed the write with this dot, which was resolved at this time.
-pub(super) fn has_observed(operation: &Operation, dot: Dot, at: Timestamp) -> bool {
-    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin) || at <= operation.seen
+/// Whether a write that `follows` the commits up to a time also follows the write with this dot,
+/// which was resolved `at` a time.
+pub(super) fn has_observed(operation: &Operation, follows: Timestamp, dot: Dot, at: Timestamp) -> bool {
+    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin) || at <= follows
 }

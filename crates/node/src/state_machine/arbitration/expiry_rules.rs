@@ -36,6 +36,8 @@ pub(crate) enum Supply {
 
 /// What will happen to a write.
 enum Plan {
+    /// It is an `EXPIRE … NX`, and the key is absent or has an expiry.
+    Unmet,
     Expired,
     Superseded(SupersedeReason),
     Apply {
@@ -62,9 +64,17 @@ pub(super) fn forecast(
 ) -> Forecast {
     let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
     let known = Known::of(state, arbitration, key);
-    let contest = Contest { state, arbitration, filters, place: Context::Overlay(at), operation, key, known };
+    let contest = Contest {
+        state,
+        arbitration,
+        filters,
+        place: Context::Overlay { at, base: at },
+        operation,
+        key,
+        known,
+    };
     match contest.plan(lifetime) {
-        Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
+        Plan::Unmet | Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
         Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,
         Plan::Apply { .. } => Forecast::Other,
     }
@@ -104,6 +114,9 @@ impl Contest<'_> {
         let (operation, now_ms) = (self.operation, self.place.at().wall_ms());
         // A leader asks about a time that its state has not reached yet.
         let item = self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > now_ms));
+        if operation.write.is_expire_nx() && item.is_none_or(|item| item.expires_at_ms().is_some()) {
+            return Plan::Unmet;
+        }
         let is_over = match item {
             Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
             // A birth is later than its origin's clock if that held a write from a faster clock.
@@ -196,6 +209,7 @@ impl Resolver<'_> {
     ) -> Resolution {
         let operation = self.operation;
         let resolution = match self.contest().plan(lifetime) {
+            Plan::Unmet => return Resolution::nothing(),
             Plan::Expired => self.expire(),
             Plan::Superseded(why) => Resolution::superseded(operation.writes(), why),
             Plan::Apply { wants_copy: false, expiry_loses } => self.apply_all(lifetime, None, expiry_loses),

@@ -165,7 +165,7 @@ impl KeptValue {
             let scene = (&mut state, &mut arbitration, filters);
             rule(
                 scene,
-                Context::Overlay(STANDSTILL),
+                Context::Overlay { at: STANDSTILL, base: self.as_of },
                 operation,
                 lifetime,
                 &mut || Supply::Nothing,

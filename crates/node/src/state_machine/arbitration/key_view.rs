@@ -197,7 +197,7 @@ impl KeyView {
     ) -> Verdict {
         self.newest = self.newest.max(Some(operation.stamp()));
         self.only_effects &= operation.writes().all(Write::is_effect);
-        let place = Context::Overlay(self.state.last());
+        let place = Context::Overlay { at: self.state.last(), base: shard.time };
         let copy = &mut || match supply(operation) {
             Supply::Missing => {
                 self.lacks_copy = true;

@@ -21,9 +21,6 @@
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
 //!
-//! A hint can set a field despite a newer resolved deletion of it, if that deletion found no key
-//! and its history has been dropped.
-//!
 //! Conservative approximations:
 //! * A strong write to an element of a key without a history creates none. For origins that had not
 //!   seen it, it then counts as a write to all fields.
@@ -78,6 +75,7 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
+use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;
@@ -133,6 +131,9 @@ pub struct Arbitration {
     /// in it.
     #[serde(skip)]
     flushed_databases: Vec<(Database, Timestamp)>,
+    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
+    #[serde(skip)]
+    rules: u8,
     /// Local to this replica.
     #[serde(skip)]
     watched: Watched,
@@ -155,6 +156,20 @@ impl Arbitration {
         if self.planted.is(Planted::RestoredMarksStay) {
             self.resolved = other.resolved.clone();
         }
+    }
+
+    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
+    pub fn rules(&self) -> u8 {
+        self.rules
+    }
+
+    /// Whether the shard follows the rules of `Versions::MIXED_LEVELS`.
+    pub fn mixes_levels(&self) -> bool {
+        self.rules >= Versions::MIXED_LEVELS
+    }
+
+    pub(super) fn set_rules(&mut self, version: u8) {
+        self.rules = self.rules.max(version);
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.

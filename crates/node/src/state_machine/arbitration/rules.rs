@@ -30,14 +30,22 @@ use storage::state::{Past, ShardState};
 pub(super) enum Context {
     /// In the log, at this commit timestamp.
     Log(Timestamp),
-    /// On a copy, at this time. The real commit timestamp will be later.
-    Overlay(Timestamp),
+    /// On a copy of the state of time `base`, `at` a time. The real commit timestamp will be later.
+    Overlay { at: Timestamp, base: Timestamp },
 }
 
 impl Context {
     pub(super) fn at(self) -> Timestamp {
         match self {
-            Context::Log(at) | Context::Overlay(at) => at,
+            Context::Log(at) | Context::Overlay { at, .. } => at,
+        }
+    }
+
+    /// The time that the log is known to have reached. An overlay does not use the clock for this,
+    /// because the log may have resolved the write long ago.
+    pub(super) fn log_time(self) -> Timestamp {
+        match self {
+            Context::Log(at) | Context::Overlay { base: at, .. } => at,
         }
     }
 
@@ -46,7 +54,7 @@ impl Context {
     pub(super) fn resolved_at(self) -> Timestamp {
         match self {
             Context::Log(at) => at,
-            Context::Overlay(_) => Timestamp(u64::MAX),
+            Context::Overlay { .. } => Timestamp(u64::MAX),
         }
     }
 
@@ -315,7 +323,7 @@ impl<'a> Resolver<'a> {
         let puts_in = matches!(write, Write::Set(_) | Write::SortedSet(_));
         // The write that added the element may have been forgotten. If only the hint were recorded,
         // a later removal by its holder would count as having observed everything.
-        let unknown = if operation.dot.origin.is_hints() { gc_floor } else { Timestamp::ZERO };
+        let unknown = if self.contest().is_blind_hint() { gc_floor } else { Timestamp::ZERO };
         self.note(|history, at| {
             for (&name, present) in names.iter().zip(present) {
                 let mut element = history.elements.take(name).unwrap_or_default();
@@ -368,13 +376,14 @@ impl<'a> Resolver<'a> {
     /// Drops from these elements' marks what the origin had observed, also for elements that stay.
     /// The next removal need not have seen it.
     fn forget_observed(&mut self, names: &[&Bytes], is_set: bool) {
+        let follows = self.contest().follows();
         let Some(mut history) = self.arbitration.keys.take(self.key) else { return };
         for &name in names {
             let Some(mut element) = history.elements.take(name) else { continue };
-            element.adds.retain(|(dot, at)| !has_observed(self.operation, *dot, *at));
+            element.adds.retain(|(dot, at)| !has_observed(self.operation, follows, *dot, *at));
             // A late assignment of a score must still lose to the strong write. A set's member is
             // only ever added.
-            if is_set && element.strong <= self.operation.seen {
+            if is_set && element.strong <= follows {
                 element.strong = Timestamp::ZERO;
             }
             if !is_set || element != ElementMark::default() {

@@ -34,6 +34,7 @@ impl Arbitration {
             compacted: self.compacted,
             flushed_databases: self.flushed_databases.clone(),
             watermarks: self.watermarks.clone(),
+            rules: self.rules,
             planted: self.planted,
             ..Arbitration::default()
         }

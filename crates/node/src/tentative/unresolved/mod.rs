@@ -405,7 +405,7 @@ impl Unresolved {
         // coverage, which can be sent to other replicas.
         match origins.get(dot.origin) {
             Some(listing) => dot.number <= listing.base,
-            None if dot.origin == own.origin => false,
+            None if dot.origin == own.origin || dot.origin.is_hints() => false,
             None => {
                 reached(Mark::UnlistedLacksNothing);
                 true
@@ -452,6 +452,11 @@ impl Unresolved {
     /// The lowest `seen` of this origin's writes that are held here.
     pub fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
         self.by_origin.get(&origin)?.seen.keys().next().copied()
+    }
+
+    /// All writes, each origin's in order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Operation> {
+        self.by_origin.values().flat_map(|writes| writes.operations.values()).map(|held| &*held.operation)
     }
 
     /// The predecessor of the next write of this origin.
