@@ -6,10 +6,13 @@
 //! Each file has one actor, which starts a few tasks (`clients::tasks`). A task works until the
 //! faults end, waits for the cluster to converge, and then compares the data with its replies. The
 //! client layer gives each task its own pool, pipelines, retries, levels and value sizes.
+//! `document` is no actor: it records the requests of one key for `checkers::contract`.
 
 mod bank;
 mod cache;
 mod cart;
+mod document;
+mod editor;
 mod lock;
 mod meter;
 mod queue;
@@ -50,6 +53,8 @@ pub enum Actor {
     Meter,
     /// Slow commands, which the other actors must wait out.
     Report,
+    /// Keys of every type, each written at several levels and nodes.
+    Editor,
 }
 
 /// The actors of a world.
@@ -80,6 +85,8 @@ struct Deployment {
     /// Whether every node has a replica of every shard.
     is_fully_replicated: bool,
     is_uneven: bool,
+    /// Whether its budget for bookkeeping is so small that histories are compacted.
+    compacts: bool,
 }
 
 impl Deployment {
@@ -139,8 +146,12 @@ impl World {
         if params.requires_availability {
             self.require_availability();
         }
+        if !params.actors.is_empty() {
+            self.begin_timeline();
+        }
+        let compacts = self.params.budget_per_shard_bytes.is_some();
         let (nodes, is_uneven) = (self.nodes(), params.is_uneven);
-        let deployment = Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven };
+        let deployment = Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {
             if self.params.limits.only_clients.as_ref().is_some_and(|only| !only.contains(&number)) {
                 continue;
@@ -158,6 +169,7 @@ impl World {
                 Actor::Cache => cache::launch,
                 Actor::Meter => meter::launch,
                 Actor::Report => report::launch,
+Actor::Editor => editor::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

@@ -65,10 +65,9 @@ pub(crate) struct Availability {
 
 impl World {
     /// From now on, calls must not fail without a cause.
-    pub fn require_availability(&mut self) {
+    pub(crate) fn require_availability(&mut self) {
         let nodes = vec![Presence { faults: [true; 3], ..Presence::default() }; self.nodes()];
         self.checkers.availability = Some(Availability { nodes, last_departure: None });
-        self.poll_presence();
     }
 
     pub(crate) fn poll_presence(&mut self) {
@@ -78,6 +77,7 @@ impl World {
 
     /// Records which nodes are absent now.
     pub(crate) fn observe_presence(&mut self) {
+        self.extend_timeline();
         let Some(mut all) = self.checkers.availability.take() else { return };
         let now = self.now();
         for (node, presence) in all.nodes.iter_mut().enumerate() {
@@ -117,7 +117,8 @@ impl World {
         let must_succeed = match need {
             _ if all.last_departure.is_some_and(|at| *sent < at.after(FAILOVER_NS + travel_ns)) => false,
             Need::AllNodes => absent == 0,
-            Need::Quorum => has_quorum,
+            Need::Quorum if !self.timeline.borrow().is_upgraded(*sent) => absent == 0,
+Need::Quorum => has_quorum,
             Need::OwnNode => {
                 has_quorum || self.params.replicas >= self.nodes() && !is_recent(own.last_stopped)
             }

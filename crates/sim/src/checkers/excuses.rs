@@ -89,6 +89,20 @@ excuses! {
         "the keys of that batch are unavailable until it returns",
     /// A request got `OOM` when no other error was allowed.
     MemoryFull "memory-full" = LIMITS => "writes that grow the data get `OOM`",
+    /// A key was written before its cluster used the newest protocol.
+    OldProtocol "old-protocol",
+    /// A weak write lost to a strong write of another node that preceded it by less than the skew.
+    ClockSkew "clock-skew",
+    /// A weak write lost to an earlier strong write of another node, because a fault delayed it.
+    LateWrite "late-write",
+    /// A strong request passed a weak write that a fault had delayed for half its deadline.
+    WaitEnded "wait-ended",
+    /// A request did not follow a write that its node had known before a restart.
+    RestartForgets "restart-forgets",
+    /// During a fault, a request did not follow a weak write that its node had forwarded.
+    LastOriginLost "last-origin-lost",
+    /// A weak write took its condition or its expiry from an outdated value.
+    ReplicaState "replica-state",
     /// A model of the log was not used, because no replica had reported one of the entries.
     MissedEntry "missed-entry",
     /// Neither checker of linearizability reached a verdict on a key.

@@ -12,6 +12,7 @@
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
+//! * On the replies of actors: `contract`.
 //! * `excuses`: the reasons for which any check may skip or accept a case.
 //!
 //! Invariant: checking does not change the run.
@@ -21,6 +22,7 @@ mod bookkeeping;
 mod collections;
 mod commit_times;
 mod contents;
+pub(crate) mod contract;
 mod convergence;
 mod durability;
 mod entries;

@@ -5,11 +5,12 @@
 //! repeated with its request ID must get its first reply again.
 
 use super::call::Call;
-use super::replies::{PADDING, elements, error_kind};
+use super::replies::{PADDING, elements, error_kind, text};
 use super::sockets::SocketId;
 use super::style::Style;
 use super::tasks::{Action, Handle};
 use crate::checkers::availability::{FailedCall, Need};
+use crate::faults::timeline::Timeline;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
@@ -19,6 +20,8 @@ use proto::level::Level;
 use proto::limits::MAX_ARGUMENT_BYTES;
 use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
+use proto::tentative::Origin;
+use std::cell::Ref;
 use std::rc::Rc;
 
 /// How often a write with a request ID is repeated while its outcome is unknown.
@@ -45,12 +48,16 @@ pub struct Metadata {
     pub version: u64,
     /// The new token of its session.
     pub token: Option<String>,
+    /// The origin of a weak write.
+    pub origin: Option<Origin>,
 }
 
 /// A connection of the pool.
 #[derive(Clone, Copy)]
 struct Connection {
     socket: SocketId,
+    /// The number of the connection on which its session began.
+    session: u64,
     /// Whether its session has had a causal request, and so waits for its dependencies.
     is_causal: bool,
 }
@@ -66,6 +73,8 @@ pub struct Client {
     pool: Vec<Option<Connection>>,
     /// The index in the pool of the connection that was used last.
     current: usize,
+    /// A closed connection whose session the next one resumes, with its token.
+    carried: Option<(Connection, String)>,
     /// Numbers names and request IDs.
     count: u64,
     errors: u64,
@@ -90,6 +99,7 @@ impl Client {
             style,
             pool,
             current: 0,
+carried: None,
             count: 0,
             errors: 0,
             pushes: Vec::new(),
@@ -109,7 +119,7 @@ impl Client {
 
     /// Identifies the session of its last call, unless that connection has ended.
     pub fn session(&self) -> Option<u64> {
-        self.pool[self.current].map(|connection| connection.socket.0)
+        self.pool[self.current].map(|connection| connection.session)
     }
 
     /// How many of its pipelines have had an error, even if a retry succeeded.
@@ -125,6 +135,11 @@ impl Client {
     /// The true time.
     pub fn now(&self) -> Instant {
         self.handle.now.get()
+    }
+
+    /// When the faults occurred.
+    pub(crate) fn timeline(&self) -> Ref<'_, Timeline> {
+        self.handle.timeline.borrow()
     }
 
     /// Draws one of its levels.
@@ -237,14 +252,29 @@ impl Client {
 
     /// Closes its connections. The next call begins a new session.
     pub async fn disconnect(&mut self) {
+self.carried = None;
         for connection in self.pool.iter_mut().filter_map(Option::take) {
             self.handle.perform(Action::Close(connection.socket)).await;
         }
     }
 
-    async fn change_node(&mut self) {
+    /// Closes its connections, and opens the next one to this node. That can continue the session
+    /// of the last call, unless its connection has ended.
+    pub async fn move_to(&mut self, node: usize, carries_token: bool) {
+        let mut carried = None;
+        if let Some(mut connection) = self.pool[self.current].filter(|_| carries_token) {
+            // A token of the previous protocol does not show that its session was only strong.
+            connection.is_causal |= !self.timeline().is_upgraded(self.now());
+            let token = self.continue_with(Call::new("SESSION TOKEN")).await;
+            carried = token.ok().as_ref().and_then(text).map(|token| (connection, token));
+        }
         self.disconnect().await;
-        self.node = self.random.index(self.nodes);
+        (self.node, self.carried) = (node, carried);
+    }
+
+    async fn change_node(&mut self) {
+        let node = self.random.index(self.nodes);
+        self.move_to(node, self.style.carries_token).await;
     }
 
     async fn retry(&mut self, call: &Call, mut result: CallResult) -> CallResult {
@@ -288,10 +318,15 @@ impl Client {
 
     async fn connect(&mut self) {
         let socket = self.handle.perform(Action::Connect(self.node)).await.socket;
-        self.pool[self.current] = socket.map(|socket| Connection { socket, is_causal: false });
+        let (previous, token) = self.carried.take().unzip();
+        self.pool[self.current] = socket.map(|socket| match previous {
+            Some(previous) => Connection { socket, ..previous },
+            None => Connection { socket, session: socket.0, is_causal: false },
+        });
+        let resume = token.map(|token| Call::new("SESSION RESUME").arg(token));
         let hello = self.style.has_resp3.then(|| Call::new("HELLO 3"));
         let select = (self.style.database > 0).then(|| Call::new(format!("SELECT {}", self.style.database)));
-        let setup: Vec<Call> = hello.into_iter().chain(select).collect();
+        let setup: Vec<Call> = hello.into_iter().chain(select).chain(resume).collect();
         if !setup.is_empty() && self.exchange(&setup).await.is_some_and(|it| it.iter().any(Result::is_err)) {
             self.disconnect().await;
         }

@@ -19,6 +19,8 @@ pub struct Style {
     pub retries: bool,
     /// Whether it goes to another node after an error, and now and then without one.
     pub changes_nodes: bool,
+    /// Whether it takes its session along, by a token.
+    pub carries_token: bool,
     /// Whether it uses RESP3.
     pub has_resp3: bool,
     /// The database that it selects.
@@ -37,6 +39,7 @@ impl Style {
         pipelines: true,
         retries: false,
         changes_nodes: false,
+        carries_token: false,
         has_resp3: false,
         database: 0,
         large_value_bytes: 0,
@@ -64,6 +67,7 @@ impl Style {
             changes_nodes: random.chance(1, 3),
             has_resp3: random.chance(1, 2),
             large_value_bytes: *random.pick(&[0, 0, 0, 1_000, 20_000]),
+            carries_token: random.chance(1, 2),
             ..self
         }
     }

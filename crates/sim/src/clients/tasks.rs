@@ -1,7 +1,8 @@
 //! Runs `async` functions in virtual time, so that a simulated client reads like an application.
 //!
 //! A task that must wait leaves its reason with its `Handle`, and the world resumes it with the
-//! result. A task has no other access to the world, so it knows only what a real client could.
+//! result. A task has no other access to the world, so it knows only what a real client could,
+//! and when the faults occurred.
 //!
 //! Invariant: a task waits for one thing at a time.
 
@@ -10,6 +11,7 @@ use super::client::{Client, Metadata};
 use super::sockets::{Owner, Response, SocketId};
 use super::style::Style;
 use crate::checkers::availability::FailedCall;
+use crate::faults::timeline::Timeline;
 use crate::runner::verdict::Failure;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World};
@@ -57,6 +59,7 @@ pub(super) struct Handle {
     action: Cell<Option<Action>>,
     completion: Cell<Option<Completion>>,
     pub(super) now: Cell<Instant>,
+    pub(super) timeline: Rc<RefCell<Timeline>>,
     pub(super) must_stop: Cell<bool>,
     pub(super) error_texts: RefCell<Vec<String>>,
     pub(super) metadata: Cell<Metadata>,
@@ -135,7 +138,8 @@ impl World {
     where
         F: Future<Output = ()> + 'static,
     {
-        let (task, handle) = (self.tasks.all.len(), Rc::new(Handle::default()));
+        let task = self.tasks.all.len();
+let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default() });
         let client = Client::new(
             task,
             (node, self.nodes()),
@@ -176,7 +180,8 @@ impl World {
 
     pub(super) fn task_receives(&mut self, task: usize, response: Response) {
         if let Outcome::Done { certificate, .. } = &response.outcome {
-            let metadata = Metadata { version: certificate.version.0, token: response.achieved.token };
+            let origin = response.achieved.dot.map(|dot| dot.origin);
+let metadata = Metadata { version: certificate.version.0, token: response.achieved.token, origin };
             self.tasks.all[task].handle.metadata.set(metadata);
         }
         let State::Exchanging { socket, calls, replies, timeout_at } = &mut self.tasks.all[task].state else {

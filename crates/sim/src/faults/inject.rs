@@ -61,6 +61,7 @@ impl World {
         let victim = self.victim(fault.victim);
         self.coverage.fault(fault.kind);
         let now = self.now();
+        self.timeline.borrow_mut().interrupt(now);
         self.trace.add(now, None, fault.kind.name(), &[], || {
             format!("fault {}: node {}, {} ms", fault.number, victim + 1, fault.length_ns / MILLISECOND)
         });

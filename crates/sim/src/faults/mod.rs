@@ -2,6 +2,7 @@
 //! Faults are drawn in sequence, each after a calm interval, and may overlap.
 //!
 //! * `inject`: carries out the plan. `affected`: the nodes that a fault affects at present.
+//! * `timeline`: when the faults occurred.
 //! * `outages`: long outages, and second faults and slow links during a return.
 //! * `disk`: lost, corrupt and misdirected data.
 //! * `silent_links`: link faults that neither end is notified of.
@@ -19,6 +20,7 @@ pub(crate) mod outages;
 pub mod regions;
 pub(crate) mod replica_moves;
 pub mod silent_links;
+pub(crate) mod timeline;
 pub mod upgrade;
 
 use crate::world::network::Shape;

@@ -2,12 +2,13 @@
 
 use crate::actors::{Actor, ActorParams};
 use crate::faults::Kind;
+use crate::faults::upgrade::Protocol;
 use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
-const APPLICATIONS: [Actor; 7] =
-    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter];
+const APPLICATIONS: [Actor; 8] =
+    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter, Actor::Editor];
 
 pub(super) fn applications(params: &mut Params, random: &mut Random) {
     // Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
@@ -35,6 +36,33 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
     params.faults.calm_ns = span_s * SECOND / 12;
     params.shards = params.shards.max(2);
     params.inject_faults_for(span_s * SECOND);
+}
+
+pub(super) fn mixing(params: &mut Params, random: &mut Random) {
+    use_editors(params, &[], 250, random);
+    params.network.latency_ns = *random.pick(&[100, 1_000, 5_000, 20_000, 50_000]) * 1_000;
+    params.safety_ns = 3 * SECOND + 40 * params.network.latency_ns;
+}
+
+pub(super) fn rivals(params: &mut Params, random: &mut Random) {
+    let second = *random.pick(&[Kind::Outage, Kind::SecondFault, Kind::Kill, Kind::PowerLoss]);
+    use_editors(params, &[Kind::Outage, second], 500, random);
+    (params.warm_up_ns, params.faults.calm_ns) = (3_500 * MILLISECOND, 1_500 * MILLISECOND);
+    if random.chance(1, 6) {
+        (params.protocol, params.warm_up_ns) = (Protocol::Upgraded { at_percent: 10 }, 5 * SECOND);
+    }
+    params.inject_faults_for(4_500 * MILLISECOND);
+}
+
+fn use_editors(params: &mut Params, faults: &[Kind], think_ms: u64, random: &mut Random) {
+    use_actors(params, &[Actor::Editor], think_ms, random);
+    require_availability(params, faults);
+    params.nodes = *random.pick(&[3, 3, 5]);
+    // Histories are compacted, but the filters keep their whole hashes.
+    params.budget_per_shard_bytes = random.chance(1, 5).then_some(16 << 10);
+    if random.chance(1, 2) {
+        (params.wall_offset_ms, params.wall_drift_ppm, params.drift_ppm) = (0, 0, 0);
+    }
 }
 
 pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {

@@ -46,6 +46,7 @@ use crate::disasters::Backups;
 use crate::faults::membership::Operator;
 use crate::faults::outages::{Outages, Stage};
 use crate::faults::silent_links::SilentLinkFaults;
+use crate::faults::timeline::Timeline;
 use crate::faults::{Fault, Plan};
 use crate::params::Params;
 use crate::runner::expected::{Expected, ExpectedCounts};
@@ -76,6 +77,8 @@ use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
 use node::io::{Busy, Input, Output};
 use proto::ids::{NodeId, RequestId};
 use proto::tentative::Dot;
+use std::cell::RefCell;
+use std::rc::Rc;
 
 /// More events than this in one virtual second indicate a message storm. A busy world has a few
 /// thousand.
@@ -112,7 +115,7 @@ pub(crate) enum Event {
     TaskWakes { task: usize },
     /// A task may have waited too long for a reply.
     TaskTimesOut { task: usize },
-    /// The checker of availability notes which nodes are absent.
+    /// The timeline and the checker of availability note which nodes are absent.
     PresencePolled,
     /// A client may send a request.
     Asks { client: usize },
@@ -184,6 +187,7 @@ pub struct World {
     pub(crate) happenings: Happenings,
     pub(crate) link_faults: SilentLinkFaults,
     pub(crate) outages: Outages,
+    pub(crate) timeline: Rc<RefCell<Timeline>>,
     pub(crate) sockets: Sockets,
     pub(crate) tasks: Tasks,
     pub(crate) workload: Workload,
@@ -263,6 +267,7 @@ impl World {
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
             outages: Outages::default(),
+timeline: Rc::default(),
             writers: None,
             sequencer_handover_at: None,
             transacting: None,

@@ -1,0 +1,174 @@
+//! Checks the contract for mixed levels (`docs/guide/consistency.md`) on one key, whose requests
+//! were sent one after another:
+//!
+//! * Writes through one node take effect in order. On a healthy cluster, a write through any node
+//!   follows all that was committed before it.
+//! * A weak write loses only to a rival that it does not follow.
+//! * It does lose to a strong rival on the other side of a long partition.
+//!
+//! The checker searches for an order of the requests (`steps`) that keeps these `promises`, and in
+//! which one Redis server gives the same reads and the same final value. An exception counts as an
+//! excuse only if there is no such order without it. The search is exponential, so a key has only a
+//! few requests.
+//!
+//! Invariant: it uses only replies and the times of faults, and never a verdict or a conflict
+//! record. Not here: that strong clients need only a quorum (`availability`).
+
+mod promises;
+pub(crate) mod steps;
+
+use super::excuses::Excuse;
+use crate::faults::timeline::Timeline;
+use promises::Promises;
+use steps::{Action, Scope, Step, Value};
+
+const ONE_NODE: &str = "writes of a key through one node take effect in order";
+const ANY_NODE: &str = "a write follows what a healthy cluster has committed before it";
+const ONLY_RIVALS: &str = "a weak write loses only to a rival";
+const STRONG_WINS: &str = "a weak write loses to a strong rival beyond a long partition";
+
+const EXCEPTIONS: [Excuse; 8] = [
+    Excuse::ClockSkew,
+    Excuse::LateWrite,
+    Excuse::WaitEnded,
+    Excuse::RestartForgets,
+    Excuse::LastOriginLost,
+    Excuse::ReplicaState,
+    Excuse::CompactedRival,
+    Excuse::RecentRival,
+];
+
+/// The invariant that these requests and the final value of their key violate, if any. Only the
+/// last request may be unacknowledged.
+pub(crate) fn violation(steps: &[Step], end: &Value, timeline: &Timeline, compacts: bool) -> Option<&'static str> {
+    if Excuse::OldProtocol.applies(steps.first().is_some_and(|first| !timeline.is_upgraded(first.sent))) {
+        return None;
+    }
+    let is_explained = |excuses: &[Excuse], waived: &[&str]| {
+        let search = Search { steps, end, promises: Promises { timeline, compacts, excuses }, waived };
+        search.completes(&[], &Value::default())
+    };
+    let mut needed = if is_explained(&[], &[]) { Vec::new() } else { EXCEPTIONS.to_vec() };
+    if !is_explained(&needed, &[]) {
+        let suspects: [&[&str]; 3] = [&[STRONG_WINS], &[ANY_NODE], &[ONE_NODE, ANY_NODE]];
+        let waived = suspects.into_iter().find(|waived| is_explained(&EXCEPTIONS, waived));
+        return Some(waived.map_or(ONLY_RIVALS, |waived| waived[0]));
+    }
+    for excuse in EXCEPTIONS {
+        let others: Vec<Excuse> = needed.iter().copied().filter(|it| *it != excuse).collect();
+        if !excuse.applies(!needed.is_empty() && !is_explained(&others, &[])) {
+            needed = others;
+        }
+    }
+    None
+}
+
+/// A search for an order. Steps are identified by their indexes.
+struct Search<'a> {
+    steps: &'a [Step],
+    end: &'a Value,
+    promises: Promises<'a>,
+    /// The invariants that it ignores, to find out which one is violated.
+    waived: &'a [&'a str],
+}
+
+impl Search<'_> {
+    /// Whether the remaining steps can lead from this value to the final one.
+    fn completes(&self, done: &[usize], value: &Value) -> bool {
+        let remaining = || (0..self.steps.len()).filter(|at| !done.contains(at));
+        if value == self.end && remaining().all(|at| !self.steps[at].is_acknowledged) {
+            return true;
+        }
+        let is_due = |at: &usize| !remaining().any(|it| self.follows(*at, it) || self.is_cut_off_from(*at, it));
+        remaining().filter(is_due).any(|at| {
+            self.results(at, done, value).iter().any(|next| self.completes(&[done, &[at]].concat(), next))
+        })
+    }
+
+    fn follows(&self, at: usize, other: usize) -> bool {
+        let (later, earlier) = (&self.steps[at], &self.steps[other]);
+        let invariant = if later.node == earlier.node { ONE_NODE } else { ANY_NODE };
+        other < at && !self.waived.contains(&invariant) && self.promises.follows(later, earlier)
+    }
+
+    fn is_cut_off_from(&self, at: usize, other: usize) -> bool {
+        !self.waived.contains(&STRONG_WINS) && self.promises.is_cut_off_from(&self.steps[at], &self.steps[other])
+    }
+
+    /// Whether a weak write is certainly newer than another weak write.
+    fn is_newer(&self, at: usize, other: usize) -> bool {
+        self.follows(at, other) || self.promises.is_newer(&self.steps[at], &self.steps[other])
+    }
+
+    /// The values that a step may leave if it comes next.
+    fn results(&self, at: usize, done: &[usize], value: &Value) -> Vec<Value> {
+        let step = &self.steps[at];
+        let applied = step.action.apply(value);
+        match &step.action {
+            Action::Read(elements) if *elements != value.elements => return Vec::new(),
+            _ if !step.is_weak() => return vec![applied],
+            _ if self.must_lose(at, done) => return vec![value.clone()],
+            _ => {}
+        }
+        let with_days = |days: Option<u8>| Value { days: days.filter(|_| !applied.elements.is_empty()), ..applied.clone() };
+        let mut results: Vec<Value> = self.expiries(at, done, value).into_iter().map(with_days).collect();
+        if done.iter().any(|other| self.may_lose(at, *other)) || self.may_misread(at, value) {
+            results.push(value.clone());
+        }
+        results.dedup();
+        results
+    }
+
+    fn may_lose(&self, at: usize, other: usize) -> bool {
+        let (step, rival, follows) = (&self.steps[at], &self.steps[other], self.follows(at, other));
+        // A removal spares even an older addition that it has not observed.
+        let can_win = !rival.is_weak() || !self.is_newer(at, other) || matches!(step.action, Action::Remove(_));
+        step.competes_with(rival) && !follows && can_win || self.promises.may_lose_to_compacted(step, rival, follows)
+    }
+
+    fn must_lose(&self, at: usize, done: &[usize]) -> bool {
+        let step = &self.steps[at];
+        // These may still apply to what weak writes have added since the strong one.
+        let is_relative = matches!(step.action, Action::Remove(_)) || step.action.scope() == Scope::Expiry;
+        let mut rivals = done.iter().rev().take_while(|other| !(is_relative && self.steps[**other].is_weak()));
+        rivals.any(|other| step.competes_with(&self.steps[*other]) && self.is_cut_off_from(at, *other))
+    }
+
+    /// Whether a weak write may have no effect because its replica had another state.
+    fn may_misread(&self, at: usize, value: &Value) -> bool {
+        let step = &self.steps[at];
+        let has_expiry = |steps: &[Step]| steps.iter().any(|it| it.action.days().is_some());
+        self.promises.allows(Excuse::ReplicaState)
+            && match step.action {
+                Action::Renew(_) => step.found_nothing,
+                Action::ExpireIfPermanent(_) => step.found_nothing && has_expiry(&self.steps[..at]),
+                // It has found a permanent value, which has since got an expiry and been deleted.
+                _ => at > 0 && value.elements.is_empty() && !step.action.replaces() && has_expiry(self.steps),
+            }
+    }
+
+    /// The expiries that a key may have after a weak write that takes effect.
+    fn expiries(&self, at: usize, done: &[usize], value: &Value) -> Vec<Option<u8>> {
+        let action = &self.steps[at].action;
+        let days_of = |other: usize| self.steps[other].action.days();
+        let is_renewal = |it: &usize| self.steps[*it].is_weak() && self.steps[*it].action.scope() == Scope::Expiry;
+        let mut all = vec![action.apply(value).days];
+        let renewal = done.iter().copied().filter(is_renewal).find(|it| days_of(*it) == value.days);
+        if let Some(renewal) = renewal.filter(|it| action.replaces() && !self.is_newer(at, *it)) {
+            all.retain(|_| !self.is_newer(renewal, at));
+            all.push(value.days);
+        }
+        let creates = value.elements.is_empty() && !action.replaces();
+        if creates || action.replaces() || action.scope() == Scope::Expiry {
+            // A renewal also extends the unresolved writes before it.
+            all.extend((at + 1..self.steps.len()).filter(is_renewal).map(days_of));
+        }
+        if self.promises.allows(Excuse::ReplicaState) {
+            all.extend((0..at).filter(|_| creates).map(days_of));
+            if matches!(action, Action::ExpireIfPermanent(_)) && !self.steps[at].found_nothing {
+                all.push(action.days());
+            }
+        }
+        all
+    }
+}
