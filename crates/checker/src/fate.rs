@@ -80,9 +80,13 @@ pub struct Fate {
     /// If it was superseded, the version of the write that won. `None` for another reason (the gc
     /// floor, a closed origin).
     pub by: Option<u64>,
-    /// How far the origin had applied the shard when it took the write. `None`: the `as_of` of the
-    /// reply counts.
+    /// The write follows all commits of its shard up to this one. `None`: the `as_of` of the reply
+    /// counts.
     pub seen: Option<u64>,
+    /// What `seen` would have been if the log had resolved the write before `prompt_until`.
+    pub prompt_seen: Option<u64>,
+    /// A reply with an earlier `as_of` may show the write over the commits up to `prompt_seen`.
+    pub prompt_until: Option<u64>,
     /// The write's own time. Of tentative assignments the newest by this time wins.
     pub time: Option<u64>,
     /// When the first replica had applied it, in ns of the history's clock. From then on a reply
@@ -95,7 +99,18 @@ pub struct Fate {
 impl Fate {
     /// A fate without the optional fields.
     pub fn new(dot: Dot, ending: Ending, decided_version: Option<u64>) -> Fate {
-        Fate { dot, ending, decided_version, by: None, seen: None, time: None, known_ns: None, node: None }
+        Fate {
+            dot,
+            ending,
+            decided_version,
+            by: None,
+            seen: None,
+            prompt_seen: None,
+            prompt_until: None,
+            time: None,
+            known_ns: None,
+            node: None,
+        }
     }
 
     pub(crate) fn from_fields(fields: Map<String, Value>) -> Result<Fate, String> {
@@ -114,6 +129,8 @@ impl Fate {
             decided_version: fields.unsigned("decided_version")?,
             by: fields.unsigned("by")?,
             seen: fields.unsigned("seen")?,
+            prompt_seen: fields.unsigned("prompt_seen")?,
+            prompt_until: fields.unsigned("prompt_until")?,
             time: fields.unsigned("time")?,
             known_ns: fields.unsigned("known")?,
             node: fields.name("node")?,
@@ -143,6 +160,8 @@ impl Fate {
             ("decided_version", self.decided_version),
             ("by", self.by),
             ("seen", self.seen),
+            ("prompt_seen", self.prompt_seen),
+            ("prompt_until", self.prompt_until),
             ("time", self.time),
             ("known", self.known_ns),
         ];
@@ -166,7 +185,7 @@ mod tests {
     fn a_fate_round_trips() {
         for line in [
             r#"{"fate":"decided","dots":[["n1.0.2",7]],"decided_version":90,"seen":40,"time":50,"known":70,"node":"n3"}"#,
-            r#"{"fate":"superseded","dots":[["n1.0.2",8]],"decided_version":91,"by":77}"#,
+            r#"{"fate":"superseded","dots":[["n1.0.2",8]],"decided_version":91,"by":77,"prompt_seen":80,"prompt_until":85}"#,
             r#"{"fate":"lost","dots":[[4,8]]}"#,
         ] {
             let history = parse_history(line).unwrap();

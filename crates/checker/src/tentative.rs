@@ -13,9 +13,8 @@
 //! * *Convergence*: replies after quiescence are committed, equal, and at the newest version.
 //! * Replies at this level show values that were written (`weak_reads`).
 //!
-//! The fate records how much an assignment had seen (`seen`). The fallback is the `as_of` of its
-//! reply, which can only be later, so a missing `seen` may hide a violation but never causes a
-//! false one.
+//! The fate records up to which commit an assignment counts as having seen the log (`seen`). The
+//! default is the `as_of` of its reply.
 //!
 //! Clients cannot observe fates. If a history has none, only the replies are checked, and the
 //! report notes that.

@@ -185,7 +185,9 @@ fn wrongly_shown(
             format!("line {line} shows the write of line {written_at} but does not list its dot {dot}");
         return Some((Rule::Legality, text));
     }
-    let seen = fate.and_then(|fate| fate.seen).or(write.as_of)?;
+    // A write can follow more than its reply shows, so only a fate proves what it had not seen.
+    let fate = fate?;
+    let seen = fate.seen.or(write.as_of).max(fate.prompt_seen.filter(|_| reply.as_of < fate.prompt_until))?;
     let newer = newer(seen, reply.as_of?)?;
     let text = format!(
         "line {line} shows {dot} at a replica that had applied the strong write of version {newer}, which {dot} had not seen (it had seen up to {seen})"

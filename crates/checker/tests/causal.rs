@@ -374,6 +374,19 @@ fn the_overlay_hides_a_write_that_had_not_seen_a_strong_write() {
 }
 
 #[test]
+fn the_overlay_shows_a_write_over_a_strong_one_while_it_may_be_prompt() {
+    let replies = "v seq set x 1 0..1 @15
+                   w cau set x 2 2..3 @0 ^10 !n1.1
+                   b cau get x 2 4..5 @15 ^17 ~ !n1.1";
+    assert_holds(Causal, replies);
+    let text = format!("{replies}\nsuperseded n1.1 @20 by=15 prompt_seen=16 prompt_until=18");
+    assert_holds(Causal, &text);
+    for wrong in [text.replace("until=18", "until=17"), text.replace("seen=16", "seen=14")] {
+        assert_violates(Causal, Rule::StrongWins, &[2, 3], "had not seen", &wrong);
+    }
+}
+
+#[test]
 fn a_reply_without_version_is_an_error_that_names_the_line() {
     let text = r#"{"client":"a","session":"a","op":"get","key":"k","invoke":0,"return":9,"status":"ok","level":"causal"}"#;
     let error = check_file(text, Scope::All).unwrap_err().to_string();

@@ -228,15 +228,16 @@ impl<'a> Past<'a> {
         if fate.and_then(|fate| fate.decided_version).is_some_and(|version| version <= as_of) {
             return false;
         }
-        // A strong write hides a tentative one that had not seen it.
+        // A strong write hides a tentative one that, by its fate, had not seen it.
         let seen = fate.and_then(|fate| fate.seen).or(write.as_of).unwrap();
-        let hidden = self.records.iter().any(|strong| {
-            is_write(strong)
-                && strong.key == record.key
-                && !level(strong).is_weak()
-                && strong.status != Status::Fail
-                && strong.version.is_some_and(|version| seen < version && version <= as_of)
-        });
+        let hidden = fate.is_some()
+            && self.records.iter().any(|strong| {
+                is_write(strong)
+                    && strong.key == record.key
+                    && !level(strong).is_weak()
+                    && strong.status != Status::Fail
+                    && strong.version.is_some_and(|version| seen < version && version <= as_of)
+            });
         // Of the held writes the one that is committed last is on top. One that lost in the end is
         // exempt.
         let on_top = held.iter().all(|other| {

@@ -33,6 +33,8 @@ fn fate(line: &str) -> Fate {
         let number = |text: &str| text.parse().ok();
         match word.split_once('=') {
             Some(("seen", text)) => fate.seen = number(text),
+            Some(("prompt_seen", text)) => fate.prompt_seen = number(text),
+            Some(("prompt_until", text)) => fate.prompt_until = number(text),
             Some(("time", text)) => fate.time = number(text),
             Some(("known", text)) => fate.known_ns = number(text),
             Some(("by", text)) => fate.by = number(text),

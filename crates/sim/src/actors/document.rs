@@ -75,7 +75,12 @@ impl Document {
 
     /// Sends a call whose first command performs this action. Returns that command's reply. After
     /// an error, the key must get no more requests.
-    pub(super) async fn send(&mut self, client: &mut Client, mut action: Action, call: Call) -> Option<Reply> {
+    pub(super) async fn send(
+        &mut self,
+        client: &mut Client,
+        mut action: Action,
+        call: Call,
+    ) -> Option<Reply> {
         let (node, sent, errors) = (client.node(), client.now(), client.errors());
         client.take_metadata();
         let reply = match client.call(call.clone()).await {
@@ -108,7 +113,8 @@ impl Document {
 /// Waits until the cluster has converged, and checks the final values of these keys.
 pub(super) async fn verify(client: &mut Client, documents: &[Document], deployment: Deployment) {
     client.settle().await;
-    let reads = |it: &Document| [it.command(&Action::Read(Elements::new())), Call::new(format!("TTL {}", it.key))];
+    let reads =
+        |it: &Document| [it.command(&Action::Read(Elements::new())), Call::new(format!("TTL {}", it.key))];
     let replies = client.read_settled(documents.iter().flat_map(reads)).await;
     for (document, replies) in documents.iter().zip(replies.chunks(2)) {
         let ttl_s = number(&replies[1]);

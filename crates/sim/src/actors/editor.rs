@@ -13,10 +13,18 @@ use crate::clients::style::Style;
 use crate::world::random::Random;
 use proto::level::Level;
 
-const EDITORS: usize = 12;
+const EDITORS: usize = 20;
 const LEVELS: [Level; 4] = [Level::Linearizable, Level::Linearizable, Level::Causal, Level::Eventual];
-const TYPES: [Type; 8] =
-    [Type::String, Type::String, Type::String, Type::Hash, Type::Hash, Type::Set, Type::SortedSet, Type::List];
+const TYPES: [Type; 8] = [
+    Type::String,
+    Type::String,
+    Type::String,
+    Type::Hash,
+    Type::Hash,
+    Type::Set,
+    Type::SortedSet,
+    Type::List,
+];
 const SCRIPT: &str = "return redis.call(unpack(ARGV))";
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
@@ -51,7 +59,8 @@ async fn work(mut client: Client, deployment: Deployment) {
 }
 
 fn isolated_node(client: &Client, deployment: Deployment) -> Option<usize> {
-    (0..deployment.nodes).find(|node| client.timeline().isolation(*node, client.now(), client.now()).is_some())
+    (0..deployment.nodes)
+        .find(|node| client.timeline().isolation(*node, client.now(), client.now()).is_some())
 }
 
 /// Sends the requests with these numbers. Returns whether all were acknowledged.
@@ -81,7 +90,8 @@ async fn edit(
         client.move_to(node, has_session && sent > 0).await;
         let command = document.command(&action);
         let other = deployment.key(format_args!("index:{}", client.random.below(64)));
-        let script = |keys: &[&str]| command.commands()[0].iter().cloned().fold(Call::script(SCRIPT, keys), Call::arg);
+        let script =
+            |keys: &[&str]| command.commands()[0].iter().cloned().fold(Call::script(SCRIPT, keys), Call::arg);
         let call = match client.random.below(10) {
             0 => Call::transaction([command]),
             _ if level.is_weak() => command,

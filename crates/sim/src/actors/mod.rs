@@ -151,7 +151,8 @@ impl World {
         }
         let compacts = self.params.budget_per_shard_bytes.is_some();
         let (nodes, is_uneven) = (self.nodes(), params.is_uneven);
-        let deployment = Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts };
+        let deployment =
+            Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {
             if self.params.limits.only_clients.as_ref().is_some_and(|only| !only.contains(&number)) {
                 continue;
@@ -169,7 +170,7 @@ impl World {
                 Actor::Cache => cache::launch,
                 Actor::Meter => meter::launch,
                 Actor::Report => report::launch,
-Actor::Editor => editor::launch,
+                Actor::Editor => editor::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

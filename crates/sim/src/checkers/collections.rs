@@ -8,11 +8,12 @@
 //!
 //! Limits: the state machine may supersede a removal because it has discarded the metadata. The
 //! model then cannot determine which of the member's adds remain, and skips the member until that
-//! is certain again. A hint may also set a field after a newer deletion that found nothing and was
-//! discarded. The model then skips the key.
+//! is certain again. A hint of protocol 14 may also set a field after a newer deletion that found
+//! nothing and was discarded. The model then skips the key.
 //!
 //! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
+use super::precedence::{follows, is_blind_hint};
 use super::used_ids::{Attempt, UsedIds};
 use crate::checkers::excuses::Excuse;
 use bytes::Bytes;
@@ -32,10 +33,10 @@ struct Add {
 }
 
 impl Add {
-    /// Whether the origin of a removal had seen this add.
-    fn is_observed(&self, removal: &Operation) -> bool {
+    /// Whether a removal that is resolved at this time follows this add.
+    fn is_observed(&self, removal: &Operation, at: Timestamp) -> bool {
         let held = |dot: Dot| dot.origin == removal.dot.origin || dot.number <= removal.held.of(dot.origin);
-        self.at <= removal.seen || self.dot.is_some_and(held)
+        self.at <= follows(removal, at) || self.dot.is_some_and(held)
     }
 }
 
@@ -79,6 +80,8 @@ struct Collection {
 pub(super) struct Collections {
     keys: BTreeMap<Bytes, Collection>,
     pub(super) ids: UsedIds,
+    /// Before the rules of protocol 15, removing the last element is a write of the whole key.
+    pub(super) has_rules_15: bool,
     /// How often each value was pushed to each list, whether or not it is still there.
     pushes: BTreeMap<(Bytes, Bytes), u64>,
     mistaken_pushes: BTreeMap<(Bytes, Bytes), u64>,
@@ -179,7 +182,7 @@ impl Collection {
     }
 
     /// Records a strong write that took effect at this time.
-    fn apply_strong(&mut self, at: Timestamp, change: &Change<'_>) {
+    fn apply_strong(&mut self, at: Timestamp, change: &Change<'_>, has_rules_15: bool) {
         let was_there = self.is_there();
         match change {
             Change::Adds(members) => {
@@ -222,9 +225,8 @@ impl Collection {
             }
             Change::Deletes => self.content = None,
         }
-        if was_there && !self.is_there() || matches!(change, Change::Deletes) {
-            // Removing the key is a strong write of the whole key. So is a deletion that found
-            // nothing.
+        if was_there && !self.is_there() && !has_rules_15 || matches!(change, Change::Deletes) {
+            // A deletion is a strong write of the whole key, even if it found nothing.
             *self = Collection { strong: at, whole: at, ..Collection::default() };
         }
     }
@@ -244,8 +246,8 @@ impl Collection {
                 for name in *members {
                     let member = self.set().entry(name.clone()).or_default();
                     let is_strong =
-                        member.adds.iter().any(|add| add.dot.is_none() && !add.is_observed(operation));
-                    member.adds.retain(|add| !add.is_observed(operation));
+                        member.adds.iter().any(|add| add.dot.is_none() && !add.is_observed(operation, at));
+                    member.adds.retain(|add| !add.is_observed(operation, at));
                     member.is_unsure |= !is_strong;
                 }
                 return Ok(());
@@ -270,10 +272,10 @@ impl Collection {
                 // If several members are removed, the state machine may have kept some, and the
                 // verdict does not show which.
                 let may_be_partial =
-                    members.len() > 1 && (operation.seen < self.strong || operation.seen == Timestamp::ZERO);
+                    members.len() > 1 && follows(operation, at) < self.strong.max(Timestamp(1));
                 for name in *members {
                     let member = self.set().entry(name.clone()).or_default();
-                    member.adds.retain(|add| !add.is_observed(operation));
+                    member.adds.retain(|add| !add.is_observed(operation, at));
                     member.is_unsure |= may_be_partial;
                 }
             }
@@ -282,16 +284,16 @@ impl Collection {
                 // Each field is resolved by itself. Some of several may lose, but not all: then the
                 // verdict would be superseded.
                 let assigned =
-                    fields.iter().map(|(name, value)| self.assign(name, Some(value.clone()), operation));
+                    fields.iter().map(|(name, value)| self.assign(name, Some(value.clone()), operation, at));
                 let assigned: Vec<Result<(), String>> = assigned.collect();
-                self.is_unsure |= operation.dot.origin.is_hints() && assigned.iter().any(Result::is_err);
+                self.is_unsure |= is_blind_hint(operation) && assigned.iter().any(Result::is_err);
                 if assigned.iter().all(Result::is_err) {
                     assigned.into_iter().collect::<Result<(), String>>()?;
                 }
             }
             Change::Drops(names) => {
                 for name in *names {
-                    self.assign(name, None, operation)?;
+                    self.assign(name, None, operation, at)?;
                 }
             }
             Change::Increments(name, delta) => {
@@ -300,7 +302,7 @@ impl Collection {
                 increment(field, *delta);
             }
             Change::Deletes => {
-                may_win(operation, self.strong, self.newest)?;
+                may_win(operation, at, self.strong, self.newest)?;
                 let (strong, whole) = (self.strong, self.whole);
                 *self = Collection { strong, whole, whole_newest: Some(place), ..Collection::default() };
             }
@@ -309,11 +311,17 @@ impl Collection {
         Ok(())
     }
 
-    fn assign(&mut self, name: &Bytes, value: Option<Bytes>, operation: &Operation) -> Result<(), String> {
+    fn assign(
+        &mut self,
+        name: &Bytes,
+        value: Option<Bytes>,
+        operation: &Operation,
+        at: Timestamp,
+    ) -> Result<(), String> {
         let (whole, whole_newest) = (self.whole, self.whole_newest);
         let field = self.hash().entry(name.clone()).or_default();
         let newest = if field.strong > whole { field.newest } else { field.newest.max(whole_newest) };
-        may_win(operation, field.strong.max(whole), newest)
+        may_win(operation, at, field.strong.max(whole), newest)
             .map_err(|why| format!("field {}: {why}", name.escape_ascii()))?;
         field.value = value;
         field.newest = Some((operation.time, operation.dot));
@@ -380,11 +388,16 @@ fn increment(field: &mut Field, delta: i64) {
 }
 
 /// Returns an error if an assignment took effect although it should have lost.
-fn may_win(operation: &Operation, strong: Timestamp, newest: Option<(Timestamp, Dot)>) -> Result<(), String> {
-    let (dot, seen) = (operation.dot, operation.seen);
+fn may_win(
+    operation: &Operation,
+    at: Timestamp,
+    strong: Timestamp,
+    newest: Option<(Timestamp, Dot)>,
+) -> Result<(), String> {
+    let (dot, seen) = (operation.dot, follows(operation, at));
     if strong > seen {
         return Err(format!(
-            "{dot} took effect over the strong write at {strong:?}, but had only seen up to {seen:?}"
+            "{dot} took effect over the strong write at {strong:?}, but follows only those up to {seen:?}"
         ));
     }
     match newest.filter(|newest| *newest > (operation.time, dot)) {
@@ -415,7 +428,7 @@ impl Collections {
             if matches!(change, Change::Deletes) && !self.keys.contains_key(key) {
                 continue;
             }
-            self.keys.entry(key.clone()).or_default().apply_strong(at, &change);
+            self.keys.entry(key.clone()).or_default().apply_strong(at, &change, self.has_rules_15);
             self.touched.insert(key.clone());
             note_pushes(&mut self.pushes, key, &change);
         }

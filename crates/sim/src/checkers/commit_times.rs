@@ -107,7 +107,8 @@ impl CommitTimes {
             let (Some(key), Some(applied)) = (keys.get(&fate.dot), fate.by) else { continue };
             let committed = self.position(key, applied, false);
             fate.by = Some(committed);
-            // Its origin's log may have passed the commit time while the key was still locked.
+            // Under the rules of protocol 14, it lost to the outcome's entry. Its origin's log may
+            // have passed the commit time while the key was still locked.
             fate.seen = fate.seen.map(|seen| if seen < applied { seen.min(committed - 1) } else { seen });
         }
     }

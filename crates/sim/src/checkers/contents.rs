@@ -9,6 +9,7 @@
 //! replies (`weak`).
 
 use super::collections::{Collections, is_modelled};
+use super::precedence::follows;
 use crate::actors::is_actor_key;
 use crate::checkers::excuses::Excuse;
 use crate::drills::is_drill_key;
@@ -50,13 +51,13 @@ struct Shard {
 
 impl Shard {
     /// Operations that have taken effect together.
-    fn together(&mut self, client: Option<&ClientRequestId>, transaction: &Transaction) {
+    fn together(&mut self, at: Timestamp, client: Option<&ClientRequestId>, transaction: &Transaction) {
         for write in transaction.writes().filter(|write| !is_checked_elsewhere(write)) {
             if let Write::Stream(StreamWrite::Add { key, .. }) = write {
                 *self.entries.entry(key.clone()).or_default() += 1;
                 self.appended.insert(key.clone());
             }
-            self.collections.strong(self.last, client, write);
+            self.collections.strong(at, client, write);
         }
     }
 }
@@ -139,7 +140,7 @@ impl Contents {
             (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _)
                 if entry.fresh =>
             {
-                shard.together(client.as_ref(), &transaction);
+                shard.together(shard.last, client.as_ref(), &transaction);
                 Ok(())
             }
             (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
@@ -150,7 +151,12 @@ impl Contents {
             (Some(LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }), _) if entry.fresh => {
                 shard.outcomes.insert(entry.index);
                 let transaction = shard.prepared.take().unwrap_or_default();
-                shard.together(None, &transaction);
+                let committed = entry.keys.first().filter(|_| shard.collections.has_rules_15);
+                shard.together(committed.map_or(shard.last, |key| key.committed), None, &transaction);
+                Ok(())
+            }
+            (Some(LogEntry::Rules { .. }), _) => {
+                shard.collections.has_rules_15 = true;
                 Ok(())
             }
             (Some(LogEntry::Quota { .. }), _) => {
@@ -161,7 +167,8 @@ impl Contents {
                 Ok(())
             }
             (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => {
-                if operation.seen < entry.compacted && decision.verdict == Verdict::Applied {
+                if follows(&operation, decision.at) < entry.compacted && decision.verdict == Verdict::Applied
+                {
                     shard.collections.allow_partial(&operation.write);
                 }
                 let checked = shard.collections.tentative(shard.last, &operation, decision.verdict);

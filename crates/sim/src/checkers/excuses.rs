@@ -90,19 +90,28 @@ excuses! {
     /// A request got `OOM` when no other error was allowed.
     MemoryFull "memory-full" = LIMITS => "writes that grow the data get `OOM`",
     /// A key was written before its cluster used the newest protocol.
-    OldProtocol "old-protocol",
+    OldProtocol "old-protocol" = "internals/protocol.md" => "Origins apply these rules from protocol 15 on",
     /// A weak write lost to a strong write of another node that preceded it by less than the skew.
-    ClockSkew "clock-skew",
+    ClockSkew "clock-skew" = CONSISTENCY =>
+        "committed before it**, within the skew of the clocks",
     /// A weak write lost to an earlier strong write of another node, because a fault delayed it.
-    LateWrite "late-write",
+    LateWrite "late-write" = CONSISTENCY =>
+        "A weak write that takes over a second to reach the log can be shown and then lose",
     /// A strong request passed a weak write that a fault had delayed for half its deadline.
-    WaitEnded "wait-ended",
+    WaitEnded "wait-ended" = CONSISTENCY =>
+        "After half of its time, the request passes those writes",
+    /// A session without causal requests, or a reader of its writes, missed a weak cause.
+    CauseForgotten "cause-forgotten" = CONSISTENCY =>
+        "That session, and readers of its writes, can then see an effect before its weak cause",
     /// A request did not follow a write that its node had known before a restart.
-    RestartForgets "restart-forgets",
+    RestartForgets "restart-forgets" = CONSISTENCY =>
+        "A restart forgets the node's replies and the weak writes that it had forwarded",
     /// During a fault, a request did not follow a weak write that its node had forwarded.
-    LastOriginLost "last-origin-lost",
+    LastOriginLost "last-origin-lost" = CONSISTENCY =>
+        "A node without a replica keeps the order only while its last origin is reachable",
     /// A weak write took its condition or its expiry from an outdated value.
-    ReplicaState "replica-state",
+    ReplicaState "replica-state" = CONSISTENCY =>
+        "use the replica's state, which can lag",
     /// A model of the log was not used, because no replica had reported one of the entries.
     MissedEntry "missed-entry",
     /// Neither checker of linearizability reached a verdict on a key.

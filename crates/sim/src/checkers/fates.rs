@@ -9,6 +9,7 @@
 //! Not here: whether a write was right to win or lose (`checker`), and whether every acknowledged
 //! write has a fate (`weak`, `world`).
 
+use super::precedence::{follows, promptness};
 use crate::runner::verdict::Failure;
 use crate::workload::operations::in_history;
 use crate::world::id_of;
@@ -108,7 +109,9 @@ impl Fates {
             }
             _ => None,
         };
-        fate.seen = Some(operation.seen.0);
+        fate.seen = Some(follows(&operation, at).0);
+        (fate.prompt_seen, fate.prompt_until) =
+            promptness(&operation).map(|(own, until)| (own.0, until.0)).unzip();
         fate.time = Some(operation.time.0);
         fate.known_ns = Some(now.0);
         fate.node = Some(format!("n{}", id_of(node)));

@@ -2,13 +2,14 @@
 //! histories, filters or copies; it remembers every element and every request ID.
 //!
 //! * A request takes effect at most once, and no element is in a value twice.
-//! * No removed element returns, and a write that has not seen a strong write does not undo it.
+//! * No removed element returns, and a write that does not follow a strong write does not undo it.
 //! * A write expires only with its value, and counts in none that began after its own had ended.
 //! * An addition loses only if the log has a write that can win against it.
 //! * A transaction adds all its elements or none.
 //! * Each element that is not added, and each that a late expiry removes, has a record.
 //! * No limiter is permanent in the end.
 
+use super::precedence::{follows, is_blind_hint};
 use super::records::{self, Records};
 use super::resolved::Resolved;
 use super::used_ids::{Attempt, UsedIds};
@@ -73,6 +74,8 @@ struct Key {
     strong_attempt: Timestamp,
     /// Whether any write has replaced or removed anything.
     has_removals: bool,
+    /// The time and the result of each weak change of its expiry, which an older `SET` keeps.
+    renewals: Vec<(Timestamp, Option<u64>)>,
     added: BTreeMap<Element, Addition>,
     removed: BTreeSet<Element>,
     /// The last entry after which each element was in the value, and the value's expiry then.
@@ -125,6 +128,11 @@ fn replaces(write: &Write) -> bool {
     write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
 }
 
+/// Whether it is an `EXPIRE NX` that the log evaluates, and finds no permanent value.
+fn is_unmet(operation: &Operation, change: &Change) -> bool {
+    operation.write.is_expire_nx() && change.before.as_ref().is_none_or(|it| it.expires_at_ms.is_some())
+}
+
 /// The elements that these writes leave in their key.
 fn added_by<'a>(writes: impl Iterator<Item = &'a Write>) -> BTreeSet<Element> {
     let mut added = BTreeSet::new();
@@ -155,7 +163,7 @@ impl Key {
         }
     }
 
-    /// Records the removals of writes of this `time`, which had seen the log up to `seen`.
+    /// Records the removals of writes of this `time`, which follow the log up to `seen`.
     fn note_removals(&mut self, writes: &[&Write], change: &Change, time: Timestamp, seen: Timestamp) {
         let is_older = |element: &Element| self.added.get(element).is_some_and(|it| it.time < time);
         for write in writes {
@@ -211,6 +219,9 @@ impl Key {
             return Ok(());
         }
         require(returned.is_empty(), NO_RETURN, "a value is restored over a strong write")?;
+        if self.strong <= follows(operation, change.at) {
+            return Ok(());
+        }
         require(!operation.replaces_value() || before == after, NO_RETURN, "it replaces a strong write")?;
         let names_elements = |write: &Write| matches!(write, Write::Hash(_)) || removes_by_name(write);
         let keeps_expiry =
@@ -225,8 +236,11 @@ impl Key {
         let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
         let added = own.iter().filter(|element| new.contains(element) && !old.contains(element)).count();
         require(verdict == Verdict::Applied || added == 0, ONCE, "it has an effect despite its verdict")?;
-        let can_lose = operation.dot.origin.is_hints() || self.strong > Timestamp::ZERO || self.has_removals;
+        let can_lose = is_blind_hint(operation) || self.strong > Timestamp::ZERO || self.has_removals;
         match verdict {
+            Verdict::Applied if is_unmet(operation, change) => {
+                require(before == after, LIFETIME, "it ignores its condition")
+            }
             Verdict::Applied => {
                 require(added == 0 || added == own.len(), "a weak transaction is atomic", "a part is lost")?;
                 let is_its_value = operation.found().is_some_and(|found| found.born_ms == self.began_ms);
@@ -237,15 +251,19 @@ impl Key {
                     "it counts in a later value",
                 )?;
                 let created = after.as_ref().filter(|_| !continues);
+                let is_newer =
+                    |(time, _): &&(Timestamp, _)| *time >= operation.time && operation.replaces_value();
+                let is_kept = |end_ms| self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms);
                 require(
-                    created.is_none_or(|it| it.expires_at_ms == lifetime.until_ms),
+                    created
+                        .is_none_or(|it| it.expires_at_ms == lifetime.until_ms || is_kept(it.expires_at_ms)),
                     LIFETIME,
                     "the expiry differs",
                 )
             }
             Verdict::Expired => require(lifetime.is_over_at(at.wall_ms()), LIFETIME, "it has not expired"),
             Verdict::Superseded(SupersedeReason::Strong(_)) => {
-                let can_lose = can_lose || self.strong_attempt > operation.seen;
+                let can_lose = can_lose || self.strong_attempt > follows(operation, *at);
                 require(can_lose, "additions of several origins merge", "the key had no strong write")
             }
             Verdict::Superseded(SupersedeReason::Newer { .. }) => {
@@ -276,6 +294,10 @@ impl Key {
             lost.extend(own.difference(&change.new));
         }
         if verdict == Verdict::Applied {
+            if writes.iter().any(|write| write.changes_only_expiry()) || lifetime.renewed_by.is_some() {
+                let time = lifetime.renewed_by.map_or(operation.time, |(time, _)| time.max(operation.time));
+                self.renewals.push((time, lifetime.until_ms));
+            }
             if is_over && writes.iter().all(|write| write.changes_only_expiry()) {
                 let is_later = |it: &&Element| {
                     self.added.get(*it).is_some_and(|it| lifetime.is_over_at(it.time.wall_ms()))
@@ -287,7 +309,7 @@ impl Key {
             {
                 self.note_late_expiry(change, end_ms);
             }
-            self.note_removals(&writes, change, operation.time, operation.seen);
+            self.note_removals(&writes, change, operation.time, follows(operation, change.at));
             if change.before.is_none() || operation.replaces_value() {
                 self.began_ms = if operation.found().is_none() { operation.time.wall_ms() } else { 0 };
             }
@@ -371,7 +393,7 @@ impl Lifetimes {
                         .check_returns(operation, &change)
                         .and_then(|()| key.check_verdict(operation, verdict, &change)),
                 };
-                if attempt != Attempt::Duplicate {
+                if attempt != Attempt::Duplicate && !is_unmet(operation, &change) {
                     self.losses
                         .extend(key.tentative(operation, verdict, &change).into_iter().map(|it| (dot, it)));
                     let sets_expiry = writes.last().is_some_and(|write| write.changes_only_expiry());

@@ -6,8 +6,8 @@
 //! them.
 //!
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
-//!   the model in `collections`), `lifetimes`, `users`. Two of them share `used_ids`. At
-//!   bootstrap: `one_cluster`. On every reply: `read_order`, `availability`.
+//!   the model in `collections`), `lifetimes`, `users`. They share `used_ids` and `precedence`.
+//!   At bootstrap: `one_cluster`. On every reply: `read_order`, `availability`.
 //! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, and `renewals` and
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
@@ -32,6 +32,7 @@ pub(crate) mod lifetimes;
 mod linearizability;
 mod one_cluster;
 mod one_leader;
+mod precedence;
 mod progress;
 pub(crate) mod read_order;
 pub(crate) mod records;
@@ -48,6 +49,7 @@ pub(crate) mod watches;
 mod weak;
 
 use crate::checkers::excuses::Excuse;
+use crate::coverage::Family;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::Instant;
@@ -56,6 +58,7 @@ use checker::{Fate, History, OpName, Record, Status};
 use metadata::bootstrap::BootstrapSet;
 use node::core::Core;
 use node::group::applied_entry::AppliedEntry;
+use node::marks::Mark;
 use proto::ids::{GroupId, LogIndex};
 use proto::tentative::Dot;
 use std::collections::BTreeSet;
@@ -309,6 +312,12 @@ impl World {
 }
 
 impl World {
+    /// Whether a session without causal requests has stopped waiting for its dots.
+    pub fn has_ended_waits(&mut self) -> bool {
+        self.coverage.take_marks();
+        self.coverage.of(Family::Branches)[Mark::SessionForgetsDots as usize].1 > 0
+    }
+
     /// The clients' operations, and the fates of their tentative writes.
     pub fn history(&self) -> History {
         let records = self.workload.history().iter().chain(self.backups.records()).cloned().enumerate();
@@ -352,11 +361,11 @@ fn split_batched_reads(history: &History) -> (History, History) {
     (with(&|record| !is_batched(record)), with(&|record| keys.contains(&record.key)))
 }
 
-/// Checks the clients' history.
+/// Checks the clients' history, given [`World::has_ended_waits`].
 ///
 /// # Errors
 /// The history violates a consistency level.
-pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
+pub fn check_history(history: &History, has_ended_waits: bool) -> Result<CheckedCounts, Failure> {
     let operations = history.records.len();
     let (history, of_batched_reads) = split_batched_reads(history);
     let mut checked = linearizability::check(&history)?;
@@ -365,6 +374,6 @@ pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
     (0..operations).for_each(|nth| _ = Excuse::NoVersion.applies(nth >= history.records.len()));
     checked.sequential_reads = sequentiality::check(&history)?;
     sessions::check(&history)?;
-    checked.weak_replies = weak::check(&history)?;
+    checked.weak_replies = weak::check(&history, has_ended_waits)?;
     Ok(checked)
 }

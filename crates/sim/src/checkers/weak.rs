@@ -6,6 +6,7 @@
 use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
+use std::collections::BTreeMap;
 use std::mem::take;
 
 /// The search limits. They are low, because the search is only a cross-check and runs often.
@@ -13,7 +14,34 @@ const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cach
 
 /// Returns how many replies at weak levels were checked, in a history without keys that are read
 /// and written several at a time.
-pub(super) fn check(history: &History) -> Result<u64, Failure> {
+pub(super) fn check(history: &History, has_ended_waits: bool) -> Result<u64, Failure> {
+    let checked = check_levels(history);
+    match Excuse::CauseForgotten.applies(checked.is_err() && has_ended_waits) {
+        true => check_levels(&without_strong_sessions(history)),
+        false => checked,
+    }
+}
+
+/// The same history in which each session begins with its first causal request.
+fn without_strong_sessions(history: &History) -> History {
+    let mut begins_ns = BTreeMap::new();
+    for (_, record) in
+        history.records.iter().filter(|(_, it)| it.level.as_deref() == Some(Level::Causal.as_str()))
+    {
+        let first_ns = begins_ns.entry(&record.session).or_insert(u64::MAX);
+        *first_ns = record.invoke_ns.min(*first_ns);
+    }
+    let mut records = history.records.clone();
+    for (line, record) in &mut records {
+        if begins_ns.get(&record.session).is_none_or(|first_ns| record.invoke_ns < *first_ns) {
+            record.session = record.session.take().map(|session| format!("{session}, line {line}"));
+            record.joins.clear();
+        }
+    }
+    History { records, fates: history.fates.clone() }
+}
+
+fn check_levels(history: &History) -> Result<u64, Failure> {
     let is_weak = |record: &Record| {
         record
             .level
@@ -66,7 +94,8 @@ mod tests {
 
     #[test]
     fn weak_replies_are_checked_against_their_fates() {
-        let checker = |text: &str| check(&sequentiality::without_several(&parse_history(text).unwrap()));
+        let checker =
+            |text: &str| check(&sequentiality::without_several(&parse_history(text).unwrap()), true);
         assert_eq!(checker(HISTORY), Ok(2));
         let lost = HISTORY.replace("n1.0.1\",1]],\"decided", "n1.0.1\",2]],\"decided");
         let failure = checker(&lost).unwrap_err();

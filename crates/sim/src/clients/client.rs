@@ -99,7 +99,7 @@ impl Client {
             style,
             pool,
             current: 0,
-carried: None,
+            carried: None,
             count: 0,
             errors: 0,
             pushes: Vec::new(),
@@ -252,7 +252,7 @@ carried: None,
 
     /// Closes its connections. The next call begins a new session.
     pub async fn disconnect(&mut self) {
-self.carried = None;
+        self.carried = None;
         for connection in self.pool.iter_mut().filter_map(Option::take) {
             self.handle.perform(Action::Close(connection.socket)).await;
         }

@@ -139,7 +139,7 @@ impl World {
         F: Future<Output = ()> + 'static,
     {
         let task = self.tasks.all.len();
-let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default() });
+        let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default() });
         let client = Client::new(
             task,
             (node, self.nodes()),
@@ -181,7 +181,8 @@ let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default
     pub(super) fn task_receives(&mut self, task: usize, response: Response) {
         if let Outcome::Done { certificate, .. } = &response.outcome {
             let origin = response.achieved.dot.map(|dot| dot.origin);
-let metadata = Metadata { version: certificate.version.0, token: response.achieved.token, origin };
+            let metadata =
+                Metadata { version: certificate.version.0, token: response.achieved.token, origin };
             self.tasks.all[task].handle.metadata.set(metadata);
         }
         let State::Exchanging { socket, calls, replies, timeout_at } = &mut self.tasks.all[task].state else {

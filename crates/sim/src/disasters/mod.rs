@@ -114,7 +114,7 @@ fn work(world: &mut World, random: &Random) {
         world.workload.is_done() && world.workload.acknowledged().all(|dot| world.checkers.knows(dot))
     });
     if world.failure.is_none()
-        && let Err(failure) = check_history(&world.history())
+        && let Err(failure) = check_history(&world.history(), world.has_ended_waits())
     {
         world.fail(failure);
     }

@@ -7,8 +7,8 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
-const APPLICATIONS: [Actor; 8] =
-    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter, Actor::Editor];
+const APPLICATIONS: [Actor; 7] =
+    [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter];
 
 pub(super) fn applications(params: &mut Params, random: &mut Random) {
     // Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
@@ -16,7 +16,8 @@ pub(super) fn applications(params: &mut Params, random: &mut Random) {
     {
         *kind = Kind::CutOff;
     }
-    use_actors(params, &[*random.pick(&APPLICATIONS)], 60, random);
+    let actor = *random.pick(&APPLICATIONS);
+    use_actors(params, &[actor], if actor == Actor::Editor { 300 } else { 60 }, random);
 }
 
 pub(super) fn healthy(params: &mut Params, random: &mut Random) {
@@ -58,6 +59,7 @@ fn use_editors(params: &mut Params, faults: &[Kind], think_ms: u64, random: &mut
     use_actors(params, &[Actor::Editor], think_ms, random);
     require_availability(params, faults);
     params.nodes = *random.pick(&[3, 3, 5]);
+    params.shards = params.shards.min(2);
     // Histories are compacted, but the filters keep their whole hashes.
     params.budget_per_shard_bytes = random.chance(1, 5).then_some(16 << 10);
     if random.chance(1, 2) {

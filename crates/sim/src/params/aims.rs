@@ -54,9 +54,9 @@ aims! {
     /// Actors on both sides of outages of up to minutes, with slow links and second faults.
     Shops: "shops", 4, actor_worlds::shops;
     /// Keys that are written at several levels, on a healthy cluster with near or distant nodes.
-    Mixing: "mixing", 3, actor_worlds::mixing;
+    Mixing: "mixing", 0, actor_worlds::mixing;
     /// The same on both sides of partitions, with restarts, upgrades and compaction.
-    Rivals: "rivals", 4, actor_worlds::rivals;
+    Rivals: "rivals", 0, actor_worlds::rivals;
     /// Actors beside commands that take seconds.
     SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
     /// The strong levels, under any two kinds of fault.

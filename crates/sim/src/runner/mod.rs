@@ -282,7 +282,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         None => world.history(),
         Some(_) => as_far_as_known(world.history()),
     };
-    match check_history(&history) {
+    match check_history(&history, world.has_ended_waits()) {
         Ok(found) => *checked = found,
         Err(failure) => {
             if world.failure.as_ref().is_none_or(|known| known.class == verdict::Class::Liveness) {
@@ -448,7 +448,7 @@ mod tests {
 
         assert!(world.failure.is_none(), "{:?}", world.failure);
         world.check_contents().unwrap();
-        check_history(&world.history()).unwrap();
+        check_history(&world.history(), world.has_ended_waits()).unwrap();
         world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS)
     }
 }

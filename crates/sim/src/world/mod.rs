@@ -267,7 +267,7 @@ impl World {
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
             outages: Outages::default(),
-timeline: Rc::default(),
+            timeline: Rc::default(),
             writers: None,
             sequencer_handover_at: None,
             transacting: None,

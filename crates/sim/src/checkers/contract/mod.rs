@@ -40,7 +40,12 @@ const EXCEPTIONS: [Excuse; 8] = [
 
 /// The invariant that these requests and the final value of their key violate, if any. Only the
 /// last request may be unacknowledged.
-pub(crate) fn violation(steps: &[Step], end: &Value, timeline: &Timeline, compacts: bool) -> Option<&'static str> {
+pub(crate) fn violation(
+    steps: &[Step],
+    end: &Value,
+    timeline: &Timeline,
+    compacts: bool,
+) -> Option<&'static str> {
     if Excuse::OldProtocol.applies(steps.first().is_some_and(|first| !timeline.is_upgraded(first.sent))) {
         return None;
     }
@@ -50,7 +55,7 @@ pub(crate) fn violation(steps: &[Step], end: &Value, timeline: &Timeline, compac
     };
     let mut needed = if is_explained(&[], &[]) { Vec::new() } else { EXCEPTIONS.to_vec() };
     if !is_explained(&needed, &[]) {
-        let suspects: [&[&str]; 3] = [&[STRONG_WINS], &[ANY_NODE], &[ONE_NODE, ANY_NODE]];
+        let suspects: [&[&str]; 4] = [&[STRONG_WINS], &[ONE_NODE], &[ANY_NODE], &[ONE_NODE, ANY_NODE]];
         let waived = suspects.into_iter().find(|waived| is_explained(&EXCEPTIONS, waived));
         return Some(waived.map_or(ONLY_RIVALS, |waived| waived[0]));
     }
@@ -79,7 +84,8 @@ impl Search<'_> {
         if value == self.end && remaining().all(|at| !self.steps[at].is_acknowledged) {
             return true;
         }
-        let is_due = |at: &usize| !remaining().any(|it| self.follows(*at, it) || self.is_cut_off_from(*at, it));
+        let is_due =
+            |at: &usize| !remaining().any(|it| self.follows(*at, it) || self.is_cut_off_from(*at, it));
         remaining().filter(is_due).any(|at| {
             self.results(at, done, value).iter().any(|next| self.completes(&[done, &[at]].concat(), next))
         })
@@ -88,11 +94,13 @@ impl Search<'_> {
     fn follows(&self, at: usize, other: usize) -> bool {
         let (later, earlier) = (&self.steps[at], &self.steps[other]);
         let invariant = if later.node == earlier.node { ONE_NODE } else { ANY_NODE };
-        other < at && !self.waived.contains(&invariant) && self.promises.follows(later, earlier)
+        let is_waived = self.waived.contains(&invariant) && (later.is_weak() || earlier.is_weak());
+        other < at && !is_waived && self.promises.follows(later, earlier)
     }
 
     fn is_cut_off_from(&self, at: usize, other: usize) -> bool {
-        !self.waived.contains(&STRONG_WINS) && self.promises.is_cut_off_from(&self.steps[at], &self.steps[other])
+        !self.waived.contains(&STRONG_WINS)
+            && self.promises.is_cut_off_from(&self.steps[at], &self.steps[other])
     }
 
     /// Whether a weak write is certainly newer than another weak write.
@@ -110,7 +118,10 @@ impl Search<'_> {
             _ if self.must_lose(at, done) => return vec![value.clone()],
             _ => {}
         }
-        let with_days = |days: Option<u8>| Value { days: days.filter(|_| !applied.elements.is_empty()), ..applied.clone() };
+        let with_days = |days: Option<u8>| Value {
+            days: days.filter(|_| !applied.elements.is_empty()),
+            ..applied.clone()
+        };
         let mut results: Vec<Value> = self.expiries(at, done, value).into_iter().map(with_days).collect();
         if done.iter().any(|other| self.may_lose(at, *other)) || self.may_misread(at, value) {
             results.push(value.clone());
@@ -122,15 +133,18 @@ impl Search<'_> {
     fn may_lose(&self, at: usize, other: usize) -> bool {
         let (step, rival, follows) = (&self.steps[at], &self.steps[other], self.follows(at, other));
         // A removal spares even an older addition that it has not observed.
-        let can_win = !rival.is_weak() || !self.is_newer(at, other) || matches!(step.action, Action::Remove(_));
-        step.competes_with(rival) && !follows && can_win || self.promises.may_lose_to_compacted(step, rival, follows)
+        let can_win =
+            !rival.is_weak() || !self.is_newer(at, other) || matches!(step.action, Action::Remove(_));
+        step.competes_with(rival) && !follows && can_win
+            || self.promises.may_lose_to_compacted(step, rival, follows)
     }
 
     fn must_lose(&self, at: usize, done: &[usize]) -> bool {
         let step = &self.steps[at];
         // These may still apply to what weak writes have added since the strong one.
         let is_relative = matches!(step.action, Action::Remove(_)) || step.action.scope() == Scope::Expiry;
-        let mut rivals = done.iter().rev().take_while(|other| !(is_relative && self.steps[**other].is_weak()));
+        let mut rivals =
+            done.iter().rev().take_while(|other| !(is_relative && self.steps[**other].is_weak()));
         rivals.any(|other| step.competes_with(&self.steps[*other]) && self.is_cut_off_from(at, *other))
     }
 
@@ -151,7 +165,8 @@ impl Search<'_> {
     fn expiries(&self, at: usize, done: &[usize], value: &Value) -> Vec<Option<u8>> {
         let action = &self.steps[at].action;
         let days_of = |other: usize| self.steps[other].action.days();
-        let is_renewal = |it: &usize| self.steps[*it].is_weak() && self.steps[*it].action.scope() == Scope::Expiry;
+        let is_renewal =
+            |it: &usize| self.steps[*it].is_weak() && self.steps[*it].action.scope() == Scope::Expiry;
         let mut all = vec![action.apply(value).days];
         let renewal = done.iter().copied().filter(is_renewal).find(|it| days_of(*it) == value.days);
         if let Some(renewal) = renewal.filter(|it| action.replaces() && !self.is_newer(at, *it)) {

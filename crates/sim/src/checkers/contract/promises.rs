@@ -55,7 +55,8 @@ impl Promises<'_> {
     }
 
     fn may_forget(self, later: &Step, earlier: &Step) -> bool {
-        self.allows(Excuse::RestartForgets) && self.timeline.has_restarted(later.node, earlier.sent, later.ended)
+        self.allows(Excuse::RestartForgets)
+            && self.timeline.has_restarted(later.node, earlier.sent, later.ended)
     }
 
     /// Whether the earlier request was in the log, and every node had learned of that.
@@ -70,7 +71,8 @@ impl Promises<'_> {
         let timeline = self.timeline;
         let margin_ns = if self.allows(Excuse::LateWrite) { timeline.spread_ns() } else { 0 };
         let skew_ns = if self.allows(Excuse::ClockSkew) { timeline.skew_ns() } else { 0 };
-        timeline.is_healthy(later.sent, later.ended.after(margin_ns)) && earlier.ended.after(skew_ns) <= later.sent
+        timeline.is_healthy(later.sent, later.ended.after(margin_ns))
+            && earlier.ended.after(skew_ns) <= later.sent
     }
 
     /// Whether a write is newer than another by every clock.

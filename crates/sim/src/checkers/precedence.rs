@@ -1,0 +1,27 @@
+//! Which commits a tentative write follows (`docs/internals/protocol.md`, *Arbitration*). The
+//! models of the log share this restatement, which calls none of the state machine's code.
+//!
+//! Not here: whether a write was right about what its node had heard (`contract`).
+
+use proto::hlc::Timestamp;
+use proto::tentative::Operation;
+
+/// How long after its own time a live write is prompt.
+const PROMPT_MS: u64 = 1_000;
+
+/// For a live write, the end of its millisecond, and the time from which it is no longer prompt.
+pub(super) fn promptness(operation: &Operation) -> Option<(Timestamp, Timestamp)> {
+    let after = |span_ms| Timestamp::from_wall_ms(operation.time.wall_ms() + span_ms);
+    operation.heard()?.is_live.then(|| (Timestamp(after(1).0 - 1), after(PROMPT_MS)))
+}
+
+/// A write that is resolved at this time follows all commits up to the result.
+pub(super) fn follows(operation: &Operation, at: Timestamp) -> Timestamp {
+    let own = promptness(operation).filter(|(_, until)| at < *until).map(|(own, _)| own);
+    own.into_iter().chain(operation.heard().map(|heard| heard.time)).fold(operation.seen, Timestamp::max)
+}
+
+/// Whether it is a hint of protocol 14, which follows nothing.
+pub(super) fn is_blind_hint(operation: &Operation) -> bool {
+    operation.dot.origin.is_hints() && operation.heard().is_none()
+}
