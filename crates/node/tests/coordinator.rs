@@ -50,6 +50,10 @@ fn session(hlc: u64, dots: &[Dot]) -> Session {
     Session::new(Timestamp(hlc), dots.iter().copied().collect())
 }
 
+fn causal(hlc: u64, dots: &[Dot]) -> Session {
+    Session { is_causal: true, ..session(hlc, dots) }
+}
+
 fn done() -> Outcome {
     Outcome::Done { reply: Reply::OK, certificate: Certificate::default() }
 }
@@ -208,7 +212,7 @@ impl Alone {
 fn a_weak_write_is_accepted_locally_and_joins_its_session() {
     let mut alone = Alone::new(None);
     let request = alone.ask("SET@causal k v");
-    assert_eq!(alone.weak()[0].1, Some(Session::default()));
+    assert_eq!(alone.weak()[0].1, Some(causal(0, &[])));
     alone.take(&session(5, &[dot(1, 1)]), dot(1, 1));
     let achieved = &alone.answers[&request].achieved;
     assert_eq!(
@@ -216,11 +220,11 @@ fn a_weak_write_is_accepted_locally_and_joins_its_session() {
         (Level::Causal, State::Tentative, Some(dot(1, 1)))
     );
     assert!(achieved.dots.is_empty(), "it depends on nothing else");
-    assert_eq!(alone.token(), session(5, &[dot(1, 1)]));
+    assert_eq!(alone.token(), causal(5, &[dot(1, 1)]));
     alone.ask("SET@eventual k v");
     assert_eq!(alone.weak()[0].1, None, "an eventual one depends on nothing");
     alone.take(&Session::default(), dot(1, 2));
-    assert_eq!(alone.token(), session(5, &[dot(1, 1)]), "and its session does not know it");
+    assert_eq!(alone.token(), causal(5, &[dot(1, 1)]), "and its session does not know it");
 }
 
 #[test]
@@ -276,7 +280,7 @@ fn a_write_whose_session_is_unresolved_steps_down_in_time() {
     alone.pass(29);
     assert!(alone.messages.is_empty());
     alone.pass(2);
-    assert_eq!(alone.weak()[0].1, Some(session(5, &[dot(1, 1)])));
+    assert_eq!(alone.weak()[0].1, Some(causal(5, &[dot(1, 1)])));
     alone.take(&session(5, &[dot(1, 2)]), dot(1, 2));
     let achieved = &alone.answers[&write].achieved;
     assert_eq!(achieved.level, Level::Causal);

@@ -229,7 +229,7 @@ fn a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log() {
 }
 
 #[test]
-fn a_hint_does_not_bring_a_deleted_key_back_also_after_its_tombstone_was_dropped() {
+fn a_hint_does_not_bring_a_deleted_key_back() {
     let mut cluster = Cluster::new(5, 8);
     cluster.ready();
     let (strong, weak) = (elsewhere(&cluster, "strong"), elsewhere(&cluster, "weak"));
@@ -242,13 +242,13 @@ fn a_hint_does_not_bring_a_deleted_key_back_also_after_its_tombstone_was_dropped
     hint(&mut cluster, &format!("SET@eventual {weak} back"));
     assert_eq!(cluster.call(0, &format!("DEL {strong}")), Reply::Int(1));
     assert_eq!(cluster.call(0, &format!("DEL@causal {weak}")), Reply::Int(1));
-    // The holder is no replica, so it does not hold the gc floor back.
+    // The holder's promise keeps the tombstones.
     rounds(&mut cluster, 2 * SETTLING_ROUNDS);
     heal(&mut cluster);
-    for name in [&strong, &weak] {
+    for (name, rival) in [(&strong, "a strong write at"), (&weak, "the newer operation")] {
         all_read(&mut cluster, name, &Reply::Nil);
         let told = conflicts(&mut cluster, name);
-        assert!(told.contains("may be forgotten"), "the tombstone is gone: {told}");
+        assert!(told.contains(rival), "{told}");
     }
 }
 

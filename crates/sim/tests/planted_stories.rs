@@ -97,6 +97,12 @@ macro_rules! caught {
 }
 
 caught! {
+    RepliesNotHeard by a_weak_write_follows_a_reply_that_its_replica_lacks: "mixing";
+    PromptWriteLoses by a_prompt_write_follows_the_commits_of_other_nodes: "mixing";
+    LateWriteIsPrompt by the_first_and_last_writes_of_a_partition_lose_to_the_majority: "mixing";
+    HintHearsNothing by a_hint_loses_only_to_a_later_strong_write: "mixing";
+    StrongOvertakesWeak by strong_requests_follow_the_weak_writes_of_their_node: "mixing";
+    StrongSessionWaits by a_strong_session_forgets_the_causes_that_it_cannot_have: "mixing";
     AbortsAfterProposing by a_deposed_sequencer_does_not_abort_a_proposed_commit: "batches";
     StuckLockStopsQueue by a_lock_without_an_outcome_does_not_delay_other_keys_for_long: "batches";
     LaterVersionBesideLock by a_locked_key_is_not_read_together_with_a_later_write: "batches";

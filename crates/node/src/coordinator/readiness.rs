@@ -77,6 +77,7 @@ impl Gate<'_> {
                 self.examine(planned, &mut session, (*arrived, &mut connection.horizon), until);
             if body.session == InSession::Connection {
                 remove_covered(&mut connection.session.dots, &forgotten);
+                connection.session.is_causal |= session.is_causal;
             }
             match wake {
                 None => return Readiness::Ready(session),

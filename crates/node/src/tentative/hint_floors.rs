@@ -95,30 +95,35 @@ impl Tentative {
         }
     }
 
-    /// Handles `Message::Heard`. `asker` is the leader that wants a promise.
+    /// Handles `Message::Heard`.
     pub(crate) fn hear(
         &mut self,
         ctx: &mut TentativeContext<'_>,
+        from: NodeId,
         id: GroupId,
         (at, clock): (Timestamp, Timestamp),
-        asker: Option<NodeId>,
+        wants_promise: bool,
     ) {
-        let wall_ms = ctx.now.wall_ms;
-        if id.shard().is_none() || ctx.routing.replicas(id).is_empty() || !ctx.clock.accepts(at, wall_ms) {
+        let (wall_ms, replicas) = (ctx.now.wall_ms, ctx.routing.replicas(id));
+        // Only a replica can vouch for a log that is far ahead of the clocks.
+        let is_credible = replicas.contains(&from) || ctx.clock.accepts(at, wall_ms);
+        if id.shard().is_none() || replicas.is_empty() || !is_credible {
             return;
         }
         ctx.heard.share(id, at);
         if ctx.clock.accepts(clock, wall_ms) {
             ctx.clock.merge_operation(clock, wall_ms);
         }
-        let Some(asker) = asker.filter(|_| ctx.groups.shard(id).is_none()) else { return };
+        if !wants_promise || ctx.groups.shard(id).is_some() {
+            return;
+        }
         let promise = self.limit_by_hints(id, at);
         if promise > self.hint_floors.promised(id) && ctx.takes_entries {
             self.hint_floors.record(id, promise);
             self.journal.push(ctx.log, &JournalEntry::Promise(id, promise));
         }
         let index = self.journal.newest();
-        self.pending.push_back((index, Pending::HintFloor(id, asker, self.hint_floors.promised(id))));
+        self.pending.push_back((index, Pending::HintFloor(id, from, self.hint_floors.promised(id))));
         if index <= self.journal.durable() {
             self.journal_durable(ctx, index);
         }

@@ -328,16 +328,21 @@ fn a_later_deletion_in_the_same_slot_does_not_put_a_session_ahead() {
 }
 
 #[test]
-fn an_assignment_loses_to_a_strong_write_that_the_cut_hid() {
+fn a_write_follows_what_the_cut_hid_but_has_not_seen_it() {
     story(Planted::SeenAheadOfCut, |cluster| {
         stop_b(cluster);
-        write_elsewhere(cluster, "SET a strong");
+        write_elsewhere(cluster, "SET {a}other strong");
+        write_elsewhere(cluster, "PEXPIRE a 3000");
         cut_off(cluster);
         let client = Client::new(cluster, AWAY);
-        client.ask(cluster, "SET@causal a weak");
-        let is_visible = client.reads(cluster, &[("a", "weak"), ("b", "1")]);
+        client.ask(cluster, "SET@causal {a}other weak");
+        client.ask(cluster, "INCR@causal a");
+        let is_visible = client.reads(cluster, &[("{a}other", "weak"), ("a", "2"), ("b", "1")]);
+        cluster.pass(3_000);
         heal(cluster);
-        is_visible && cluster.call(A, "GET a") == text("strong")
+        is_visible
+            && cluster.call(A, "GET {a}other") == text("weak")
+            && cluster.call(A, "GET a") == Reply::Nil
     });
 }
 

@@ -223,8 +223,9 @@ impl Core {
                 self.share_resolved_hints(group);
             }
             Message::Heard { group, at, clock, wants_promise } => {
-                let asker = wants_promise.then_some(from);
-                self.with_tentative(|tentative, ctx| tentative.hear(ctx, group, (at, clock), asker));
+                self.with_tentative(|tentative, ctx| {
+                    tentative.hear(ctx, from, group, (at, clock), wants_promise)
+                });
             }
             Message::StateDigests { digests } => {
                 if self.layout.is_first() {

@@ -1,7 +1,9 @@
 # Node 3's second weak write is resolved, but its first is not. Ann's write sees neither, and Bob's
-# sees the second. Each write is retried in a new session.
+# sees the second. Each write is retried in a new causal session.
 # Failure: Carol waits for node 3's writes, or Dave does not.
 nodes 3 shards=2
+carol@2: GET@causal x
+dave@2: GET@causal x
 hold replicate-tentative to 1
 hold propose-tentative to 1
 3: SET@causal k 1

@@ -1,4 +1,4 @@
-# A hint has seen no state, so it loses to every strong write.
+# A hint loses to a strong write of which its node has not heard.
 # Failure: the value is "mine".
 nodes 5 shards=8
 isolate 5
@@ -15,4 +15,4 @@ conflicts b
 5: SET@eventual b mine → OK (tentative)
 1: SET b theirs → OK
 b at 2 3 4: "theirs"
-at 2 3 4: n5 hint:1 SET "mine" lost to the gc floor, which is above what it had seen
+at 2 3 4: n5 hint:1 SET "mine" lost to a strong write that it had not seen

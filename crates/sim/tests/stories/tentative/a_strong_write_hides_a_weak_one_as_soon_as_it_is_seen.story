@@ -5,8 +5,9 @@ nodes 3
 hold replicate-tentative from 3
 hold propose-tentative from 3
 lose append from 1 to 3
-1: SET k theirs
 3: SET@causal k mine
+run 5ms
+1: SET k theirs
 3: GET@causal k
 forget append
 forget
