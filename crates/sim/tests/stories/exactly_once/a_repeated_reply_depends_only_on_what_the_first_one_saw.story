@@ -16,6 +16,8 @@ dave@2: WITH "{x}weak" linearizable ID "bob:1" DO INCR "{x}weak"
 carol@2: SET x 5
 dave@2: SET x 6
 ---
+carol@2: GET@causal x → nothing
+dave@2: GET@causal x → nothing
 3: SET@causal k 1 → OK (tentative)
 3: SET@causal {x}weak 1 → OK (tentative)
 ann@2: WITH x linearizable ID ann:1 DO INCR x → 1

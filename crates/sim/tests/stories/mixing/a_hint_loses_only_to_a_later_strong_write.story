@@ -14,7 +14,13 @@ start 5
 1: HDEL h f
 run 3s quietly
 ---
-ok
+k is in shard 0, at 1 2 3
+1: MSET k a gone a rival a → OK
+1: SADD s x y → 2
+1: HSET h f a g a → 2
+1: SET other v PX 100 → OK
+1: SET rival strong → OK
+1: HDEL h f → 1
 
 5: SET@eventual k b
 5: DEL@eventual gone
@@ -23,7 +29,12 @@ ok
 5: HSET@eventual h f b
 5: SET@eventual rival b
 ---
-ok
+5: SET@eventual k b → OK (tentative)
+5: DEL@eventual gone → 0 (tentative)
+5: SET@eventual new b → OK (tentative)
+5: SREM@eventual s x → 0 (tentative)
+5: HSET@eventual h f b → 1 (tentative)
+5: SET@eventual rival b → OK (tentative)
 
 heal
 await resolved
@@ -32,4 +43,7 @@ await resolved
 1: HGET h f
 conflicts rival
 ---
-ok
+1: MGET k gone new rival → ["b", nothing, "b", "strong"]
+1: SMEMBERS s → {"y"}
+1: HGET h f → nothing
+at 1 2 3: n5 hint:6 SET "b" lost to a strong write that it had not seen

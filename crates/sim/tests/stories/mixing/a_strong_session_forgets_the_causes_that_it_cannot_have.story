@@ -10,7 +10,10 @@ hold replicate-tentative propose-tentative from 1 to 2
 3: SET@causal b effect
 run 100ms quietly
 ---
-ok
+a is in shard 1, at 2 3 1
+b is in shard 0, at 1 2 3
+3: SET@causal a cause → OK (tentative)
+3: SET@causal b effect → OK (tentative)
 
 # The origin is reachable, so the first request waits for half of its time.
 ann@1: GET b
@@ -19,7 +22,8 @@ ann@1: SET b mine [later]
 2: GET a [later]
 run 400ms
 ---
-ok
+ann@1: GET b → "effect"
+2: GET b → "effect"
 
 run 200ms
 mark
@@ -27,7 +31,10 @@ mark
 2: GET a
 at-most time=20ms
 ---
-ok
+ann@1 receives SET b mine → OK
+2 receives GET a → nothing
+1: SET b mine → OK
+2: GET a → nothing
 
 3: SET@causal b effect
 run 100ms quietly
@@ -35,4 +42,7 @@ bob@1: GET@causal other
 bob@1: GET b
 bob@1: SET b mine
 ---
-ok
+3: SET@causal b effect → OK (tentative)
+bob@1: GET@causal other → nothing
+bob@1: GET b → "effect"
+bob@1: SET b mine → NOQUORUM

@@ -11,7 +11,8 @@ run 3s quietly
 3: WITH n linearizable DEADLINE 4000 DO INCR n [later]
 run 2500ms quietly
 ---
-ok
+3: SET@eventual n 5 → OK (tentative)
+3: INCR n → NOQUORUM
 
 hold replicate-tentative from 3
 heal
@@ -22,4 +23,4 @@ ok
 deliver
 run 500ms
 ---
-ok
+3 receives WITH n linearizable DEADLINE 4000 DO INCR n → 6

@@ -7,7 +7,7 @@ hold replicate-tentative propose-tentative from 3
 3.b: RPUSH q first [later]
 run 900ms
 ---
-ok
+3: RPUSH@eventual q weak → 1 (tentative)
 
 run 200ms
 mark
@@ -15,10 +15,12 @@ mark
 at-most time=20ms
 3.d: WITH q "linearizable;100ms,eventual" DO RPUSH q ladder
 ---
-ok
+3.b receives RPUSH q first → 1
+3.c: RPUSH q second → 2
+3.d: WITH q linearizable;100ms,eventual DO RPUSH q ladder → 4 (tentative, eventual)
 
 deliver
 await resolved
 1: LRANGE q 0 9
 ---
-ok
+1: LRANGE q 0 9 → ["first", "second", "weak", "ladder"]

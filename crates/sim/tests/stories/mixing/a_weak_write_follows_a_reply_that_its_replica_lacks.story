@@ -12,7 +12,12 @@ isolate 3
 3.d: SET@causal a b
 run 3s quietly
 ---
-ok
+3: SET k a → OK
+3: SADD s x → 1
+3: SET a a → OK
+3.b: SET@eventual k b → OK (tentative)
+3.c: SREM@causal s x → 0 (tentative)
+3.d: SET@causal a b → OK (tentative)
 
 forget
 heal
@@ -21,4 +26,6 @@ await resolved
 1: SMEMBERS s
 conflicts k
 ---
-ok
+1: MGET k a → ["b", "b"]
+1: SMEMBERS s → {}
+at 1 2 3: no conflicts

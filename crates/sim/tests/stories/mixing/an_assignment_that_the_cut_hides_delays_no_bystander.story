@@ -13,4 +13,8 @@ at-most time=10ms
 await resolved
 1: HGET b views
 ---
-ok
+3: GET@causal b → nothing
+1: HSET b views 1 → 1
+3.b: INCR@causal {b}n → 1 (tentative)
+3.a receives HSET@causal b views 2 → 1 (tentative)
+1: HGET b views → "2"

@@ -14,10 +14,18 @@ hold replicate-tentative from 3
 3.g: INCR other
 run 200ms
 ---
-ok
+3: MSET@eventual a 5 b 5 c 5 d 5 e 5 f 5 → OK (tentative)
+3: RPUSH@eventual q job → 1 (tentative)
+3.g: INCR other → 1
 
 deliver
 run 200ms
 1: MGET a b c d e f
 ---
-ok
+3.a receives INCR a → 6
+3.f receives BLPOP q 0.01 → ["q", "job"]
+3.e receives EVAL return redis.call('INCR', 'f') 0 → 6
+3.b receives GET b → "5"
+3.d receives EVAL return redis.call('INCR', KEYS[1]) 1 e → 6
+3.c receives DEL c d → 2
+1: MGET a b c d e f → ["6", "5", nothing, nothing, "6", "6"]

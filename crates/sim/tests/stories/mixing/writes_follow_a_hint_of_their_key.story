@@ -11,7 +11,9 @@ hold hand-off-hints
 heal
 run 500ms quietly
 ---
-ok
+5: RPUSH@eventual a 1 → 1 (tentative)
+5: RPUSH@eventual b 1 → 1 (tentative)
+5: RPUSH@eventual c 1 → 1 (tentative)
 
 5.a: RPUSH@eventual a 2 [later]
 5.b: RPUSH@causal b 2 [later]
@@ -19,7 +21,7 @@ ok
 5.d: RPUSH@eventual other 1
 run 200ms
 ---
-ok
+5.d: RPUSH@eventual other 1 → 1 (tentative)
 
 deliver
 run 300ms
@@ -27,4 +29,9 @@ run 300ms
 1: LRANGE b 0 9
 1: LRANGE c 0 9
 ---
-ok
+5.a receives RPUSH@eventual a 2 → 2 (tentative)
+5.c receives RPUSH c 2 → 2
+5.b receives RPUSH@causal b 2 → 2 (tentative)
+1: LRANGE a 0 9 → ["1", "2"]
+1: LRANGE b 0 9 → ["1", "2"]
+1: LRANGE c 0 9 → ["1", "2"]

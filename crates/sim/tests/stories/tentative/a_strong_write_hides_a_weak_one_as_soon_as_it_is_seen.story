@@ -22,8 +22,8 @@ run 500ms
 state k
 conflicts k
 ---
-1: SET k theirs → OK
 3: SET@causal k mine → OK (tentative)
+1: SET k theirs → OK
 3: GET@causal k → "mine" (tentative)
 3 holds 1 unresolved
 k at 1 2 3: "theirs"
