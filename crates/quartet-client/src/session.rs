@@ -181,7 +181,7 @@ mod tests {
 
     fn sealed(hlc: u64, dots: &[(u64, u64)]) -> String {
         let dot = |&(node, number)| Dot { origin: Origin::first_of(NodeId(node)), number };
-        let claim = Claim { hlc: Timestamp(hlc), dots: dots.iter().map(dot).collect() };
+        let claim = Claim::new(Timestamp(hlc), dots.iter().map(dot).collect());
         TokenKey::new(ClusterId([1; 16]), [2; 32]).seal(&claim)
     }
 

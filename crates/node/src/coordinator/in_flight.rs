@@ -10,7 +10,7 @@
 use crate::coordinator::atomic_reads::AtomicRead;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::precedence::Patience;
+use crate::coordinator::precedence::WaitLimit;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::returns::Retry;
 use crate::coordinator::transactions::homes::ScriptHash;
@@ -128,7 +128,7 @@ pub(crate) struct RequestInFlight {
     /// Whether the session came with the request and is not that of its connection.
     pub(crate) has_own_session: bool,
     /// How long it waits for the dots of a session that has made no causal request.
-    pub(crate) patience: Patience,
+    pub(crate) wait_limit: WaitLimit,
     pub(crate) max_staleness_ms: Option<u64>,
     pub(crate) acks: u8,
     /// The client's request ID. A retry at a lower ladder step uses the same ID.

@@ -483,7 +483,7 @@ impl Coordinator {
                 ladder_position,
                 ordering,
                 session,
-                patience: Default::default(),
+                wait_limit: Default::default(),
                 has_own_session: body.session != InSession::Connection,
                 max_staleness_ms: body.max_staleness_ms,
                 acks: body.acks.unwrap_or(1),

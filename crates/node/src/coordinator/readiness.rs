@@ -82,7 +82,7 @@ impl Gate<'_> {
             match wake {
                 None => return Readiness::Ready(session),
                 Some(wake) if self.now < until => return Readiness::Waits(wake),
-                Some(_) => (planned.until, planned.wait.patience) = Default::default(),
+                Some(_) => (planned.until, planned.wait.limit) = Default::default(),
             }
             *step_downs += u64::from(planned.ladder_position.has_next());
         }
@@ -104,9 +104,9 @@ impl Gate<'_> {
         let (mut forgotten, mut ends) = (Dots::NONE, until);
         if !(session.dots.is_empty() || session.is_causal || self.planted.is(Planted::StrongSessionWaits)) {
             if blocker(session, ordering, level).is_some() {
-                ends = planned.wait.patience.ends(now, until);
+                ends = planned.wait.limit.ends(now, until);
             }
-            let ended = (now >= ends).then_some(planned.wait.patience);
+            let ended = (now >= ends).then_some(planned.wait.limit);
             forgotten = self.precedence.forget(&mut session.dots, self.watermarks, ended);
         }
         planned.blocker = blocker(session, ordering, level);

@@ -362,7 +362,7 @@ impl Coordinator {
             ordering,
             session: Session { is_causal, ..Session::at(short.session) },
             has_own_session: false,
-            patience: Default::default(),
+            wait_limit: Default::default(),
             max_staleness_ms: None,
             acks: 1,
             client: None,

@@ -26,7 +26,7 @@
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::nearest::next_replica;
 use crate::coordinator::out_of_reach::Rejections;
-use crate::coordinator::precedence::{Patience, Precedence};
+use crate::coordinator::precedence::{Precedence, WaitLimit};
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::heard::HeardTimes;
@@ -93,7 +93,7 @@ struct Entry {
     rejections: Rejections,
     send_at: Mono,
     /// How long it waits for an earlier write at another origin.
-    patience: Patience,
+    wait_limit: WaitLimit,
 }
 
 impl WeakWrite {
@@ -122,7 +122,7 @@ impl Entry {
             return Some(node);
         }
         // Becoming a hint at once would keep the order too, but a busy key would stay hinted.
-        if now < self.patience.ends(now, asked.until) && outbox.is_available(asked.group, routing) {
+        if now < self.wait_limit.ends(now, asked.until) && outbox.is_available(asked.group, routing) {
             return None;
         }
         match is_forwarded && earlier.origin.is_hints() {
@@ -157,7 +157,7 @@ impl PendingWeakWrites {
             has_timed_out: false,
             rejections: Rejections::default(),
             send_at: Mono(0),
-            patience: Patience::default(),
+            wait_limit: WaitLimit::default(),
         })
     }
 

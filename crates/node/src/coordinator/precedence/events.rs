@@ -130,7 +130,7 @@ impl Coordinator {
         if let Some(flight) = self.in_flight.get_mut(&id).filter(|flight| !flight.session.is_causal)
             && !self.planted.is(Planted::StrongSessionWaits)
         {
-            self.precedence.flights.insert((flight.patience.ends(now, flight.until), id));
+            self.precedence.flights.insert((flight.wait_limit.ends(now, flight.until), id));
         }
     }
 
@@ -141,7 +141,7 @@ impl Coordinator {
             && (due <= now || !self.in_flight.contains_key(&id))
         {
             self.precedence.flights.pop_first();
-            match self.in_flight.get_mut(&id).map(|flight| flight.patience.ends(now, flight.until)) {
+            match self.in_flight.get_mut(&id).map(|flight| flight.wait_limit.ends(now, flight.until)) {
                 Some(ends) if ends <= now => self.forget_dots_of(id),
                 Some(_) => self.limit_wait_of(id, now),
                 None => {}
@@ -152,12 +152,12 @@ impl Coordinator {
     fn forget_dots_of(&mut self, id: u64) {
         let (flight, watermarks) = (&mut self.in_flight[&id], &self.watermarks);
         let mut forgotten =
-            self.precedence.forget(&mut flight.session.dots, watermarks, Some(flight.patience));
+            self.precedence.forget(&mut flight.session.dots, watermarks, Some(flight.wait_limit));
         if flight.missing == 0 {
             forgotten.join(&self.precedence.forget(
                 &mut flight.observed.session.dots,
                 watermarks,
-                Some(flight.patience),
+                Some(flight.wait_limit),
             ));
         }
         if let Some(connection) = self.connections.get_mut(&flight.connection)

@@ -44,12 +44,12 @@ const CONCLUSIVE_WAIT: Duration = Duration::from_millis(500);
 /// The limit of one wait. It is relative to the end of the request's ladder step, which a slow
 /// command can move.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct WaitLimit {
     /// The time that is left for the request itself. `None` until the wait begins.
     reserve: Option<Duration>,
 }
 
-impl Patience {
+impl WaitLimit {
     /// When the wait ends. The first call begins it.
     pub(super) fn ends(&mut self, now: Mono, until: Mono) -> Mono {
         Mono(until.0.saturating_sub(self.reserve.get_or_insert((until - now) / 2).as_nanos() as u64))
@@ -63,7 +63,7 @@ impl Patience {
 /// The waits of one request that has not started.
 #[derive(Debug, Default)]
 pub(crate) struct UnaskedWait {
-    pub(super) patience: Patience,
+    pub(super) limit: WaitLimit,
     /// This node's writes that it still follows. `None` until they are looked up.
     writes: Option<Vec<(GroupId, Dot)>>,
 }
@@ -208,19 +208,19 @@ impl Precedence {
         reached(Mark::StrongAwaitsWeak);
         // Passing them would not help a request while its shard cannot commit.
         if awaited.iter().any(|(group, _)| self.unavailable.contains(*group)) {
-            wait.patience = Patience::default();
+            wait.limit = WaitLimit::default();
             return Some(until);
         }
         if never_passes {
             return Some(until);
         }
-        let ends = wait.patience.ends(now, until);
+        let ends = wait.limit.ends(now, until);
         if now < ends {
             return Some(ends);
         }
         reached(Mark::StrongPassesWeak);
         self.passed += 1;
-        for (group, dot) in awaited.drain(..).filter(|_| wait.patience.is_conclusive()) {
+        for (group, dot) in awaited.drain(..).filter(|_| wait.limit.is_conclusive()) {
             self.writes
                 .series_of(group, dot)
                 .into_iter()
@@ -258,12 +258,12 @@ impl Precedence {
     }
 
     /// Removes the unresolved dots for which a session without causal requests does not wait. With
-    /// the patience of a wait that has `ended`, that is all of them. Returns those removed.
+    /// the limit of a wait that has `ended`, that is all of them. Returns those removed.
     pub(super) fn forget(
         &mut self,
         dots: &mut Dots,
         watermarks: &Watermarks,
-        ended: Option<Patience>,
+        ended: Option<WaitLimit>,
     ) -> Dots {
         let is_open = |dot: &Dot| dot.number > watermarks.newest_of(dot.origin);
         let forgotten: Dots = dots
@@ -274,7 +274,7 @@ impl Precedence {
             reached(Mark::SessionForgetsDots);
             self.passed += 1;
             remove_covered(dots, &forgotten);
-            if ended.is_some_and(Patience::is_conclusive) {
+            if ended.is_some_and(WaitLimit::is_conclusive) {
                 self.missed.join(&forgotten);
             }
         }
