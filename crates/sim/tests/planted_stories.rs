@@ -78,6 +78,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/batches.rs"),
                 include_str!("../../node/tests/rules/blocked_clients.rs"),
                 include_str!("../../node/tests/rules/stored_transactions.rs"),
+                include_str!("../../node/tests/rules/fields.rs"),
                 include_str!("../../node/tests/rules/locks.rs"),
                 include_str!("../../node/tests/rules/offline.rs"),
                 include_str!("../../node/tests/rules/returns.rs"),

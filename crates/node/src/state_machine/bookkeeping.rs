@@ -90,8 +90,21 @@ impl ShardMachine {
     /// Applies a `LogEntry::Rules`. Only a shard with a quota can store what they need.
     pub(super) fn set_rules(&mut self, version: u8) {
         if self.quota.is_some() {
-            self.arbitration.set_rules(version);
+            self.arbitration.set_rules(version, self.filters.seed(), self.state.last());
         }
+    }
+
+    /// Keeps the commit times of batches within their limit.
+    pub(super) fn fit_commit_times(&mut self) {
+        if let Some(AppliedQuota { quota, .. }) = self.quota {
+            let promises = self.filters.promises().map(|(_, promise)| promise);
+            self.arbitration.fit_commit_times(quota.history_bytes, promises);
+        }
+    }
+
+    /// Whether the histories use so much of their quota that the gc floor should rise soon.
+    pub(crate) fn has_many_histories(&self) -> bool {
+        self.quota.is_some_and(|it| self.arbitration.history_bytes() > it.quota.history_bytes / 4)
     }
 
     /// Applies a `LogEntry::HintOrigins`.
@@ -165,6 +178,7 @@ impl ShardMachine {
         if self.arbitration.planted.is(Planted::QuotaNotEnforced) {
             return;
         }
+        self.fit_commit_times();
         while self.arbitration.history_bytes() > quota.history_bytes {
             self.arbitration.compact_oldest(&mut self.state, &mut self.filters);
         }

@@ -3,7 +3,7 @@
 //! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
 
 use super::StateMachine;
-use super::arbitration::{Arbitration, LaterParts};
+use super::arbitration::{Arbitration, LaterParts, MixedParts};
 use super::batch::Batches;
 use super::bookkeeping::AppliedQuota;
 use super::dedup::{DedupTable, StoredQuotaState};
@@ -34,8 +34,8 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
 /// values, what the shard has gained with its quota, its filters, its stage of migration, the
-/// version of its rules, and the filters for hints. Trailing parts that a shard does not use are
-/// omitted, so tables of earlier versions end before them.
+/// version of its rules, the filters for hints, and what arbitration has gained with those rules.
+/// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -62,10 +62,10 @@ impl ShardTables {
         };
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
         let (migration, rest) = optional::<Stage>(rest)?;
-        let ((rules, of_hints), _) = optional::<(u8, Option<Rows>)>(rest)?;
-        self.arbitration.set_rules(rules);
+        let ((rules, of_hints, mixed), _) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
+            && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
             && filters.restore(of_hints.unwrap_or_default()))
         .then_some((quota, filters, accounts, migration))
     }
@@ -188,6 +188,7 @@ impl StateMachine {
                                 (
                                     shard.arbitration.rules(),
                                     with_filters.then(|| shard.filters.rows_of_hints()),
+                                    shard.arbitration.mixed_parts(),
                                 ),
                             )),
                             _ if shard.migration != Stage::default() => encode(&(

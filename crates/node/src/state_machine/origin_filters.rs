@@ -30,10 +30,20 @@ pub(super) enum Trace<'a> {
     Part,
     /// This element had a strong write.
     StrongElement(&'a [u8]),
+    /// The same, by `hash_of_element`.
+    HashedStrongElement(u64),
     /// This element had a tentative write.
     WeakElement(&'a [u8]),
     /// It got an expiry.
     Timed,
+    /// It had a write after its version, which changed nothing. Recorded from protocol 15 on.
+    Undated,
+}
+
+/// What stands for the name of a field or member.
+#[inline]
+pub(super) fn hash_of_element(name: &[u8], seed: u64) -> u64 {
+    xxh3_64_with_seed(name, seed)
 }
 
 impl Trace<'_> {
@@ -41,8 +51,10 @@ impl Trace<'_> {
         let (kind, number) = match self {
             Trace::Whole | Trace::Timed => (0, 0),
             Trace::Part => (1, 0),
-            Trace::StrongElement(name) => (2, xxh3_64_with_seed(name, seed)),
-            Trace::WeakElement(name) => (3, xxh3_64_with_seed(name, seed)),
+            Trace::StrongElement(name) => (2, hash_of_element(name, seed)),
+            Trace::HashedStrongElement(hash) => (2, hash),
+            Trace::WeakElement(name) => (3, hash_of_element(name, seed)),
+            Trace::Undated => (4, 0),
         };
         Name { bytes: key, number, kind }
     }
@@ -98,6 +110,10 @@ pub(crate) struct OriginFilters {
 impl OriginFilters {
     pub(super) fn new(seed: u64) -> OriginFilters {
         OriginFilters { seed, ..OriginFilters::default() }
+    }
+
+    pub(super) fn seed(&self) -> u64 {
+        self.seed
     }
 
     fn row(&self, origin: Origin) -> Option<&Row> {

@@ -31,7 +31,8 @@ use proto::tentative::{Origin, Watermark};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The time between two requests while they cannot raise the gc floor past a history.
+/// The time between two requests while they cannot raise the gc floor past a history, or while the
+/// shard has only a few records of strong writes.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The promises that a leader collects.
@@ -60,13 +61,15 @@ impl Tentative {
         if !wants_floor && !machine.filters.promises().any(lags) {
             return;
         }
-        let is_urgent = wants_floor && machine.filters.promises().all(|(origin, _)| is_heard(origin));
+        let is_pressed = machine.has_many_histories();
+        let is_urgent = (is_pressed || machine.arbitration.wants_floor_soon())
+            && machine.filters.promises().all(|(origin, _)| is_heard(origin));
         let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
-        if !shard
-            .gc_floor
-            .query
-            .poll(now, interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me())))
-        {
+        let interval = interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me()));
+        if is_pressed {
+            shard.gc_floor.query.expire_by(now + interval);
+        }
+        if !shard.gc_floor.query.poll(now, interval) {
             return;
         }
         // Some origin did not reply to the last request.

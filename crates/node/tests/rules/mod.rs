@@ -6,6 +6,7 @@
 
 mod batches;
 mod blocked_clients;
+mod fields;
 mod large_values;
 mod late_renewals;
 pub(crate) mod locks;

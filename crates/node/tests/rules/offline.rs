@@ -35,7 +35,7 @@ fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
 }
 
 /// Cuts a node off once it has seen and promised everything.
-fn cut_off(cluster: &mut Cluster) {
+pub(super) fn cut_off(cluster: &mut Cluster) {
     cluster.pass(1_200);
     cluster.part(&[AWAY]);
     cluster.pass(1_500);
@@ -49,7 +49,11 @@ pub(super) fn heal(cluster: &mut Cluster) {
 }
 
 /// Sends these lines in pipelines, and returns their outcomes.
-fn pipeline(cluster: &mut Cluster, at: usize, lines: impl Iterator<Item = String>) -> Vec<Outcome> {
+pub(super) fn pipeline(
+    cluster: &mut Cluster,
+    at: usize,
+    lines: impl Iterator<Item = String>,
+) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for lines in lines.collect::<Vec<_>>().chunks(100) {
         let sent: Vec<u64> = lines.iter().map(|line| cluster.send(at, line)).collect();
@@ -64,7 +68,7 @@ pub(super) fn delete_many(cluster: &mut Cluster) -> bool {
     pipeline(cluster, HOME, lines).iter().all(|outcome| matches!(outcome, Outcome::Done { .. }))
 }
 
-fn weak_transaction(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Reply {
+pub(super) fn weak_transaction(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Reply {
     let mut request = transaction(Vec::new(), lines);
     request.ladder = Level::Eventual.into();
     let request = cluster.send_request(at, request);

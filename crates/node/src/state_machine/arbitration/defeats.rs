@@ -28,6 +28,8 @@ pub(super) struct Known {
     pub(super) strong: Timestamp,
     /// The newest tentative write in its history.
     winner: Option<Winner>,
+    /// The newest one that changed the expiry.
+    pub(super) expiry_winner: Option<Winner>,
     /// For an absent key without a history, its slot's newest deletion: it may have been of this
     /// key. Zero for all others.
     pub(super) deleted: Timestamp,
@@ -57,6 +59,7 @@ impl Known {
         Known {
             strong: history.strong,
             winner: history.winner,
+            expiry_winner: history.expiry_winner(),
             deleted,
             is_partial,
             forgotten,
@@ -137,16 +140,28 @@ impl Contest<'_> {
 
     /// Why a write loses to such a compacted write. Blind hints have no filters.
     fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
-        (!self.is_blind_hint() && self.is_in_filter(traces, self.follows())).then(|| {
-            self.place.reached(Mark::FilterSupersedes);
-            SupersedeReason::Floor(self.arbitration.horizon())
-        })
+        (!self.is_blind_hint() && self.is_in_filter(traces, self.follows()) && !self.follows_compacted())
+            .then(|| {
+                self.place.reached(Mark::FilterSupersedes);
+                SupersedeReason::Floor(self.arbitration.horizon())
+            })
+    }
+
+    /// Whether the write follows all compacted writes of its key. A filter has only one time for
+    /// many keys, but the key's version has dated them, unless one changed nothing.
+    fn follows_compacted(&self) -> bool {
+        self.arbitration.mixes_levels()
+            && self.known.forgotten.max(self.arbitration.mixed_since) <= self.follows()
+            && !self.is_in_filter(&[Trace::Undated], self.follows())
     }
 
     /// Why a write loses if it does not follow the strong write at this time.
     pub(super) fn unseen(&self, strong: Timestamp) -> Option<SupersedeReason> {
         let is_overlay = matches!(self.place, Context::Overlay { .. });
-        if strong <= self.follows() || is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules)
+        let follows = self.follows();
+        if strong <= follows
+            || self.arbitration.commit_time(strong) <= follows
+            || is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules)
         {
             return None;
         }
@@ -191,7 +206,7 @@ impl Contest<'_> {
             return self.unseen(history.strong).or_else(|| newer(history.winner));
         }
         let element = history.elements.get(name);
-        let strong = element.map_or(history.whole, |element| element.strong.max(history.whole));
+        let strong = element.as_ref().map_or(history.whole, |element| element.strong.max(history.whole));
         self.unseen(strong)
             .or_else(|| newer(history.whole_winner))
             .or_else(|| newer(element.and_then(|element| element.winner)))

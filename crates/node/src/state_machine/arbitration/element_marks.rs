@@ -8,15 +8,19 @@
 //! with time. A key that is being written therefore has few surplus marks, however large it is. An
 //! idle key loses all marks together with its history.
 //!
+//! From protocol 15 on, an element whose last write was strong has its mark in `strong_marks`.
+//!
 //! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the encoding is a
 //! sequence of pairs, sorted by name.
 
 use super::marks::ElementMark;
 use super::pairs;
+use super::strong_marks::StrongMarks;
 use bytes::Bytes;
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
 use std::ops::Bound;
 
 /// The number of marks that a write checks after its name and at each end. With two, marks are
@@ -33,15 +37,22 @@ const MARK_BYTES: usize = 288;
 pub(super) struct ElementMarks {
     marks: OrdMap<Bytes, ElementMark>,
     name_bytes: usize,
+    /// They count for the elements that `marks` lacks. They are encoded separately.
+    pub(super) strong: Option<Box<StrongMarks>>,
 }
 
 impl ElementMarks {
-    pub(super) fn get(&self, name: &[u8]) -> Option<&ElementMark> {
-        self.marks.get(name)
+    pub(super) fn get(&self, name: &[u8]) -> Option<Cow<'_, ElementMark>> {
+        let strong = || self.strong.as_ref()?.get(name).map(ElementMark::strongly).map(Cow::Owned);
+        self.marks.get(name).map(Cow::Borrowed).or_else(strong)
     }
 
     /// Removes a mark so that it can be changed and reinserted.
     pub(super) fn take(&mut self, name: &[u8]) -> Option<ElementMark> {
+        self.take_named(name).or_else(|| self.strong.as_mut()?.take(name).map(ElementMark::strongly))
+    }
+
+    fn take_named(&mut self, name: &[u8]) -> Option<ElementMark> {
         let mark = self.marks.remove(name)?;
         self.name_bytes -= name.len();
         Some(mark)
@@ -54,6 +65,17 @@ impl ElementMarks {
         }
     }
 
+    /// Replaces a mark by that of a strong write. A write that follows it follows all earlier ones.
+    #[inline]
+    pub(super) fn put_strong(&mut self, name: &Bytes, at: Timestamp, gc_floor: Timestamp, seed: u64) {
+        if !self.marks.is_empty() {
+            self.take_named(name);
+            self.forget_some(name, gc_floor);
+        }
+        self.strong.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
+    }
+
+    /// The marks that are not in `strong`.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Bytes, &ElementMark)> {
         self.marks.iter()
     }
@@ -69,10 +91,11 @@ impl ElementMarks {
 
     /// The memory that is allocated for them.
     pub(super) fn bytes(&self) -> usize {
+        let strong = self.strong.as_deref().map_or(0, StrongMarks::bytes);
         if self.marks.is_empty() {
-            0
+            strong
         } else {
-            FIRST_NODE_BYTES + MARK_BYTES * self.marks.len() + self.name_bytes
+            strong + FIRST_NODE_BYTES + MARK_BYTES * self.marks.len() + self.name_bytes
         }
     }
 
@@ -83,7 +106,8 @@ impl ElementMarks {
         let ends = self.marks.iter().take(MARKS_CHECKED).chain(self.marks.iter().rev().take(MARKS_CHECKED));
         let looked_at = behind.chain(ends).filter(|(_, mark)| mark.newest() <= gc_floor);
         let old: Vec<Bytes> = looked_at.map(|(name, _)| name.clone()).collect();
-        old.iter().for_each(|name| drop(self.take(name)));
+        old.iter().for_each(|name| drop(self.take_named(name)));
+        self.strong.iter_mut().for_each(|strong| strong.forget_runs(gc_floor));
     }
 }
 
@@ -97,7 +121,7 @@ impl<'de> Deserialize<'de> for ElementMarks {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ElementMarks, D::Error> {
         let marks: OrdMap<Bytes, ElementMark> = pairs::deserialize(deserializer)?;
         let name_bytes = marks.keys().map(Bytes::len).sum();
-        Ok(ElementMarks { marks, name_bytes })
+        Ok(ElementMarks { marks, name_bytes, strong: None })
     }
 }
 
@@ -106,6 +130,7 @@ impl ElementMarks {
     pub(super) fn check_invariants(&self) {
         let bytes: usize = self.marks.keys().map(Bytes::len).sum();
         assert_eq!(self.name_bytes, bytes, "the marks of elements have miscounted their names");
+        self.strong.iter().for_each(|strong| strong.check_invariants());
     }
 }
 

@@ -5,6 +5,7 @@
 //! 2. A transaction is superseded whole if any part loses. Only a final change of the expiry may
 //!    lose alone.
 //! 3. The expiry is a field of its own. It supersedes no element, and never loses on an *open* key.
+//!    From protocol 15 on it supersedes no SET or DEL either, and an older SET keeps it.
 //! 4. A write that missed its value's expiry does not create a permanent key.
 //! 5. If the value has expired in the log but not at the origin, the write starts from a copy. No
 //!    copy undoes a strong write or a removal.
@@ -172,6 +173,15 @@ impl Contest<'_> {
         if is_open { None } else { self.strong_wins().or_else(newer) }
     }
 
+    /// Whether the write replaces a value whose expiry a newer tentative write has set.
+    fn replaces_renewed_value(&self, lifetime: Lifetime) -> bool {
+        self.known
+            .expiry_winner
+            .is_some_and(|winner| winner.supersedes(self.expiry_stamp(lifetime)).is_some())
+            && self.operation.replaces_value()
+            && (self.arbitration.mixes_levels() || self.operation.heard().is_some())
+    }
+
     /// Whether the write found a permanent value, which got an expiry that its origin had not seen.
     fn has_missed_expiry(&self, lifetime: Lifetime) -> bool {
         let Operation { dot, seen, .. } = *self.operation;
@@ -262,6 +272,10 @@ impl Resolver<'_> {
             // All parts were checked together.
             self.known.reads_filters = false;
         }
+        let is_renewed = self.contest().replaces_renewed_value(lifetime);
+        let renewed = is_renewed.then(|| self.state.get(key)).flatten().filter(|item| !item.past.is_open());
+        let newer_expiry = renewed.map(ItemRef::expires_at_ms);
+        let lifetime = Lifetime { until_ms: newer_expiry.unwrap_or(lifetime.until_ms), ..lifetime };
         let mut is_open = copy.is_some() || self.state.get(key).is_some_and(|item| item.past.is_open());
         let (mut sets_expiry, mut is_new) = (copy.is_some(), false);
         if let Some(copy) = copy {
@@ -288,6 +302,10 @@ impl Resolver<'_> {
         result
             .losses
             .extend(expiry.zip(expiry_loses).map(|(lost, why)| Loss::Superseded(vec![lost.clone()], why)));
+        if is_renewed && (newer_expiry.is_none() || self.state.get(key).is_none()) {
+            // The newer expiry has gone with its value, so the next value has its own.
+            self.change_history(|history, _| history.weak_writes().expiry_winner = None);
+        }
         if result.replaces && lifetime.renewed_by.is_some() {
             let stamp = self.contest().expiry_stamp(lifetime);
             self.change_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
@@ -354,7 +372,13 @@ impl Resolver<'_> {
         if is_present || self.removes {
             let stamp = self.contest().expiry_stamp(lifetime);
             let assigns_key = self.arbitration.planted.is(Planted::ExpirySupersedesFields);
-            self.note(|history, at| {
+            let beats_values = self.operation.heard().is_none()
+                || self.arbitration.planted.is(Planted::RenewalSupersedesValue);
+            let own_stamp = self.operation.stamp();
+            self.note_without_winning(|history, at| {
+                if beats_values {
+                    newest(&mut history.winner, own_stamp, at);
+                }
                 newest(&mut history.weak_writes().expiry_winner, stamp, at);
                 if assigns_key {
                     history.whole_winner = Some(Winner::of(stamp, at));

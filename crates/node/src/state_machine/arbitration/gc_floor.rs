@@ -11,10 +11,11 @@
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
+use super::marks::{KeyHistory, Name};
 use super::{Arbitration, MARK_BYTES};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
-use crate::state_machine::origin_filters::OriginFilters;
+use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
 use proto::tentative::Watermark;
@@ -43,6 +44,19 @@ impl Arbitration {
         self.fold_slots();
         self.fold_marks();
         self.drop_marks(self.gc_floor);
+        self.commit_times.drop_up_to(self.gc_floor);
+        for _ in 0..MARKS_PER_ENTRY {
+            if !self.drop_queued() {
+                break;
+            }
+        }
+    }
+
+    /// Drops the oldest queued history if the gc floor has passed it. Returns whether it has.
+    fn drop_queued(&mut self) -> bool {
+        let Some((key, history)) = self.keys.pop_queued(self.gc_floor) else { return false };
+        self.watched.note_dropped(&key, history.modified_at());
+        true
     }
 
     fn fold_slots(&mut self) {
@@ -91,19 +105,50 @@ impl Arbitration {
     }
 
     /// Replaces the oldest history by hashes in the filters of the origins that may not have seen
-    /// it.
+    /// it. A history with many strong marks goes in several steps.
     pub(in crate::state_machine) fn compact_oldest(
         &mut self,
         state: &mut ShardState,
         filters: &mut OriginFilters,
     ) {
+        if self.drop_queued() {
+            return;
+        }
         let key = self.keys.oldest().expect("only histories use their quota");
         let history = self.keys.get(&key).expect("it was just listed");
         reached(Mark::HistoryCompacted);
+        // A busy key is never the oldest, but its old marks must not displace newer histories.
+        let has_older_run = |(_, it): &(&Name, &KeyHistory)| {
+            let oldest = it.elements.strong.as_ref().and_then(|marks| marks.oldest_run());
+            oldest.is_some_and(|newest| newest <= history.resolved_at)
+        };
+        let candidates = [Some((&key, history)), self.keys.newest_queued()];
+        let with_run = candidates.into_iter().flatten().find(has_older_run).map(|(key, _)| key.clone());
+        if let Some(key) = with_run {
+            return self.compact_run(&key, filters);
+        }
         history.leave_traces(&key, filters);
+        let version = || state.stored(&key).map_or_else(|| state.version_of(&key), |item| item.version);
+        if self.mixes_levels() && history.last_write() > version() {
+            filters.forget(&key, Trace::Undated, &|origin| history.written_by_others(origin));
+        }
         self.compacted = self.compacted.max(history.resolved_at);
         state.change_past(&key, |past| past.with_compacted(true));
         self.forget(&key);
+    }
+
+    /// Moves the oldest run of a key's strong marks into the filters.
+    fn compact_run(&mut self, key: &[u8], filters: &mut OriginFilters) {
+        self.keys.change_in_place(key, |history| {
+            let run = history.elements.strong.as_mut().and_then(|marks| marks.take_oldest_run());
+            let Some(run) = run else { return impossible() };
+            for &(hash, at) in run.marks.iter() {
+                filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
+            }
+            history.later.coverage.is_partial = true;
+            history.later.forgotten = history.later.forgotten.max(run.newest);
+            self.compacted = self.compacted.max(run.newest);
+        });
     }
 
     /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
@@ -143,7 +188,6 @@ impl Arbitration {
 
 #[cfg(test)]
 mod tests {
-    use super::super::marks::KeyHistory;
     use super::*;
     use proto::ids::NodeId;
     use proto::tentative::{Dot, Dots, Origin};

@@ -8,6 +8,7 @@
 //! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
 
 use super::Arbitration;
+use super::commit_times::CommitTimes;
 use super::defeats::Known;
 use super::expiry_rules::Supply;
 use super::later_history::LaterHistory;
@@ -32,6 +33,10 @@ const STANDSTILL: Timestamp = Timestamp(1);
 pub(crate) struct KeptValue {
     item: Option<Item>,
     history: KeyHistory,
+    /// The commit times of the batches that wrote the key last, in part and whole.
+    commit_times: CommitTimes,
+    /// The version of the shard's rules, and since when it mixes levels.
+    rules: (u8, Timestamp),
     gc_floor: Timestamp,
     horizon: Timestamp,
     as_of: Timestamp,
@@ -42,7 +47,8 @@ pub(crate) struct KeptValue {
     duplicates: BTreeSet<Dot>,
 }
 
-/// The encoding in the journal.
+/// The encoding in the journal. From the shard's first `LogEntry::Rules` on, it is followed by
+/// the rules, the strong marks and the commit times.
 type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
 
 impl KeptValue {
@@ -72,7 +78,18 @@ impl KeptValue {
 
     fn absent(as_of: Timestamp, includes: Dots) -> KeptValue {
         let (history, zero, duplicates) = (KeyHistory::default(), Timestamp::ZERO, BTreeSet::new());
-        KeptValue { item: None, history, gc_floor: zero, horizon: zero, as_of, includes, duplicates }
+        let commit_times = CommitTimes::default();
+        KeptValue {
+            item: None,
+            history,
+            commit_times,
+            rules: (0, zero),
+            gc_floor: zero,
+            horizon: zero,
+            as_of,
+            includes,
+            duplicates,
+        }
     }
 
     /// A value that was just removed from a state that has no write after `as_of`.
@@ -91,8 +108,17 @@ impl KeptValue {
         let flushed = arbitration.flush_of_database(key);
         (history.strong, history.whole) = (history.strong.max(flushed), history.whole.max(flushed));
         let (gc_floor, horizon) = (arbitration.gc_floor, arbitration.horizon());
+        let mut commit_times = CommitTimes::default();
+        for applied in [history.strong, history.whole] {
+            let committed = arbitration.commit_time(applied);
+            if committed < applied {
+                commit_times.insert(applied, committed);
+            }
+        }
         KeptValue {
             item: Some(item),
+            commit_times,
+            rules: (arbitration.rules, arbitration.mixed_since),
             history,
             gc_floor,
             horizon,
@@ -146,8 +172,13 @@ impl KeptValue {
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }
-        let mut arbitration =
-            Arbitration { gc_floor: self.gc_floor, compacted: self.horizon, ..Arbitration::default() };
+        let mut arbitration = Arbitration {
+            gc_floor: self.gc_floor,
+            compacted: self.horizon,
+            commit_times: self.commit_times.clone(),
+            ..Arbitration::default()
+        };
+        (arbitration.rules, arbitration.mixed_since) = self.rules;
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
         for &Held { operation, lifetime } in writes {
@@ -251,15 +282,23 @@ impl KeptValue {
         let item = self.item.as_ref().map(|item| encode_item(key, item));
         let times = [self.gc_floor, self.horizon, self.as_of];
         let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
-        postcard::to_stdvec(&stored).expect("encoding to memory cannot fail").into()
+        let encoded = match self.rules {
+            (0, _) => postcard::to_stdvec(&stored),
+            rules => postcard::to_stdvec(&(stored, rules, &self.history.elements.strong, &self.commit_times)),
+        };
+        encoded.expect("encoding to memory cannot fail").into()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<KeptValue> {
-        let (item, history, later, [gc_floor, horizon, as_of], includes, duplicates): Stored =
-            postcard::from_bytes(bytes).ok()?;
+        let ((item, mut history, later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
+            postcard::take_from_bytes::<Stored>(bytes).ok()?;
+        let (mut rules, mut commit_times) = ((0, Timestamp::ZERO), CommitTimes::default());
+        if !rest.is_empty() {
+            (rules, history.elements.strong, commit_times) = postcard::from_bytes(rest).ok()?;
+        }
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
         let history = KeyHistory { later, ..history };
-        Some(KeptValue { item, history, gc_floor, horizon, as_of, includes, duplicates })
+        Some(KeptValue { item, history, commit_times, rules, gc_floor, horizon, as_of, includes, duplicates })
     }
 }
 

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LaterHistory {
     pub(super) coverage: Coverage,
-    /// No write in the filters is later than this. It is zero if the key cannot have existed.
+    /// No write in the filters that changed the key is later than this. It is zero if the key
+    /// cannot have existed.
     pub(super) forgotten: Timestamp,
     /// When the key last got an expiry, other than by SET.
     pub(super) timed: Timestamp,
@@ -146,6 +147,9 @@ impl KeyHistory {
         filters.forget(key, Trace::Whole, &whole);
         filters.forget(key, Trace::Part, &part);
         filters.forget(key, Trace::Timed, &|_| self.later.timed);
+        for &(hash, at) in self.elements.strong.iter().flat_map(|marks| marks.iter()) {
+            filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
+        }
         for (name, element) in self.elements.iter() {
             let added = |origin| element.adds.iter().map(move |(dot, at)| of_other(*dot, *at, origin));
             filters.forget(key, Trace::StrongElement(name), &|_| element.strong);
@@ -153,6 +157,12 @@ impl KeyHistory {
                 added(origin).fold(won(element.winner, origin), Timestamp::max)
             });
         }
+    }
+
+    /// The latest write of the key, whether or not it changed anything.
+    pub(super) fn last_write(&self) -> Timestamp {
+        let tentative = self.later.weak.as_ref().and_then(|weak| weak.latest);
+        self.strong.max(self.unattributed()).max(tentative.map_or(Timestamp::ZERO, |(_, at)| at))
     }
 
     /// The latest write of the key that was strong, or of another origin than this.
@@ -166,7 +176,12 @@ impl KeyHistory {
 
     /// The writes that a change of the expiry must beat.
     pub(super) fn expiry_winners(&self) -> [Option<Winner>; 2] {
-        [self.whole_winner, self.later.weak.as_ref().and_then(|weak| weak.expiry_winner)]
+        [self.whole_winner, self.expiry_winner()]
+    }
+
+    /// The newest tentative change of the expiry.
+    pub(super) fn expiry_winner(&self) -> Option<Winner> {
+        self.later.weak.as_ref()?.expiry_winner
     }
 
     /// Whether these dots omit a removal.

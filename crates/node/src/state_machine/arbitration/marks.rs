@@ -1,16 +1,21 @@
 //! The history of each key that needs one, and the order in which histories are dropped.
 //!
-//! Invariants of [`Marks`]: `order` has each key once. Keys without dots come first, and in both
-//! groups the key that changed longest ago. `weight` counts the keys and the marks of their
-//! elements, and `bytes` their memory.
+//! A history is either in the sorted index or in the queue (`history_queue`).
+//!
+//! Invariants of [`Marks`]: `order` has each key of the index once. Keys without dots come first,
+//! and in both groups the key that changed longest ago. `weight` counts those keys and the marks of
+//! their elements, and `bytes` the memory of all histories.
 
 use super::element_marks::ElementMarks;
+use super::history_queue::{HistoryQueue, Place};
 use super::later_history::LaterHistory;
+use super::strong_marks::StrongMarks;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Stamp, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
+use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +59,11 @@ pub(super) struct ElementMark {
 }
 
 impl ElementMark {
+    /// The mark after a strong write at this time.
+    pub(super) fn strongly(at: Timestamp) -> ElementMark {
+        ElementMark { strong: at, ..ElementMark::default() }
+    }
+
     /// Records a write that adds the member.
     pub(super) fn added(&mut self, dot: Dot, at: Timestamp) {
         self.adds.retain(|(known, _)| known.origin != dot.origin);
@@ -104,6 +114,11 @@ impl KeyHistory {
         KeyHistory { resolved_at: at, ..KeyHistory::new(at) }
     }
 
+    /// Whether readers of the key depend on more than its version.
+    pub(super) fn has_dependencies(&self) -> bool {
+        !self.dots.is_empty() || self.folded > Timestamp::ZERO
+    }
+
     fn place(&self, key: &Name) -> (bool, Timestamp, Name) {
         (!self.dots.is_empty(), self.resolved_at, Name::from_slice(key))
     }
@@ -121,10 +136,26 @@ impl KeyHistory {
 }
 
 /// A key. Most are stored inline, so a search follows no pointers.
-type Name = SmallVec<[u8; INLINE_NAME_BYTES]>;
+pub(super) type Name = SmallVec<[u8; INLINE_NAME_BYTES]>;
 const INLINE_NAME_BYTES: usize = 24;
 /// The memory of a tombstone with its two index entries.
 const HISTORY_BYTES: usize = 416;
+
+/// Where the history of a key is, until one is removed from the queue.
+pub(super) enum Located {
+    Queued(Place),
+    Indexed,
+    /// The key has none, and counts as having this one.
+    New(Box<KeyHistory>),
+}
+
+/// The snapshot encoding of what histories have gained with protocol 15.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct StoredQueue<'a> {
+    queued: Vec<(Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>)>,
+    /// For each history of the index in the order of the keys, and then for each queued one.
+    strong_marks: Vec<Option<Cow<'a, StrongMarks>>>,
+}
 
 /// All histories of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -132,17 +163,36 @@ const HISTORY_BYTES: usize = 416;
 pub(super) struct Marks {
     keys: BTreeMap<Name, Box<KeyHistory>>,
     order: BTreeSet<(bool, Timestamp, Name)>,
+    queue: HistoryQueue,
     weight: usize,
     bytes: usize,
 }
 
 impl Marks {
     pub(super) fn len(&self) -> usize {
-        self.keys.len()
+        self.keys.len() + self.queue.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        self.keys.is_empty() && self.queue.is_empty()
+    }
+
+    /// Whether any history is outside the queue.
+    pub(super) fn has_indexed(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// Sets the seed of all hashes, before the first history is queued.
+    pub(super) fn begin_queue(&mut self, seed: u64) {
+        self.queue = HistoryQueue::new(seed);
+    }
+
+    pub(super) fn seed(&self) -> u64 {
+        self.queue.seed()
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Marks { queue: HistoryQueue::new(self.seed()), ..Marks::default() };
     }
 
     /// The number of keys with a history and of elements with a mark, where long names count as
@@ -171,24 +221,135 @@ impl Marks {
         is_complete
     }
 
+    fn iter(&self) -> impl Iterator<Item = (&Name, &KeyHistory)> {
+        self.keys.iter().map(|(key, history)| (key, &**history)).chain(self.queue.iter())
+    }
+
+    pub(super) fn stored_queue(&self) -> StoredQueue<'_> {
+        let queued = self.queue.iter().map(|(key, history)| {
+            (Cow::Borrowed(&key[..]), Cow::Borrowed(history), Cow::Borrowed(&history.later))
+        });
+        let strong_marks = self.iter().map(|(_, it)| it.elements.strong.as_deref().map(Cow::Borrowed));
+        StoredQueue { queued: queued.collect(), strong_marks: strong_marks.collect() }
+    }
+
+    /// The reverse of `stored_queue`. Returns `false` if it does not fit the index.
+    pub(super) fn restore_queue(&mut self, StoredQueue { queued, strong_marks }: StoredQueue<'_>) -> bool {
+        let mut is_valid = strong_marks.len() == self.keys.len() + queued.len();
+        let mut strong_marks = strong_marks.into_iter().map(|it| it.map(|it| Box::new(it.into_owned())));
+        for (history, strong) in self.keys.values_mut().zip(&mut strong_marks) {
+            history.elements.strong = strong;
+        }
+        for ((key, history, later), strong) in queued.into_iter().zip(strong_marks) {
+            let mut history = Box::new(KeyHistory { later: later.into_owned(), ..history.into_owned() });
+            history.elements.strong = strong;
+            is_valid &= self.indexed(&key).is_none() && self.queue.push(&key, history).is_ok();
+        }
+        self.bytes = self.iter().map(|(key, history)| history.bytes(key)).sum();
+        is_valid
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyHistory> {
+        self.queue.find(key).map(|place| self.queue.at(place).1).or_else(|| self.indexed(key))
+    }
+
+    /// A key's history unless it is queued. Only such a history can have dependencies.
+    pub(super) fn indexed(&self, key: &[u8]) -> Option<&KeyHistory> {
         self.keys.get(key).map(|mark| &**mark)
     }
 
+    #[inline]
+    pub(super) fn locate(&self, key: &[u8]) -> Option<Located> {
+        self.queue.find(key).map(Located::Queued).or_else(|| self.indexed(key).map(|_| Located::Indexed))
+    }
+
+    /// Changes a history for a strong write of the newest entry, and queues it if possible.
+    #[inline]
+    pub(super) fn write_strongly(
+        &mut self,
+        key: &[u8],
+        located: Located,
+        change: impl FnOnce(&mut KeyHistory),
+    ) {
+        let mut history = match located {
+            Located::Queued(place) => {
+                self.queue.renew(place);
+                return self.change_queued(key, place, change);
+            }
+            Located::Indexed => self.take_indexed(key).expect("it was just located"),
+            Located::New(history) => history,
+        };
+        change(&mut history);
+        let bytes = history.bytes(key);
+        match self.queue.push(key, history) {
+            Ok(()) => self.bytes += bytes,
+            Err(history) => self.put(key, *history),
+        }
+    }
+
+    #[inline]
+    fn change_queued(&mut self, key: &[u8], place: Place, change: impl FnOnce(&mut KeyHistory)) {
+        let history = self.queue.history_mut(place);
+        self.bytes -= history.bytes(key);
+        change(history);
+        self.bytes += history.bytes(key);
+    }
+
+    /// Changes an existing history in a way that keeps its time and its dependencies.
+    pub(super) fn change_in_place(&mut self, key: &[u8], change: impl FnOnce(&mut KeyHistory)) {
+        match self.queue.find(key) {
+            Some(place) => self.change_queued(key, place, change),
+            None => self.update(key, KeyHistory::default, change),
+        }
+    }
+
+    fn remove_queued(&mut self, place: Place) -> (Name, Box<KeyHistory>) {
+        let (key, history) = self.queue.remove(place);
+        self.bytes -= history.bytes(&key);
+        (key, history)
+    }
+
+    #[inline]
+    fn take_queued(&mut self, key: &[u8]) -> Option<Box<KeyHistory>> {
+        self.queue.find(key).map(|place| self.remove_queued(place).1)
+    }
+
+    /// The time of the oldest queued history.
+    pub(super) fn oldest_queued(&self) -> Option<Timestamp> {
+        self.queue.oldest().map(|place| self.queue.at(place).1.resolved_at)
+    }
+
+    /// Removes that history, unless it has changed after this time.
+    pub(super) fn pop_queued(&mut self, by: Timestamp) -> Option<(Name, Box<KeyHistory>)> {
+        let place = self.queue.oldest().filter(|place| self.queue.at(*place).1.resolved_at <= by)?;
+        Some(self.remove_queued(place))
+    }
+
+    /// The key of the latest strong write of elements.
+    pub(super) fn newest_queued(&self) -> Option<(&Name, &KeyHistory)> {
+        self.queue.newest().map(|place| self.queue.at(place))
+    }
+
     /// Removes a key's history so that it can be changed and reinserted, or dropped.
+    #[inline]
     pub(super) fn take(&mut self, key: &[u8]) -> Option<KeyHistory> {
-        if self.keys.is_empty() {
+        if self.is_empty() {
             return None;
         }
+        self.take_queued(key).or_else(|| self.take_indexed(key)).map(|history| *history)
+    }
+
+    fn take_indexed(&mut self, key: &[u8]) -> Option<Box<KeyHistory>> {
         let (key, mark) = self.keys.remove_entry(key)?;
         self.order.remove(&mark.place(&key));
         self.weight -= mark.weight(&key);
         self.bytes -= mark.bytes(&key);
-        Some(*mark)
+        Some(mark)
     }
 
     /// Sets a key's history.
     pub(super) fn put(&mut self, key: &[u8], mark: KeyHistory) {
+        self.take_queued(key);
         let key = Name::from_slice(key);
         let place = mark.place(&key);
         self.weight += mark.weight(&key);
@@ -208,9 +369,9 @@ impl Marks {
         new: impl FnOnce() -> KeyHistory,
         change: impl FnOnce(&mut KeyHistory),
     ) {
-        let key = Name::from_slice(key);
+        let (queued, key) = (self.take_queued(key), Name::from_slice(key));
         let mark = match self.keys.entry(Name::from_slice(&key)) {
-            Entry::Vacant(entry) => entry.insert(Box::new(new())),
+            Entry::Vacant(entry) => entry.insert(queued.unwrap_or_else(|| Box::new(new()))),
             Entry::Occupied(entry) => {
                 self.order.remove(&entry.get().place(&key));
                 self.weight -= entry.get().weight(&key);
@@ -226,10 +387,10 @@ impl Marks {
 
     /// The keys that have a history.
     pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
-        self.keys.keys()
+        self.iter().map(|(key, _)| key)
     }
 
-    /// Of the keys without dots the one that changed longest ago.
+    /// Of the indexed keys without dots the one that changed longest ago.
     pub(super) fn oldest_plain(&self) -> Option<(Timestamp, Name)> {
         let (dotted, at, key) = self.order.first()?;
         (!dotted).then(|| (*at, key.clone()))
@@ -237,7 +398,9 @@ impl Marks {
 
     /// The key whose history is dropped first.
     pub(super) fn oldest(&self) -> Option<Name> {
-        self.order.first().map(|(.., key)| key.clone())
+        let indexed = self.order.first().map(|(is_dotted, at, key)| (*is_dotted, *at, key));
+        let queued = self.queue.iter().next().map(|(key, history)| (false, history.resolved_at, key));
+        indexed.into_iter().chain(queued).min().map(|(.., key)| Name::from_slice(key))
     }
 
     /// Up to `most` keys with dots, after position `from` in the order.
@@ -270,12 +433,14 @@ impl Marks {
         for (key, history) in &self.keys {
             assert!(self.order.contains(&history.place(key)), "a key's history would never be dropped");
             check_dots(&history.dots);
-            history.elements.check_invariants();
+            assert!(self.queue.find(key).is_none(), "a key has two histories");
             weight += history.weight(key);
         }
         assert_eq!(self.order.len(), self.keys.len(), "the index has a history that was dropped");
         assert_eq!(self.weight, weight, "the histories have miscounted their weight");
-        let bytes: usize = self.keys.iter().map(|(key, history)| history.bytes(key)).sum();
+        self.queue.check_invariants();
+        self.iter().for_each(|(_, history)| history.elements.check_invariants());
+        let bytes: usize = self.iter().map(|(key, history)| history.bytes(key)).sum();
         assert_eq!(self.bytes, bytes, "the histories have miscounted their bytes");
     }
 }

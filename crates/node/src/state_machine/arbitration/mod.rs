@@ -7,23 +7,23 @@
 //! a shard needs to resolve late writes:
 //! * for each origin, the number up to which its writes are resolved, so that each takes effect
 //!   once;
-//! * for deleted keys and keys with tentative writes, a history (`marks`): the newest strong write,
-//!   the newest tentative write, and the dots that readers of the key depend on. A key without a
-//!   history counts as strongly written at its version;
+//! * for keys that were deleted, or written tentatively or in part, a history (`marks`): the newest
+//!   strong write, the newest tentative write, and the dots that readers of the key depend on. A
+//!   key without a history counts as strongly written at its version;
+//! * the commit times of recent batches (`commit_times`);
 //! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
 //!   had seen less is superseded;
 //! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
 //! `resolving` checks a write's order and request ID. `defeats` says what loses, `rules` applies
-//! the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes and expiries.
+//! the rest, and `expiry_rules` adds lifetimes. `strong` and `partial_writes` record strong writes.
 //! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
 //!
 //! Conservative approximations:
-//! * A strong write to an element of a key without a history creates none. For origins that had not
-//!   seen it, it then counts as a write to all fields.
+//! * A strong removal of elements that it does not name counts as a write of all elements.
 //! * A compacted write of another origin counts as newer than any other write of its key or
 //!   element.
 //! * A strong write that changed nothing counts if its reply asserted presence or absence
@@ -32,23 +32,27 @@
 //! `node::tentative` holds the unresolved writes, and `node::tentative::gc_floor` collects the
 //! promises that raise the gc floor.
 
+mod commit_times;
 mod conflicts;
 mod defeats;
 mod element_marks;
 mod elements;
 mod expiry_rules;
 mod gc_floor;
+mod history_queue;
 mod kept_value;
 mod key_view;
 mod later_history;
 mod marks;
 pub mod overlay;
 mod pairs;
+mod partial_writes;
 mod resolving;
 mod rules;
 mod saved;
 mod slot_marks;
 mod strong;
+mod strong_marks;
 mod watched;
 
 pub use conflicts::Conflict;
@@ -67,9 +71,10 @@ pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields
 use crate::planted::Planted;
 use crate::state_machine::Committed;
 use bytes::Bytes;
+use commit_times::CommitTimes;
 use conflicts::Conflicts;
 use later_history::LaterHistory;
-use marks::{KeyHistory, Marks};
+use marks::{KeyHistory, Marks, StoredQueue};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -105,6 +110,14 @@ pub enum Verdict {
 /// compacted history, the flushes of databases, and the later part of each history.
 pub(super) type LaterParts<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
 
+/// The snapshot encoding of what a shard has gained with the rules for mixed levels.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct MixedParts<'a> {
+    since: Timestamp,
+    queue: StoredQueue<'a>,
+    commit_times: CommitTimes,
+}
+
 /// Everything that a shard keeps to resolve tentative writes.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Arbitration {
@@ -134,6 +147,14 @@ pub struct Arbitration {
     /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
     #[serde(skip)]
     rules: u8,
+    /// The time of its first such entry.
+    #[serde(skip)]
+    mixed_since: Timestamp,
+    #[serde(skip)]
+    commit_times: CommitTimes,
+    /// In a copy of an earlier state: the table of that time, whose rows may have been dropped.
+    #[serde(skip)]
+    earlier_commit_times: CommitTimes,
     /// Local to this replica.
     #[serde(skip)]
     watched: Watched,
@@ -168,8 +189,46 @@ impl Arbitration {
         self.rules >= Versions::MIXED_LEVELS
     }
 
-    pub(super) fn set_rules(&mut self, version: u8) {
+    /// `seed` is that of the shard's filters.
+    pub(super) fn set_rules(&mut self, version: u8, seed: u64, at: Timestamp) {
+        if !self.mixes_levels() && version >= Versions::MIXED_LEVELS {
+            self.mixed_since = at;
+            self.keys.begin_queue(seed);
+        }
         self.rules = self.rules.max(version);
+    }
+
+    /// What a snapshot needs once the shard has had a `LogEntry::Rules`.
+    pub(super) fn mixed_parts(&self) -> MixedParts<'_> {
+        let (queue, commit_times) = (self.keys.stored_queue(), self.commit_times.clone());
+        MixedParts { since: self.mixed_since, queue, commit_times }
+    }
+
+    /// Adds those parts after `restore`. Returns `false` if they do not fit.
+    pub(super) fn restore_mixed(&mut self, version: u8, seed: u64, parts: MixedParts<'_>) -> bool {
+        self.set_rules(version, seed, parts.since);
+        if !self.mixes_levels() {
+            return true;
+        }
+        self.commit_times = parts.commit_times;
+        self.keys.restore_queue(parts.queue)
+    }
+
+    /// Records that the entry at `outcome` has applied a part of a batch with this commit time.
+    pub(super) fn note_batch(&mut self, outcome: Timestamp, committed: Timestamp) {
+        if self.mixes_levels() && !self.planted.is(Planted::BatchCountsAtOutcome) {
+            self.commit_times.insert(outcome, committed);
+        }
+    }
+
+    /// Keeps those records within their share of this quota.
+    pub(super) fn fit_commit_times(&mut self, quota_bytes: u64, promises: impl Iterator<Item = Timestamp>) {
+        self.commit_times.fit(quota_bytes, promises);
+    }
+
+    /// When the strong write that the entry at this time has applied was committed.
+    fn commit_time(&self, applied: Timestamp) -> Timestamp {
+        self.commit_times.get(applied).or_else(|| self.earlier_commit_times.get(applied)).unwrap_or(applied)
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.
@@ -239,9 +298,15 @@ impl Arbitration {
         !self.keys.is_empty() || self.slots.have_dots()
     }
 
+    /// The same without the records of strong writes of elements, which slow nothing down.
+    pub(crate) fn wants_floor_soon(&self) -> bool {
+        self.keys.has_indexed() || self.slots.have_dots()
+    }
+
     /// Whether this gc floor would drop any history.
     pub fn would_forget(&self, gc_floor: Timestamp) -> bool {
         self.keys.oldest_plain().is_some_and(|(resolved_at, _)| resolved_at <= gc_floor)
+            || self.keys.oldest_queued().is_some_and(|resolved_at| resolved_at <= gc_floor)
     }
 
     /// Every dot that this shard still keeps, and perhaps some more.
@@ -276,17 +341,17 @@ impl Arbitration {
 
     /// About how many bytes of memory it occupies.
     pub fn bytes(&self) -> u64 {
-        (self.keys.bytes() + self.conflicts.bytes()) as u64
+        self.history_bytes() + self.conflicts.bytes() as u64
     }
 
     /// The part of that which counts toward the quota.
     pub fn history_bytes(&self) -> u64 {
-        self.keys.bytes() as u64
+        (self.keys.bytes() + self.commit_times.bytes()) as u64
     }
 
-    /// Whether nothing here concerns any key. This is the common case, which must cost nothing.
+    /// Whether no key has dependencies. This is the common case, which must cost nothing.
     fn is_bare(&self) -> bool {
-        self.keys.is_empty() && self.slots.is_empty()
+        !self.keys.has_indexed() && self.slots.is_empty()
     }
 
     /// Removes the dots that a watermark covers, and returns the latest time that replaces them.
@@ -320,7 +385,7 @@ impl Arbitration {
             *seen = self.strip(&mut kept).max(folded).max(*seen);
             dots.join(&kept);
         };
-        if let Some(mark) = self.keys.get(key) {
+        if let Some(mark) = self.keys.indexed(key) {
             more(&mark.dots, mark.folded);
         }
         if let Some((kept, folded)) = self.slots.of(key) {
@@ -332,7 +397,7 @@ impl Arbitration {
     /// none: nearly always.
     pub(crate) fn sources(&self, keys: &[Bytes]) -> Option<(Dots, Timestamp)> {
         let (mut dots, mut folded) = (Dots::NONE, Timestamp::ZERO);
-        for mark in keys.iter().filter_map(|key| self.keys.get(key)) {
+        for mark in keys.iter().filter_map(|key| self.keys.indexed(key)) {
             dots.join(&mark.dots);
             folded = folded.max(mark.folded);
         }
@@ -403,7 +468,7 @@ impl Arbitration {
     /// write, unless its history was compacted.
     fn history_of_version(&self, version: Timestamp, past: Past) -> KeyHistory {
         match past.is_compacted() {
-            true => KeyHistory::new(self.flushed).with_unknown_past(true, version),
+            true => KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version)),
             false => KeyHistory::new(version),
         }
     }

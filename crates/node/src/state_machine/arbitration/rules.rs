@@ -204,6 +204,15 @@ impl<'a> Resolver<'a> {
     /// Records in the key's history that the write had an effect. `note` adds what is particular to
     /// it.
     pub(super) fn note(&mut self, note: impl FnOnce(&mut KeyHistory, Timestamp)) {
+        let stamp = self.operation.stamp();
+        self.note_without_winning(|history, at| {
+            note(history, at);
+            newest(&mut history.winner, stamp, at);
+        });
+    }
+
+    /// The same for a write that supersedes no older SET or DEL.
+    pub(super) fn note_without_winning(&mut self, note: impl FnOnce(&mut KeyHistory, Timestamp)) {
         let (operation, removes) = (self.operation, self.removes);
         let mut dots = operation.dots.clone();
         // Once a write is resolved, the key's version stands for it. Its own dot would make readers
@@ -224,7 +233,6 @@ impl<'a> Resolver<'a> {
                 history.weak_writes().note(operation.dot, at, removes);
             }
             note(history, at);
-            newest(&mut history.winner, operation.stamp(), at);
             if history.dots.is_empty() {
                 history.dots = dots
             } else {
@@ -262,6 +270,7 @@ impl<'a> Resolver<'a> {
     /// The value of a SET that has no options, no observer and no relation to an earlier value.
     fn plain_value(&self, lifetime: Lifetime) -> Option<&'a Bytes> {
         let is_plain = lifetime == Lifetime::default()
+            && self.known.expiry_winner.is_none()
             && self.operation.found().is_none()
             && self.operation.writes().nth(1).is_none()
             && !self.report.lists_events();
@@ -383,7 +392,7 @@ impl<'a> Resolver<'a> {
             element.adds.retain(|(dot, at)| !has_observed(self.operation, follows, *dot, *at));
             // A late assignment of a score must still lose to the strong write. A set's member is
             // only ever added.
-            if is_set && element.strong <= follows {
+            if is_set && self.arbitration.commit_time(element.strong) <= follows {
                 element.strong = Timestamp::ZERO;
             }
             if !is_set || element != ElementMark::default() {

@@ -1,6 +1,7 @@
 //! Copies of what arbitration knows about single keys, for reads of an earlier state.
 
 use super::Arbitration;
+use super::commit_times::CommitTimes;
 use super::marks::KeyHistory;
 use proto::hlc::Timestamp;
 
@@ -10,12 +11,15 @@ pub(crate) struct SavedHistory {
     history: Option<Box<KeyHistory>>,
     gc_floor: Timestamp,
     compacted: Timestamp,
+    commit_times: CommitTimes,
 }
 
 impl SavedHistory {
-    /// About how much memory it occupies. The marks of elements are shared.
+    /// About how much memory it occupies. Most marks of elements are shared.
     pub(crate) fn bytes(&self) -> usize {
-        self.history.as_ref().map_or(0, |_| 2 * size_of::<KeyHistory>())
+        self.history.as_ref().map_or(0, |history| {
+            2 * size_of::<KeyHistory>() + history.elements.strong.as_ref().map_or(0, |it| it.unshared_bytes())
+        })
     }
 }
 
@@ -23,7 +27,8 @@ impl Arbitration {
     /// What it knows about a key now.
     pub(crate) fn save(&self, key: &[u8]) -> SavedHistory {
         let history = self.keys.get(key).map(|history| Box::new(history.clone()));
-        SavedHistory { history, gc_floor: self.gc_floor, compacted: self.compacted }
+        let commit_times = self.commit_times.clone();
+        SavedHistory { history, gc_floor: self.gc_floor, compacted: self.compacted, commit_times }
     }
 
     /// A copy of the part that concerns all keys.
@@ -35,6 +40,9 @@ impl Arbitration {
             flushed_databases: self.flushed_databases.clone(),
             watermarks: self.watermarks.clone(),
             rules: self.rules,
+            mixed_since: self.mixed_since,
+            commit_times: self.commit_times.clone(),
+            earlier_commit_times: self.earlier_commit_times.clone(),
             planted: self.planted,
             ..Arbitration::default()
         }
@@ -43,7 +51,9 @@ impl Arbitration {
     /// Adds to such a copy what `source` knows about a key, or knew when it was `saved`.
     pub(crate) fn copy_key(&mut self, source: &Arbitration, key: &[u8], saved: Option<&SavedHistory>) {
         if let Some(saved) = saved {
-            self.gc_floor = self.gc_floor.min(saved.gc_floor);
+            if saved.gc_floor < self.gc_floor {
+                (self.gc_floor, self.earlier_commit_times) = (saved.gc_floor, saved.commit_times.clone());
+            }
             self.compacted = self.compacted.min(saved.compacted);
         }
         if let Some(history) = saved.map_or_else(|| source.keys.get(key), |saved| saved.history.as_deref()) {

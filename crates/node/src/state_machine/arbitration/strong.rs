@@ -1,8 +1,8 @@
 //! Records strong writes and expiries for arbitration.
 //!
 //! A key without a history counts as strongly written at its version, so a strong write of such a
-//! key records nothing and costs nothing here. Only a deletion creates a history, called a
-//! tombstone.
+//! key records nothing and costs nothing here. A deletion creates a history, called a tombstone.
+//! From protocol 15 on, `partial_writes` takes over the writes that spare some elements.
 //!
 //! A blind write (SET, MSET, DEL) ends a key's history, because nothing remains of the old value;
 //! DEL leaves a new tombstone. A write that reads the key keeps its dots, and the writer joins
@@ -20,6 +20,7 @@
 
 use super::Arbitration;
 use super::marks::{ElementMark, KeyHistory};
+use super::partial_writes::PartialWrite;
 use bytes::Bytes;
 use datatypes::footprint::{Assertion, Part, footprint};
 use datatypes::{Applied, Report};
@@ -84,6 +85,9 @@ pub(crate) fn apply(
         }
         return (datatypes::apply_reporting(state, at, write, report), Dots::NONE);
     }
+    if let Some(result) = (PartialWrite { state, arbitration, at, write, report }).apply() {
+        return result;
+    }
     let is_permanent =
         |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
     let result = match write {
@@ -120,9 +124,10 @@ fn apply_to_keys(
     write: &Write,
     report: &mut Report,
 ) -> (Applied, Dots) {
-    // Most others are of one key, in a shard without histories.
-    if arbitration.keys.is_empty()
+    // Most others are of one key, which has no history.
+    if !arbitration.keys.has_indexed()
         && let Some(key) = single_key(write)
+        && arbitration.keys.get(key).is_none()
     {
         let len = state.len();
         let applied = datatypes::apply_reporting(state, at, write, report);
@@ -142,7 +147,7 @@ fn apply_to_keys(
         Touch::Shard => {
             arbitration.note_flush(state, at);
             arbitration.flushed = at;
-            arbitration.keys = super::Marks::default();
+            arbitration.keys.clear();
             (datatypes::apply_reporting(state, at, write, report), Dots::NONE)
         }
         Touch::Blindly(key) => several(state, arbitration, at, write, &[key], false, report),
@@ -211,12 +216,9 @@ fn one(
     let mut dots = Dots::NONE;
     arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
     if state.len() < len {
-        let KeyHistory { dots, folded, later, .. } = arbitration.keys.take(key).unwrap_or_default();
-        let mut tombstone = KeyHistory { dots, folded, ..KeyHistory::strongly(at) };
-        tombstone.later.timed = later.timed;
-        arbitration.keys.put(key, tombstone);
+        note_deletion(arbitration, key, at);
     } else if was_changed(state, key, at) {
-        if arbitration.keys.get(key).is_some() {
+        if arbitration.keys.get(key).is_some() && !is_spared(arbitration, key, at, write, report) {
             note_write(arbitration, state, key, at, write, true);
         }
     } else if counts_as_write(state, key, write, &applied) {
@@ -225,9 +227,31 @@ fn one(
     (applied, dots)
 }
 
+/// Replaces a key's history by a tombstone, after a write that has read and deleted the key.
+pub(super) fn note_deletion(arbitration: &mut Arbitration, key: &[u8], at: Timestamp) {
+    let KeyHistory { dots, folded, later, .. } = arbitration.keys.take(key).unwrap_or_default();
+    let mut tombstone = KeyHistory { dots, folded, ..KeyHistory::strongly(at) };
+    tombstone.later.timed = later.timed;
+    arbitration.keys.put(key, tombstone);
+}
+
+/// Whether a key has its version from a partial write earlier in this entry, and this write has
+/// only read it.
+fn is_spared(arbitration: &Arbitration, key: &Bytes, at: Timestamp, write: &Write, report: &Report) -> bool {
+    let is_source = || match (write, write.scope()) {
+        (_, WriteScope::Into(to, _)) | (Write::Key(KeyWrite::Copy { .. }), WriteScope::FromTo(_, to)) => {
+            to != key
+        }
+        _ => false,
+    };
+    arbitration.mixes_levels()
+        && (!report.has_changes() || is_source())
+        && arbitration.keys.get(key).is_some_and(|history| history.strong == at && history.whole < at)
+}
+
 /// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
 /// asserts presence or absence.
-fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
+pub(super) fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
     let may_be_restored = || state.records_births() && state.get(key).is_none();
     !applied.reply.is_error()
         && match footprint(write).asserts {
@@ -271,7 +295,7 @@ fn note_write(
     if let Part::Named(names) = part {
         for name in names.to_vec() {
             // An origin that has seen this write has seen all earlier adds of the element.
-            mark.elements.put(name, ElementMark { strong: at, ..ElementMark::default() });
+            mark.elements.put(name, ElementMark::strongly(at));
             mark.elements.forget_some(name, gc_floor);
         }
     } else {
@@ -335,7 +359,7 @@ fn several(
             }
             arbitration.keys.put(key, tombstone);
             state.note_absence(key, at);
-        } else if was_changed(state, key, at) {
+        } else if was_changed(state, key, at) && !(looks && is_spared(arbitration, key, at, write, report)) {
             if dots.is_empty() && folded == Timestamp::ZERO {
                 arbitration.keys.take(key);
             } else {

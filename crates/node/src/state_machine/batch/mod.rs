@@ -288,6 +288,10 @@ impl ShardMachine {
             self.apply_part(at, &prepared);
             (self.history, self.notifications) = (history, notifications);
             self.batches.previous = Some((id, at));
+            if prepared.part.writes().next().is_some() {
+                self.arbitration.note_batch(at, committed);
+                self.fit_commit_times();
+            }
         } else {
             prepared.staged.discard(self.state.lazy_free());
         }
