@@ -152,7 +152,7 @@ const GAUGES: [Reading; 33] = [
     ("watches_waiting", "Watches that wait for their turn to start", |_, stats| stats.watches.waiting),
 ];
 
-const COUNTERS: [Reading; 8] = [
+const COUNTERS: [Reading; 9] = [
     (
         "passed_weak_writes",
         "Strong requests that went ahead of a weak write, because it was not resolved in time",
@@ -179,6 +179,11 @@ const COUNTERS: [Reading; 8] = [
     ("ladder_step_downs", "Times that a request fell back to the next level of its ladder", |_, stats| {
         stats.step_downs
     }),
+    (
+        "stable_restarts",
+        "Times that this node dropped its cut, because it had stood still or needed too much memory",
+        |status, _| status.stable_reads.restarts,
+    ),
 ];
 
 /// The same for each peer that is not silent.

@@ -151,6 +151,7 @@ caught! {
     PromotedWithoutCatchUp by a_replica_that_does_not_respond_is_not_promoted: "members";
     CoverageInSnapshot by a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks: "members";
     DurableWhenHandedOver by a_write_is_not_acknowledged_before_the_first_core_has_synced_it: "cores";
+    WatermarkOfWholeBacklog by a_part_of_a_backlog_blocks_no_reader: "returns";
     WatermarkOfOneCore by a_watermark_waits_for_the_writes_of_every_core: "cores";
     NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
 }

@@ -160,7 +160,6 @@ stories! {
         a_one_way_cut_is_routed_around
         a_returning_node_catches_up_on_a_slow_link_while_its_clients_write
         a_returning_node_resolves_its_backlog_while_the_others_write
-        a_returning_node_catches_up_before_it_sends_a_large_backlog
         a_shard_at_which_a_request_waits_catches_up_first
         a_hub_that_lacks_the_newest_write_lets_the_others_elect_through_it
         a_leader_that_receives_nothing_steps_down
@@ -237,6 +236,18 @@ stories! {
         a_write_on_two_replicas_outlives_its_origins_disk
         a_replica_does_not_vote_until_it_is_rebuilt
         a_write_lost_with_its_disk_does_not_block_its_session_forever
+    }
+    returns {
+        a_backlog_does_not_wait_for_the_snapshot_of_its_origin
+        a_shard_that_needs_a_copy_catches_up_beside_a_large_backlog
+        a_healthy_cluster_completes_no_watermark
+        a_part_of_a_backlog_blocks_no_reader
+        a_part_of_the_backlog_of_several_workers_blocks_no_reader
+        a_part_of_a_backlog_blocks_no_reader_that_lacks_shards
+        a_reader_of_a_backlog_does_not_wait_until_its_origin_has_caught_up
+        stable_reads_cover_a_second_outage_after_a_long_download
+        stable_reads_cover_a_second_outage_after_a_lack_of_memory
+        stable_reads_cover_an_outage_with_a_full_history_quota
     }
     sessions {
         a_retried_read_is_not_overtaken_by_the_next_one

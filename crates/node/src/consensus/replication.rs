@@ -131,6 +131,15 @@ impl Replica {
         progress.is_some_and(|progress| is_streaming(progress) && progress.next_idx > self.last_view.last.0)
     }
 
+    /// Whether the follower on `node` lacks entries that only a snapshot can replace.
+    pub(crate) fn needs_snapshot(&self, node: NodeId) -> bool {
+        let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
+        let progress = self.replica_on(node).and_then(|to| raft.raft.prs().get(to.0));
+        progress.is_some_and(|progress| {
+            progress.state == ProgressState::Snapshot || raft.store().term_at(progress.next_idx - 1).is_none()
+        })
+    }
+
     /// Whether the follower on `node` lacks entries that it could be sent now.
     pub(crate) fn is_lagging(&self, node: NodeId) -> bool {
         let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };

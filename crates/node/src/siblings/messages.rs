@@ -16,7 +16,7 @@ use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
 use crate::subscriptions::Requester;
-use crate::tentative::{Extensions, OriginShare};
+use crate::tentative::{Extensions, OriginShare, Prefix};
 use metadata::state::MetadataState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
@@ -140,6 +140,8 @@ pub(crate) enum WorkerMessage {
     Report(Report),
     /// To the first worker: the progress of the sender's own tentative writes.
     Share(OriginShare),
+    /// To the next worker: a pending watermark that lacks its writes.
+    Prefix(Prefix),
     /// To the first worker: a client of the sender subscribes or unsubscribes.
     Subscribe(ConnectionId, Subscription, bool),
     /// To the first worker: a Pub/Sub request for all nodes.

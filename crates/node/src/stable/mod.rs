@@ -22,7 +22,7 @@ mod switch;
 
 pub use cut::Cut;
 pub(crate) use cut::Lens;
-pub use switch::StableStatus;
+pub use switch::{RestartCause, StableStatus};
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::group::Group;
@@ -73,9 +73,11 @@ pub(crate) struct StableContext<'a> {
 /// The node's state, which the first worker maintains for all.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Publication {
-    /// How often stable reads were switched on.
+    /// How often stable reads were started.
     epoch: u64,
     status: StableStatus,
+    /// What has ended the previous epoch, unless they were switched off.
+    restart_cause: Option<RestartCause>,
     /// Whether requests use the cut: it has once reached the bases of all shards.
     is_serving: bool,
     cut: Cut,
@@ -142,6 +144,10 @@ pub struct StableReport {
     pub age_ms: u64,
     /// The memory of the images.
     pub image_bytes: u64,
+    /// How often it has dropped its cut and started again.
+    pub restarts: u64,
+    /// Why it last did, until it has a cut again.
+    pub restart_cause: Option<RestartCause>,
 }
 
 /// One worker's state of stable reads.
@@ -209,7 +215,8 @@ impl StableReads {
         if let Some(cut) = recorded {
             reached(Mark::CutRecovered);
             let (status, announced) = (StableStatus::Starting, cut.clone());
-            stable.state = Publication { epoch: 1, status, is_serving: true, cut, announced };
+            stable.state =
+                Publication { epoch: 1, status, restart_cause: None, is_serving: true, cut, announced };
             stable.update_images(groups);
             stable.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, Duration::ZERO));
         }
@@ -252,10 +259,12 @@ impl StableReads {
     }
 
     /// The highest gc floor that this origin may promise, because it can still accept writes that
-    /// have seen only the cut.
-    pub(crate) fn highest_promise(&self) -> Timestamp {
+    /// have seen only the cut. A new cut will not be used below the shard's `base`, so restarts let
+    /// the floor advance while the cut cannot.
+    pub(crate) fn highest_promise(&self, base: Timestamp) -> Timestamp {
         let is_limited = self.state.keeps_images() && !self.planted.is(Planted::PromiseAheadOfCut);
-        if is_limited { self.state.cut.time } else { Timestamp(u64::MAX) }
+        let limit = self.cut().map_or(self.state.cut.time.max(base), |cut| cut.time);
+        if is_limited { limit } else { Timestamp(u64::MAX) }
     }
 
     /// Whether some shard lacks a quorum here.
@@ -380,7 +389,8 @@ impl StableReads {
         let before = std::mem::replace(&mut self.state, state);
         self.is_due |= before.announced.dots != self.state.announced.dots && self.publisher.is_none();
         if before.epoch != self.state.epoch {
-            (self.reported, self.is_due) = (None, true);
+            (self.reported, self.is_due, self.hurry) = (None, true, None);
+            shards(ctx.groups).for_each(|group| group.machine.end_images());
         }
         if (before.epoch, before.is_serving, &before.cut)
             != (self.state.epoch, self.state.is_serving, &self.state.cut)
@@ -556,6 +566,8 @@ impl StableReads {
             lag_ms: cut_ms.map_or(0, |ms| newest_ms.saturating_sub(ms)),
             age_ms: cut_ms.map_or(0, |ms| now.wall_ms.saturating_sub(ms)),
             image_bytes: publisher.map_or(0, Publisher::image_bytes),
+            restarts: publisher.map_or(0, Publisher::restarts),
+            restart_cause: self.state.restart_cause.filter(|_| !self.state.is_serving),
         }
     }
 }

@@ -5,7 +5,7 @@
 //! worker knows a cut before any session can have seen it. Likewise, the mates (`site`) first tell
 //! each other how far they could serve, and the stable time follows the earliest of these horizons.
 //!
-//! Invariants: while stable reads stay on, neither the time nor the dots of the cut decrease. A
+//! Invariants: until stable reads restart, neither the time nor the dots of the cut decrease. A
 //! published cut is durable, and so is the applied index of every shard that it was computed from.
 //! So is a report that a mate has.
 
@@ -55,6 +55,7 @@ pub(super) struct Publisher {
     report: Option<NodeReport>,
     next_report: Mono,
     next_reminder: Mono,
+    restarts: u64,
 }
 
 impl Publisher {
@@ -139,27 +140,38 @@ impl Publisher {
         // An isolated region keeps its cut, so that a mate can restart and serve from it again.
         let are_prepared = self.mates.are_prepared(&self.site, state.keeps_images(), now);
         let has_mates = are_prepared && !self.site.has_former_mate(&state.announced.dots) || is_isolated;
+        let restart_cause = self.switch.restart_cause(now, conditions);
         match objection.or((!has_mates).then_some(StableStatus::LacksShards)) {
-            None if !state.keeps_images() => {
-                *state = Publication {
-                    epoch: state.epoch + 1,
-                    status: StableStatus::Starting,
-                    ..Publication::default()
-                }
+            None if state.keeps_images() && restart_cause.is_none() => {
+                self.remind_leaders(ctx, state.announced.time);
             }
-            None => self.remind_leaders(ctx, state.announced.time),
-            Some(status) => {
-                if state.keeps_images() && matches!(status, StableStatus::TooLarge | StableStatus::Stalled) {
+            None => {
+                if restart_cause.is_some() {
                     reached(Mark::StableReadsPaused);
+                    self.restarts += 1;
                 }
+                let (epoch, status) = (state.epoch + 1, StableStatus::Starting);
+                *state = Publication { epoch, status, restart_cause, ..Publication::default() };
+                self.forget_cut(ctx);
+            }
+            Some(status) => {
                 *state = Publication { epoch: state.epoch, status, ..Publication::default() };
-                self.reports.fill(None);
-                (self.unsynced, self.announced_report, self.report) = (None, None, None);
-                if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
-                    ctx.tentative.record_cut(ctx.log, None);
-                }
+                self.forget_cut(ctx);
             }
         }
+    }
+
+    fn forget_cut(&mut self, ctx: &mut StableContext<'_>) {
+        self.reports.fill(None);
+        (self.unsynced, self.announced_report, self.report) = (None, None, None);
+        if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
+            ctx.tentative.record_cut(ctx.log, None);
+        }
+    }
+
+    /// How often a stall or a lack of memory has restarted stable reads.
+    pub(super) fn restarts(&self) -> u64 {
+        self.restarts
     }
 
     /// A node learns of commits only from its own shards, so a leader elsewhere could hold the cut

@@ -1,7 +1,8 @@
 //! Decides whether stable reads are on at this node.
 //!
 //! Images cost memory and time, so a node keeps them only while its setting or the cluster's
-//! clients call for it. It pauses if they grow too large, or if the cut no longer follows the logs.
+//! clients call for it. If they grow too large, or if the cut no longer follows the logs, the node
+//! drops them and starts again from its present state. That costs no more than staying on.
 
 use metadata::settings::StableReadsMode;
 use proto::hlc::Timestamp;
@@ -10,8 +11,6 @@ use std::time::Duration;
 
 /// With the setting `auto`, how long after the last causal request stable reads stay on.
 pub(super) const USE_LASTS: Duration = Duration::from_secs(3_600);
-/// How long a pause lasts.
-const PAUSE: Duration = Duration::from_secs(60);
 /// How long the logs may advance without the cut.
 const MAX_STALL: Duration = Duration::from_secs(5);
 /// Logs without a new entry for this long no longer count as advancing.
@@ -33,15 +32,11 @@ pub enum StableStatus {
     Upgrading,
     /// The node lacks a shard, and so do the nodes of its region that keep a cut.
     LacksShards,
-    /// It has paused, because its images grew too large.
-    TooLarge,
-    /// It has paused, because its cut stood still while its logs advanced.
-    Stalled,
 }
 
 impl StableStatus {
     /// The word for it in reports.
-    pub fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             StableStatus::On => "on",
             StableStatus::Starting => "starting",
@@ -49,8 +44,6 @@ impl StableStatus {
             StableStatus::Disabled => "off",
             StableStatus::Upgrading => "upgrading",
             StableStatus::LacksShards => "lacks-shards",
-            StableStatus::TooLarge => "paused-for-memory",
-            StableStatus::Stalled => "paused-for-stall",
         }
     }
 }
@@ -59,6 +52,16 @@ impl serde::Serialize for StableStatus {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name())
     }
+}
+
+/// Why a node has dropped its cut and started again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RestartCause {
+    /// Its images grew too large.
+    Memory,
+    /// Its cut stood still while its logs advanced.
+    Stall,
 }
 
 /// What the decision depends on.
@@ -85,7 +88,6 @@ struct Stall {
 pub(super) struct Switch {
     /// Until when the cluster counts as using the causal level.
     used_until: Option<Mono>,
-    pause: Option<(Mono, StableStatus)>,
     /// The times of the last update.
     newest: Timestamp,
     cut: Timestamp,
@@ -104,19 +106,22 @@ impl Switch {
         if !conditions.is_isolated {
             self.used_until.take_if(|until| now >= *until);
         }
-        self.pause.take_if(|(until, _)| now >= *until);
-        if conditions.are_images_too_large {
-            self.pause = Some((now + PAUSE, StableStatus::TooLarge));
-        } else if self.has_stalled(now, conditions) {
-            self.pause = Some((now + PAUSE, StableStatus::Stalled));
-        }
         match conditions.mode {
             StableReadsMode::Off => Some(StableStatus::Disabled),
             StableReadsMode::Auto if self.used_until.is_none() => Some(StableStatus::Unused),
             _ if !conditions.has_protocol => Some(StableStatus::Upgrading),
             _ if !conditions.has_all_shards => Some(StableStatus::LacksShards),
-            _ => self.pause.map(|(_, why)| why),
+            _ => None,
         }
+    }
+
+    /// Returns why stable reads must start again, if they must.
+    pub(super) fn restart_cause(&mut self, now: Mono, conditions: Conditions) -> Option<RestartCause> {
+        if conditions.are_images_too_large {
+            self.stall = None;
+            return Some(RestartCause::Memory);
+        }
+        self.has_stalled(now, conditions).then_some(RestartCause::Stall)
     }
 
     fn has_stalled(&mut self, now: Mono, Conditions { newest, cut, .. }: Conditions) -> bool {
@@ -166,20 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn large_images_cause_a_pause_of_a_minute() {
-        let (mut switch, too_large) = (used(), Some(StableStatus::TooLarge));
-        assert_eq!(switch.update(at(0), Conditions { are_images_too_large: true, ..HEALTHY }), too_large);
-        assert_eq!([59_000, 60_000].map(|ms| switch.update(at(ms), HEALTHY)), [too_large, None]);
-    }
-
-    #[test]
     fn a_cut_may_stand_still_only_while_the_logs_do() {
         let advanced = |ms| Conditions { newest: Timestamp(10 + ms), cut: Timestamp(5), ..HEALTHY };
         let mut switch = used();
-        assert!((0..600).all(|second| switch.update(at(1_000 * second), advanced(0)).is_none()));
-        let mut after_return =
-            (0..=50).map(|step| switch.update(at(600_000 + 100 * step), advanced(1 + step)));
-        assert!(after_return.by_ref().take(50).all(|off| off.is_none()));
-        assert_eq!(after_return.next(), Some(Some(StableStatus::Stalled)));
+        assert!((0..600).all(|second| switch.restart_cause(at(1_000 * second), advanced(0)).is_none()));
+        let restarts =
+            |step: &u64| switch.restart_cause(at(600_000 + 100 * step), advanced(1 + step)).is_some();
+        assert_eq!((0..150).filter(restarts).collect::<Vec<_>>(), [50, 101]);
     }
 }

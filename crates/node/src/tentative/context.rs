@@ -142,6 +142,11 @@ impl Groups<'_> {
         self.0.get(&id).is_some_and(|group| group.replica_ref().was_sent_all_entries(node))
     }
 
+    /// Whether this node leads the group, and the follower on `node` catches up by a snapshot.
+    pub(super) fn needs_snapshot(&self, id: GroupId, node: NodeId) -> bool {
+        self.0.get(&id).is_some_and(|group| group.replica_ref().needs_snapshot(node))
+    }
+
     /// Whether linearizable or sequential reads wait at the group for the writes that their
     /// sessions' dots cover.
     pub(super) fn has_reads_with_dots(&self, id: GroupId) -> bool {

@@ -5,7 +5,8 @@
 //! while it asks the origin, for this write and for later ones.
 //!
 //! The origin replies once its replica has caught up, so that the copy has what the other nodes did
-//! to the value before it expired.
+//! to the value before it expired. A snapshot would not bring that, so the leader does not let it
+//! wait for one.
 //!
 //! If the origin is silent, the leader asks the other replicas. It cannot wait for long, because
 //! other origins' writes follow this one. So an origin sends a *spare copy* of a small expired
@@ -61,13 +62,15 @@ pub(super) struct DeferredRequest {
 }
 
 /// A request for the copies of one origin's writes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Request {
     dots: Vec<Dot>,
     timer: ResendTimer,
     /// When it was last sent.
     sent_at: Mono,
     tries_without_origin: u32,
+    /// Whether the origin should reply without catching up.
+    is_urgent: bool,
 }
 
 /// The copies that a shard's leader waits for or has received.
@@ -233,11 +236,20 @@ impl Copies {
                 |it: &SharedOperation| !self.received.contains_key(&it.dot) && proposer.foresees_need(it);
             let later = later().take(LOOK_AHEAD).filter(is_wanted).map(|it| it.dot);
             let dots = std::iter::once(dot).chain(later).take(MAX_COPIES_WANTED).collect();
-            let timer = ResendTimer::default();
-            self.requests.insert(origin, Request { dots, timer, sent_at: Mono(0), tries_without_origin: 0 });
+            self.requests.insert(origin, Request { dots, ..Request::default() });
         }
         self.ask(proposer, origin);
         self.received.get(&dot).map(|copy| with_copy(operation, copy.clone()))
+    }
+
+    /// Asks the origins whose replicas turn out to need a snapshot for an immediate reply.
+    /// Until they reply, the sessions that have seen their later writes in other shards may wait.
+    pub(super) fn follow_snapshots(&mut self, needs_snapshot: impl Fn(NodeId) -> bool) {
+        for (origin, request) in self.requests.iter_mut() {
+            if !request.is_urgent && needs_snapshot(origin.node) {
+                (request.is_urgent, request.timer, request.sent_at) = (true, ResendTimer::default(), Mono(0));
+            }
+        }
     }
 
     /// Sends a request if that is due, or gives it up.
@@ -258,6 +270,7 @@ impl Copies {
         request.timer.back_off(*now, timeout);
         request.sent_at = *now;
         if is_heard {
+            let as_of = if request.is_urgent { Timestamp::ZERO } else { as_of };
             return outbox.send(
                 origin.node,
                 Message::CopiesWanted { group: *group, dots: request.dots.clone(), as_of },
@@ -309,7 +322,7 @@ impl Tentative {
         };
         dots.truncate(MAX_COPIES_WANTED);
         // A repeated request does not prolong the wait.
-        let first = shard.deferred_copies.as_ref().map(|first| (first.as_of, first.until));
+        let first = shard.deferred_copies.as_ref().map(|first| (first.as_of.min(as_of), first.until));
         let (as_of, until) = first.unwrap_or((as_of, ctx.now.mono + CATCH_UP_TIMEOUT));
         shard.deferred_copies = Some(DeferredRequest { from, dots, as_of, until });
         self.tentative_applied(ctx, id);

@@ -97,13 +97,15 @@ impl Tentative {
         id: GroupId,
     ) {
         let origin = self.origin;
-        let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else {
+        let Some((last, base)) = ctx.groups.shard(id).map(|it| (it.state.last(), it.base())) else {
             return self.resume_leaving(ctx, id);
         };
         let last = self.limit_by_hints(id, last);
         let Some(Shard { holdings, gc_floor, kept, .. }) = self.shards.get_mut(&id) else { return };
-        let promise =
-            holdings.least_seen(origin).map_or(last, |seen| seen.min(last)).min(ctx.stable.highest_promise());
+        let promise = holdings
+            .least_seen(origin)
+            .map_or(last, |seen| seen.min(last))
+            .min(ctx.stable.highest_promise(base));
         gc_floor.asker = Some(from);
         if promise <= holdings.promised || kept.has_changed() && !ctx.takes_entries {
             // The existing promise is sufficient, or a new one would outdate a journaled value. If

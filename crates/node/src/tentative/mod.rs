@@ -16,9 +16,9 @@
 //! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
-//!   `pending_watermarks` does so for unreachable origins.
+//!   `pending_watermarks` does so for origins that are absent or behind, and `prefixes` for the
+//!   parts of a backlog.
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
-//! * `backlog_pause` lets the replicas catch up before a large backlog is sent.
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor`, `hint_floors` and `hint_promises` collect the promises that let a shard forget
 //!   deletions and request IDs.
@@ -37,7 +37,6 @@
 
 mod accept;
 mod at_cut;
-mod backlog_pause;
 mod closed_origins;
 mod context;
 mod copies;
@@ -60,6 +59,7 @@ mod lost_writes;
 mod overlays;
 mod own_watermark;
 mod pending_watermarks;
+mod prefixes;
 mod propose;
 mod protocol_14;
 mod renewals;
@@ -86,6 +86,7 @@ pub use weak_requests::{Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
 pub(crate) use lost_state::skip_released_numbers;
+pub(crate) use prefixes::Prefix;
 pub(crate) use replicate::WriteBatch;
 pub(crate) use request_queue::Extensions;
 pub(crate) use shared_origin::OriginShare;
@@ -99,7 +100,6 @@ use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::KeptValue;
 use crate::tentative::watermarks::Watermarks;
-use backlog_pause::BacklogPause;
 use delayed_replies::DelayedReplies;
 use hints::Hints;
 use own_watermark::OwnWatermark;
@@ -159,7 +159,8 @@ pub struct Tentative {
     shards: GroupMap<Shard>,
     own: OwnWatermark,
     streams: Streams,
-    backlog_pause: BacklogPause,
+    /// When a link last came up or lost frames.
+    relinked_at: Mono,
     /// When to ask again for the acknowledgements that replies wait for.
     acknowledgement_query: ResendTimer,
     hints: Hints,
@@ -251,7 +252,7 @@ impl Tentative {
             shards,
             own,
             streams: Streams::default(),
-            backlog_pause: BacklogPause::default(),
+            relinked_at: Mono(0),
             acknowledgement_query: ResendTimer::default(),
             hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
             hint_floors: Default::default(),

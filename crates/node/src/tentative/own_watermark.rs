@@ -83,11 +83,6 @@ impl OwnWatermark {
         self.shards.iter().map(|(id, number)| (*id, *number)).collect()
     }
 
-    /// How many writes are unresolved.
-    pub(super) fn unresolved_writes(&self) -> usize {
-        self.unresolved.len()
-    }
-
     /// The latest time at which a write of this origin may have been resolved.
     pub(super) fn latest(&self) -> Timestamp {
         self.at

@@ -22,9 +22,8 @@ use proto::wire::SharedOperation;
 impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
     pub(super) fn propose_held(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        if self.shards.get(&id).is_none_or(|shard| shard.holdings.is_empty()) {
-            return;
-        }
+        let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
+        shard.copies.follow_snapshots(|node| ctx.groups.needs_snapshot(id, node));
         let unsent = self.first_unsent_to_quorum(ctx, id);
         let (Some((machine, leader_state)), Some(Shard { holdings, kept, copies, .. })) =
             (ctx.groups.led(id), self.shards.get_mut(&id))

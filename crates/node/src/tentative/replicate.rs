@@ -184,7 +184,7 @@ impl Tentative {
     fn send_streams(&mut self, ctx: &mut TentativeContext<'_>) -> Vec<GroupId> {
         let (own, mut peer, mut groups) = (self.own(), NodeId(0), Vec::new());
         while let Some(next) = self.streams.ready_peer_after(peer) {
-            let room = if self.is_paused_for(next, ctx.now.wall_ms) { 0 } else { ctx.outbox.bulk_room(next) };
+            let room = ctx.outbox.bulk_room(next);
             if room == 0 {
                 peer = next;
                 continue;
@@ -199,9 +199,11 @@ impl Tentative {
                     current
                 }
             };
-            for (StreamId { origin, group, .. }, operations) in
-                self.streams.take(next, room, ctx.now.mono, holdings, prepare)
-            {
+            let batch = self.streams.take(next, room, ctx.now.mono, holdings, prepare);
+            if batch.iter().any(|(stream, writes)| self.is_backlog(ctx, *stream, writes[0].dot)) {
+                self.send_prefix(ctx, next);
+            }
+            for (StreamId { origin, group, .. }, operations) in batch {
                 let holdings = &self.shards[&group].holdings;
                 // Without the shard's state, the last held write need not be this origin's last.
                 let covered = if origin == own.origin && !self.own.awaited().contains(&group) {

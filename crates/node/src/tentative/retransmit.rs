@@ -63,6 +63,7 @@ impl Shard {
 impl Tentative {
     /// Handles a new link: both sides exchange which writes they are missing.
     pub(crate) fn link_up(&mut self, ctx: &mut TentativeContext<'_>, node: NodeId) {
+        self.relinked_at = ctx.now.mono;
         let shared = self.shards.keys().copied().filter(|id| ctx.routing.replicas(*id).contains(&node));
         for id in shared.collect::<Vec<_>>() {
             self.report_missing(ctx, node, id);
@@ -77,7 +78,8 @@ impl Tentative {
     }
 
     /// Handles the loss of the frames to a node. It gets this origin's unacknowledged writes again.
-    pub(crate) fn link_broke(&mut self, node: NodeId) {
+    pub(crate) fn link_broke(&mut self, node: NodeId, now: Mono) {
+        self.relinked_at = now;
         self.streams.link_broke(node, |id| {
             let shard = self.shards.get(&id.group).filter(|_| id.origin == self.origin)?;
             Some(shard.holdings.acknowledged(node))
@@ -92,7 +94,6 @@ impl Tentative {
             ctx.routing.replicas(id.group).contains(&id.peer)
                 && self.shards.get(&id.group).is_some_and(|shard| shard.holdings.holds(id.origin))
         });
-        self.update_backlog_pause(ctx);
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
         self.tick_holdings(ctx, &ids);
         for id in ids {

@@ -97,7 +97,7 @@ impl Watermarks {
 
 /// If there are more than `most`, drops every second item but keeps the newest, so that older items
 /// are spaced further apart.
-pub(super) fn thin_out<T>(watermarks: &mut Vec<T>, most: usize) {
+fn thin_out(watermarks: &mut Vec<Watermark>, most: usize) {
     if watermarks.len() > most {
         let newest = watermarks.len() - 1;
         let mut at = 0;

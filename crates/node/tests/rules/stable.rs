@@ -10,7 +10,7 @@ use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
 use node::planted::Planted;
-use node::stable::StableStatus;
+use node::stable::{RestartCause, StableStatus};
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
@@ -759,8 +759,8 @@ fn one_causal_request_switches_all_nodes_on_and_an_idle_cluster_writes_nothing()
 }
 
 #[test]
-fn large_images_and_a_cut_that_stands_still_pause_stable_reads_and_fail_no_request() {
-    for (value_bytes, status) in [(100_000, StableStatus::TooLarge), (1, StableStatus::Stalled)] {
+fn large_images_and_a_cut_that_stands_still_restart_stable_reads_and_fail_no_request() {
+    for (value_bytes, cause) in [(100_000, RestartCause::Memory), (1, RestartCause::Stall)] {
         let cluster = &mut Cluster::with_memory(3, 3, Some(8_000_000)).upgraded();
         set_mode(cluster, "on", StableStatus::On);
         let leader = away(cluster).routing().group_leader(group(B)).expect("it has one").1;
@@ -775,10 +775,12 @@ fn large_images_and_a_cut_that_stands_still_pause_stable_reads_and_fail_no_reque
             }
         }
         let report = away(cluster).stable_reads();
-        assert_eq!((report.status, report.image_bytes), (status, 0));
+        assert_eq!((report.status, report.restart_cause), (StableStatus::Starting, Some(cause)));
+        assert_eq!(report.image_bytes, 0);
         cluster.lost = None;
-        cluster.pass(55_000);
-        await_status(cluster, StableStatus::On);
+        cluster.pass(1_000);
+        let report = away(cluster).stable_reads();
+        assert_eq!((report.status, report.restart_cause, report.restarts), (StableStatus::On, None, 1));
     }
 }
 

@@ -1,45 +1,51 @@
 //! Notes the nodes whose clients make causal requests that a partition could fail.
 
 use super::finding::{Finding, Kind, node_list};
+use super::status::StableReads;
 use super::survey::Survey;
 use node::stable::StableStatus;
 
 /// Why a node lacks stable reads, and the remedy.
-const CAUSES: [(StableStatus, &str, &str); 6] = [
+const CAUSES: [(&str, &str, &str); 6] = [
     (
-        StableStatus::Disabled,
+        StableStatus::Disabled.name(),
         "the setting `stable-reads` is off",
         "run `quartet settings --stable-reads auto`",
     ),
-    (StableStatus::Upgrading, "the rolling upgrade is incomplete", "upgrade the remaining nodes"),
+    (StableStatus::Upgrading.name(), "the rolling upgrade is incomplete", "upgrade the remaining nodes"),
     (
-        StableStatus::LacksShards,
+        StableStatus::LacksShards.name(),
         "some shards have no replica there",
         "use as many replicas as nodes, or the ladder `causal, eventual`",
     ),
     (
-        StableStatus::Starting,
+        StableStatus::Starting.name(),
         "the cut has not reached all shards yet",
         "wait a few seconds, or restore the quorum of every shard",
     ),
     (
-        StableStatus::TooLarge,
-        "stable reads have paused for a minute, having needed too much memory",
+        "memory",
+        "stable reads have dropped their cut, having needed too much memory",
         "raise the memory limit, of which they may use a tenth, or overwrite large values less often",
     ),
     (
-        StableStatus::Stalled,
-        "stable reads have paused for a minute, having waited five seconds for a shard or a node",
+        "stall",
+        "stable reads have dropped their cut, having waited five seconds for a shard or a node",
         "restore the quorum of every shard, and reconnect or remove absent nodes",
     ),
 ];
 
+/// A node of release 0.2.0 pauses instead of restarting, and has the cause in its status.
+fn obstacle(reads: &StableReads) -> &str {
+    reads.restart_cause.as_deref().unwrap_or(reads.status.trim_start_matches("paused-for-"))
+}
+
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
-    let note = |(status, cause, action): (StableStatus, &str, &str)| {
+    let note = |(name, cause, action): (&str, &str, &str)| {
         let affected = survey
             .statuses
             .values()
-            .filter(|it| it.stable_reads.is_used && it.stable_reads.status == status.name());
+            .filter(|it| it.stable_reads.is_used && obstacle(&it.stable_reads) == name);
         let nodes: Vec<u64> = affected.map(|it| it.node).collect();
         let message = format!(
             "causal requests at {} can fail with BEHIND in a partition, because {cause}",

@@ -90,6 +90,7 @@ pub(super) struct FalseMatchRates {
 pub(super) struct StableReads {
     pub status: String,
     pub is_used: bool,
+    pub restart_cause: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

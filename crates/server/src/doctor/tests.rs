@@ -496,6 +496,11 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
         "at node 2 can fail with BEHIND in a partition, because some shards",
     );
     assert_contains(&notes("off", true), "--stable-reads auto");
+    assert_contains(&notes("paused-for-stall", true), "having waited five seconds");
+    let cause = node::stable::RestartCause::Memory;
+    let restarted = json!({ "status": "starting", "is_used": true, "restart_cause": cause });
+    let cluster = Cluster::of(3).at(2, |status| status["stable_reads"] = restarted);
+    assert_contains(&cluster.survey().report().notes[0].to_string(), "too much memory");
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! client layer gives each task its own pool, pipelines, retries, levels and value sizes.
 //! `document` is no actor: it records the requests of one key for `checkers::contract`.
 
+mod audit;
 mod bank;
 mod cache;
 mod cart;
@@ -55,6 +56,8 @@ pub enum Actor {
     Report,
     /// Keys of every type, each written at several levels and nodes.
     Editor,
+    /// Causal sessions that read the backlog of a returning node, and then write strongly.
+    Audit,
 }
 
 /// The actors of a world.
@@ -171,6 +174,7 @@ impl World {
                 Actor::Meter => meter::launch,
                 Actor::Report => report::launch,
                 Actor::Editor => editor::launch,
+                Actor::Audit => audit::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

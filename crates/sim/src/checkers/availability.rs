@@ -9,11 +9,13 @@
 //! | any | no node is absent |
 //! | strong, in a session without causal requests | its node is present, with a quorum of every shard |
 //! | eventual | the same, or its node runs and has every shard |
+//! | of `actors::audit` | its node is present, with a quorum, and no backlog can arrive with gaps |
 //!
 //! A node is *absent* while it is down, frozen, cut off or behind a slow link, and until it has
 //! caught up. Nothing is required during the failover after it leaves. Not here: causal sessions in
 //! a partition (`workload::pinned`), and worlds with other faults.
 
+use crate::actors::Actor;
 use crate::clients::call::Call;
 use crate::runner::expected;
 use crate::runner::verdict::Failure;
@@ -114,8 +116,13 @@ impl World {
         let absent = all.nodes.iter().filter(|presence| is_recent(presence.last_absent)).count();
         let own = all.nodes[*node];
         let has_quorum = !is_recent(own.last_absent) && 2 * absent < self.params.replicas;
+        // One worker sends its writes in order, and these clients never forward theirs.
+        let has_no_gaps = self.params.actors.actors == [Actor::Audit]
+            && self.params.max_cores == 1
+            && self.params.replicas >= self.nodes();
         let must_succeed = match need {
             _ if all.last_departure.is_some_and(|at| *sent < at.after(FAILOVER_NS + travel_ns)) => false,
+            Need::AllNodes if has_no_gaps => has_quorum,
             Need::AllNodes => absent == 0,
             Need::Quorum if !self.timeline.borrow().is_upgraded(*sent) => absent == 0,
             Need::Quorum => has_quorum,

@@ -7,7 +7,6 @@
 use super::ledger::Ledger;
 use crate::clients::call::Call;
 use crate::clients::client::{CallResult, Client};
-use crate::runner::expected;
 use crate::world::schedule::{Instant, MILLISECOND};
 use proto::level::{Ladder, Level};
 use std::cell::{Cell, RefCell};
@@ -24,8 +23,6 @@ const VALUE_BYTES: usize = 100;
 pub(super) struct Shared {
     /// By how much the applications lengthen their intervals, in percent.
     pub slowdown_percent: Cell<u64>,
-    /// Until then, a strong write may wait for a backlog, which is an expected failure.
-    pub backlog_awaited_until: Cell<Instant>,
     pub ledger: RefCell<Ledger>,
 }
 
@@ -115,24 +112,15 @@ impl App {
         let mut errors = self.client.take_error_texts().into_iter();
         for (call, _) in calls.iter().zip(&results).filter(|(_, result)| result.is_err()) {
             let error = errors.next().unwrap_or_else(|| "no connection".to_owned());
-            self.client.check(
-                sent < self.state.may_fail_until.get(),
-                self.invariant_for(&error, sent),
-                || format!("{call} of {}, sent at {sent}, got {error}", self.state.name),
-            );
+            self.client.check(sent < self.state.may_fail_until.get(), INVARIANT, || {
+                format!("{call} of {}, sent at {sent}, got {error}", self.state.name)
+            });
             // The session may stay ahead of this node, so the application begins a new one.
             if error.starts_with("BEHIND") {
                 self.client.disconnect().await;
             }
         }
         results
-    }
-
-    fn invariant_for(&self, error: &str, sent: Instant) -> &'static str {
-        let awaits_backlog = !self.level().is_weak()
-            && error.contains("depends on tentative writes")
-            && sent < self.shared.backlog_awaited_until.get();
-        if awaits_backlog { expected::STRONG_NEEDS_ONLY_QUORUM } else { INVARIANT }
     }
 
     /// Writes keys that are never written again. Returns those that were acknowledged.

@@ -1,5 +1,6 @@
 //! The table of endurance cases, and the mechanisms that each must reach.
 
+use crate::world::schedule::MILLISECOND;
 use node::marks::Mark;
 
 /// Loads, budgets and link rates are this many times smaller than in a real cluster.
@@ -52,6 +53,8 @@ pub struct Case {
     /// Whether each node has a web shop, and the fault comes during a rush of writes.
     pub(super) has_shops: bool,
     pub(super) memory_limit_bytes: u64,
+    /// The time of a disk operation other than an fsync, which limits how fast snapshots arrive.
+    pub(super) disk_operation_ns: u64,
     /// Each burst, with its number of writes.
     pub(super) bursts: &'static [(Burst, u64)],
     pub(super) reaches: &'static [Mechanism],
@@ -76,6 +79,7 @@ const THREE: Case = Case {
     is_far: false,
     has_shops: false,
     memory_limit_bytes: 32 * MIB,
+    disk_operation_ns: 0,
     bursts: &[],
     reaches: &[Mechanism::Snapshot],
 };
@@ -121,6 +125,9 @@ pub const CASES: &[Case] = &[
     },
     Case {
         name: "cache",
+        // As on a busy machine, the snapshots arrive in turn, and take longer than a deadline.
+        shards: 8,
+        disk_operation_ns: 2 * MILLISECOND,
         memory_limit_bytes: 16 * MIB,
         bursts: &[(Burst::Cache, 40_000 / SCALE)],
         reaches: &[Mechanism::Branch(Mark::KeyEvicted), COMPACTION, Mechanism::Snapshot],

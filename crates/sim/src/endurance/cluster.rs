@@ -7,8 +7,8 @@ use super::cases::{Case, Mechanism, SCALE};
 use super::{DEFAULT_OUTAGE_NS, Endurance};
 use crate::clients::style::Style;
 use crate::coverage::Family;
+use crate::runner::run_until_quiescent;
 use crate::runner::verdict::Failure;
-use crate::runner::{expected, run_until_quiescent};
 use crate::world::cores::Node;
 use crate::world::machine::Machine;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
@@ -33,9 +33,6 @@ const POLL_NS: u64 = 50 * MILLISECOND;
 const BUSY_SLOWDOWN_PERCENT: u64 = 400;
 /// Under load, some weak writes are always unresolved. Older ones are a backlog.
 const BACKLOG_AGE: Duration = Duration::from_secs(3);
-/// For how long after a departure or a return strong writes are known to wait for a backlog. With
-/// the default deadline, that makes 15 seconds.
-const BACKLOG_WAIT_NS: u64 = 13 * SECOND;
 
 pub(super) struct Cluster<'a> {
     pub world: &'a mut World,
@@ -215,7 +212,6 @@ impl<'a> Cluster<'a> {
         let delay_ns = self.world.random.below(POLL_NS);
         self.world.run_for(delay_ns)?;
         self.reached_before = self.reached();
-        self.shared.backlog_awaited_until.set(self.world.now().after(BACKLOG_WAIT_NS));
         Ok(self.note(line))
     }
 
@@ -246,10 +242,8 @@ impl<'a> Cluster<'a> {
     /// Heals the links of these nodes, and waits until all nodes are ready and have no backlog.
     /// Returns the moment of the return, and how long the recovery took.
     pub(super) fn recover(&mut self, absent: impl Iterator<Item = usize>) -> Result<(Moment, u64), Failure> {
-        self.check_stable_reads("an outage does not pause stable reads");
         self.backlog_bytes = absent.map(|node| self.memory.allow_backlog(self.world, node)).sum();
         let returned = self.note(&format!("the outage ends with a backlog of {} bytes", self.backlog_bytes));
-        self.shared.backlog_awaited_until.set(returned.at.after(BACKLOG_WAIT_NS));
         self.world.network.heal();
         self.world.update_links();
         self.wait_until("the cluster has recovered", |it| {
@@ -260,14 +254,19 @@ impl<'a> Cluster<'a> {
         Ok((returned, self.note("the cluster has recovered").at.0 - returned.at.0))
     }
 
-    fn check_stable_reads(&mut self, invariant: &'static str) {
-        for node in 0..self.case.nodes {
-            let status = self.node(node).first().stable_reads().status;
-            if matches!(status, StableStatus::TooLarge | StableStatus::Stalled) {
-                self.world
-                    .fail(Failure::liveness(invariant, format!("node {} is {}", id_of(node), status.name())));
-            }
+    /// Lets the load run on. In the second half of that time, each node that can have stable reads
+    /// must have them. A compaction may interrupt them briefly.
+    fn await_stable_reads(&mut self) -> Result<(), Failure> {
+        self.run_for(CALM_NS / 2)?;
+        let mut nodes = Vec::from_iter(0..self.case.nodes);
+        for _ in 0..CALM_NS / 2 / POLL_NS {
+            self.run_for(POLL_NS)?;
+            let status = |node: usize| self.node(node).first().stable_reads().status;
+            nodes.retain(|node| !matches!(status(*node), StableStatus::On | StableStatus::LacksShards));
         }
+        let Some(&node) = nodes.first() else { return Ok(()) };
+        let explanation = format!("node {} has {:?}", id_of(node), self.node(node).first().stable_reads());
+        Err(Failure::liveness("stable reads are on once a returned node has caught up", explanation))
     }
 
     fn has_recovered(&self, node: usize) -> bool {
@@ -279,8 +278,7 @@ impl<'a> Cluster<'a> {
 
     /// Ends the load once the leaders have been balanced under it, and waits for convergence.
     pub(super) fn finish(&mut self) -> Result<Moment, Failure> {
-        self.run_for(CALM_NS)?;
-        self.check_stable_reads(expected::STABLE_AFTER_RETURN);
+        self.await_stable_reads()?;
         if self.case.is_far {
             // Leaders take longer to return to a distant node.
             self.endure((self.outage_ns / 4).max(CALM_NS))?;

@@ -36,8 +36,8 @@ pub(super) fn run(cluster: &mut Cluster<'_>) -> Result<u64, Failure> {
         let total = if level.is_weak() { SOLD } else { ORDERED };
         cluster.spawn("office", node, level, move |app| sell(app, total, 300));
     }
-    for level in [Linearizable, Sequential] {
-        cluster.spawn("accounts", 0, level, |app| sell(app, SOLD, 300));
+    for (node, level) in OFFICE.zip([Linearizable, Sequential, Linearizable]) {
+        cluster.spawn("accounts", node, level, |app| sell(app, SOLD, 300));
     }
     SHOPS.for_each(|node| _ = cluster.spawn("till", node, Causal, |app| sell(app, SOLD, 100)));
     cluster.run_for(CALM_NS)?;
@@ -115,6 +115,9 @@ async fn sell(mut app: App, total: &'static str, interval_ms: u64) {
     while let Some(step) = app.next_step(interval_ms).await {
         let (key, sold) = (app.key(step % PRODUCTS), &mut sold[(step % PRODUCTS) as usize]);
         *sold += app.increment(std::slice::from_ref(&key)).await as i64;
+        if !app.level().is_weak() {
+            let _ = app.send(format!("GET {total}")).await;
+        }
         app.increment(&[total.to_owned()]).await;
         let _ = app.send(format!("GET {}", price(step))).await;
         if app.level() == Linearizable && total == ORDERED {

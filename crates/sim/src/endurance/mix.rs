@@ -11,13 +11,14 @@ use crate::clients::replies::{elements, number, text};
 use crate::runner::verdict::Failure;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use bytes::Bytes;
-use proto::level::Level::{self, Causal, Eventual, Linearizable};
+use proto::level::Level::{self, Causal, Eventual, Linearizable, Sequential};
 use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+const PRODUCTS: u64 = 8;
 const ORDERS: &str = "app:orders:";
 /// An expiry that outlasts every case, in seconds.
 pub(super) const DAY_S: u64 = 86_400;
@@ -49,6 +50,12 @@ pub(super) fn launch(cluster: &mut Cluster<'_>, victim: usize, majority: &[usize
         cluster.spawn("lock", node, Linearizable, |app| lock(app, holder));
         if case.has_shops {
             cluster.spawn("shop", node, Causal, shop);
+        }
+    }
+    if case.nodes == 3 {
+        cluster.spawn("till", victim, Causal, till);
+        for (&node, level) in majority.iter().zip([Linearizable, Sequential]) {
+            cluster.spawn("accounts", node, level, accounts);
         }
     }
     let retries = Retries::launch(cluster, majority[0], Eventual);
@@ -169,6 +176,26 @@ async fn sales(mut app: App) {
     while let Some(step) = app.next_step(250).await {
         app.create(vec![app.local_key(step)]).await;
         app.increment(&[app.key(step % 20)]).await;
+    }
+}
+
+fn sold(product: u64) -> String {
+    format!("app:sold:{}", product % PRODUCTS)
+}
+
+/// Counts the victim's sales of each product. Each depends on the victim's earlier writes.
+async fn till(mut app: App) {
+    while let Some(step) = app.next_step(250).await {
+        app.increment(&[sold(step)]).await;
+    }
+}
+
+/// Reads those counters on the majority, and then writes in the same session, at strong levels.
+async fn accounts(mut app: App) {
+    while let Some(step) = app.next_step(100).await {
+        if let Ok(count) = app.send(format!("GET {}", sold(step))).await {
+            let _ = app.send(format!("SET {} {}", app.key(step % PRODUCTS), number(&count))).await;
+        }
     }
 }
 

@@ -63,6 +63,7 @@ impl Endurance {
         (params.endurance, params.safety_ns) = (Some(self), self.outage_ns);
         (params.drift_ppm, params.wall_offset_ms) = (100, 5);
         params.memory_limit_bytes = Some(case.memory_limit_bytes);
+        params.disk.operation_ns = case.disk_operation_ns;
         params.snapshot_log_bytes /= SCALE;
         params.network.latency_ns = if case.is_far { 77 * MILLISECOND } else { MILLISECOND / 5 };
         params.network.bits_per_second = case.is_far.then_some(FAR_BITS_PER_SECOND);

@@ -39,6 +39,14 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
     params.inject_faults_for(span_s * SECOND);
 }
 
+pub(super) fn backlogs(params: &mut Params, random: &mut Random) {
+    use_actors(params, &[Actor::Audit], 150, random);
+    require_availability(params, &[Kind::SecondFault, Kind::SlowLink]);
+    (params.nodes, params.max_cores, params.shards) = (3, 1, params.shards.max(2));
+    (params.warm_up_ns, params.faults.length_ns, params.faults.calm_ns) = (SECOND, 2 * SECOND, SECOND / 2);
+    params.inject_faults_for(10 * SECOND);
+}
+
 pub(super) fn mixing(params: &mut Params, random: &mut Random) {
     use_editors(params, &[], 250, random);
     params.network.latency_ns = *random.pick(&[100, 1_000, 5_000, 20_000, 50_000]) * 1_000;

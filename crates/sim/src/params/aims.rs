@@ -53,6 +53,8 @@ aims! {
     Healthy: "healthy", 4, actor_worlds::healthy;
     /// Actors on both sides of outages of up to minutes, with slow links and second faults.
     Shops: "shops", 4, actor_worlds::shops;
+    /// Causal readers of a backlog that arrives slowly, or only in part.
+    Backlogs: "backlogs", 1, actor_worlds::backlogs;
     /// Keys that are written at several levels, on a healthy cluster with near or distant nodes.
     Mixing: "mixing", 0, actor_worlds::mixing;
     /// The same on both sides of partitions, with restarts, upgrades and compaction.

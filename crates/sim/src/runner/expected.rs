@@ -20,8 +20,6 @@ pub(crate) const STRONG_FOLLOWS_WEAK: &str = "a strong request follows the weak 
 pub(crate) const FIELDS_MERGE: &str = "a weak write does not lose to a strong write of another field";
 /// A node that reaches no replica acknowledges an assignment that cannot win.
 pub(crate) const HINTS_WIN: &str = "a weak write through a node without a replica loses only to a rival";
-/// The backlog of a returning node switches stable reads off for a minute.
-pub(crate) const STABLE_AFTER_RETURN: &str = "stable reads are not paused once a returned node has caught up";
 
 /// The runs that find an expected failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +67,6 @@ pub const EXPECTED: &[Expected] = &[
     Expected { name: "strong-after-weak", invariant: STRONG_FOLLOWS_WEAK, finder: Finder::Aim(Aim::Healthy) },
     Expected { name: "other-field", invariant: FIELDS_MERGE, finder: Finder::Aim(Aim::Shops) },
     Expected { name: "no-replica", invariant: HINTS_WIN, finder: Finder::Aim(Aim::Shops) },
-    Expected { name: "paused-after-return", invariant: STABLE_AFTER_RETURN, finder: Finder::Case("cut-off") },
 ];
 
 /// How often each was seen.

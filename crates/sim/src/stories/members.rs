@@ -15,6 +15,7 @@ use metadata::placement::Placement;
 use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
+use node::stable::StableStatus;
 use std::collections::BTreeMap;
 
 /// How long the operator waits for anything, in nanoseconds. Far less than the default time until
@@ -73,6 +74,15 @@ impl Cluster {
                 };
                 if !self.wait(is_resolved)? {
                     return Ok(self.pending());
+                }
+            }
+            ("await", ["stable-reads"]) => {
+                let are_on = |cluster: &mut Cluster| {
+                    let mut cores = cluster.world.machines.iter().filter_map(|machine| machine.core());
+                    cores.all(|core| core.first().stable_reads().status == StableStatus::On)
+                };
+                if !self.wait(are_on)? {
+                    return Ok("a node has no stable reads\n".to_owned());
                 }
             }
             ("await", ["settled"]) => return self.settle(),

@@ -74,7 +74,7 @@ impl Core {
     fn lost_frames(&mut self, node: NodeId) {
         self.outbox.link_broke(node, self.now.mono);
         self.coordinator.link_broke(node);
-        self.tentative.link_broke(node);
+        self.tentative.link_broke(node, self.now.mono);
         for (id, group) in self.groups.iter_mut() {
             if let Some(replica) = group.replica_ref().replica_on(node) {
                 group.replica().report_unreachable(replica);

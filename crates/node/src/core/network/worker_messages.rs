@@ -88,6 +88,9 @@ impl Core {
                     self.announce_soon |= known.leads != report.leads;
                     *known = report;
                 }
+                WorkerMessage::Prefix(prefix) => {
+                    self.with_tentative(|tentative, ctx| tentative.extend_prefix(ctx, prefix))
+                }
                 WorkerMessage::Share(share) => {
                     self.with_tentative(|tentative, ctx| tentative.take_share(ctx, from, share))
                 }

@@ -320,7 +320,7 @@ impl Unresolved {
         &self,
         origin: Origin,
         numbers: impl RangeBounds<u64>,
-    ) -> impl Iterator<Item = &Operation> {
+    ) -> impl DoubleEndedIterator<Item = &Operation> {
         let writes = self.by_origin.get(&origin).map(|writes| writes.operations.range(numbers));
         writes.unwrap_or_default().map(|(_, held)| &*held.operation)
     }

@@ -1,6 +1,6 @@
 # Node 3 has renewed s, which the others have expired, so that shard waits for node 3's copy.
 # Failure: another shard resolves Ann's later writes seconds earlier, and their reader gets NOQUORUM.
-nodes 3 shards=2 snapshot=1000000000
+nodes 3 shards=2 port=main snapshot=1000000000
 link 3 rtt=100ms rate=10Mbit
 run 2s quietly
 1: SET s 1 EX 4
@@ -15,15 +15,12 @@ write 3 keys=6000 level=eventual
 await leaders
 write 1 keys=300 bytes=10kB
 run 3s quietly
-1: SET b 1
-where a
-where s
 heal
 run 1500ms quietly
+bob@1: GET@causal b
 bob@1: GET a
 bob@1: SET "{s}other" 1
-await resolved
-bob@1: MGET a s
+bob@1: GET s
 ---
 1: SET s 1 EX 4 → OK
 3: EXPIRE@eventual s 1000 → 1 (tentative)
@@ -32,9 +29,7 @@ ann@3: INCR@causal a → 1 (tentative)
 ann@3: INCR@causal a → 2 (tentative)
 writes at 3: all OK
 writes at 1: all OK
-1: SET b 1 → OK
-a is in shard 1, at 2 3 1
-s is in shard 0, at 1 2 3
-bob@1: GET a → nothing
+bob@1: GET@causal b → nothing
+bob@1: GET a → "2"
 bob@1: SET {s}other 1 → OK
-bob@1: MGET a s → ["2", "1"]
+bob@1: GET s → "1"
