@@ -1,5 +1,8 @@
 //! Runs one stage of the request path repeatedly, so that its instructions can be counted:
 //! `hot_paths PIECE TIMES`. `tests/instructions` checks the counts against a budget.
+//!
+//! A piece in capitals is a command. `*16` after it sends pipelines of 16, and a further `/2` stops
+//! the third node.
 
 #[path = "../tests/cluster/mod.rs"]
 mod cluster;
@@ -24,17 +27,27 @@ use storage::state::ShardState;
 const CLIENTS: usize = 64;
 const KEYS: usize = 1_024;
 
-fn requests(name: &str, value: &str) -> Vec<Request> {
-    let one = |number| parse_request(&words(format!("{name} key:{number:012} {value}").trim_end()));
-    (0..KEYS).map(|number| one(number).expect("the command is valid").request).collect()
+/// The requests of a command, which are sent in a cycle until there are `times`.
+fn requests(name: &str, value: &str, times: usize) -> Vec<Request> {
+    let (line, count) = match name {
+        "HSET" => (format!("HSET map:# field {value}"), KEYS),
+        "HSET-new-keys" => (format!("HSET map:# field {value}"), times),
+        "HSET-new-fields" => (format!("HSET map field:# {value}"), times),
+        "MSET" => (format!("MSET key:# {value} other:# {value}"), KEYS),
+        _ if name.starts_with("SET") => (format!("{name} key:# {value}"), KEYS),
+        _ => (format!("{name} key:#"), KEYS),
+    };
+    let one = |number| parse_request(&words(&line.replace('#', &format!("{number:012}"))));
+    (0..count).map(|number| one(number).expect("the command is valid").request).collect()
 }
 
-/// Sends `times` requests from clients on all three nodes, in pipelines of this depth.
+/// Sends `times` requests from clients on all running nodes, in pipelines of this depth.
 fn serve(cluster: &mut Cluster, requests: &[Request], times: usize, depth: usize) {
+    let nodes = cluster.cores.iter().flatten().count();
     for some in requests.chunks(CLIENTS * depth).cycle().take(times / CLIENTS / depth) {
         for (client, pipeline) in some.chunks(depth).enumerate() {
             for body in pipeline {
-                cluster.send_by(client % 3, ConnectionId(client as u64), body.clone());
+                cluster.send_by(client % nodes, ConnectionId(client as u64), body.clone());
             }
         }
         cluster.until("all replies", |cluster| cluster.answers.len() == some.len());
@@ -81,7 +94,7 @@ fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
     let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
-    let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
+    let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value, KEYS));
     cluster.is_measured = true;
     serve(&mut cluster, &sets, KEYS, 1);
     // Every piece starts just after an announcement, so that it has the same timers in each build.
@@ -111,10 +124,16 @@ fn main() {
             let frame = frame_of(&mut cluster, &sets);
             measured(|| (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode())))));
         }
-        "SET*16" => measured(|| serve(&mut cluster, &sets, times, 16)),
         command => {
-            let requests = requests(command, if command.starts_with("SET") { &value } else { "" });
-            measured(|| serve(&mut cluster, &requests, times, 1));
+            if command.ends_with("/2") {
+                cluster.kill(2);
+                cluster.part(&[2]);
+                cluster.pass(3_000);
+            }
+            let command = command.trim_end_matches("/2");
+            let (name, depth) = command.strip_suffix("*16").map_or((command, 1), |name| (name, 16));
+            let requests = requests(name, &value, times);
+            measured(|| serve(&mut cluster, &requests, times, depth));
         }
     }
 }
