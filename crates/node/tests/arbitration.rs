@@ -4,6 +4,8 @@
 //! Timestamps are small numbers. Each entry commits one tick after the previous one, unless a test
 //! sets its time. Node 9 is the coordinator of the strong writes.
 
+mod strong_marks;
+
 use bytes::Bytes;
 #[cfg(feature = "planted")]
 use node::planted::Planted;

@@ -38,7 +38,7 @@ impl ConflictMetrics {
             r.register(name, help, family.clone());
             KINDS.map(|kind| family.get_or_create(&KindLabels { kind }).clone())
         };
-        let help = "Records appended to this node's conflict file, by `kind`: routine (expired writes and duplicates) or lost";
+        let help = "Records appended to this node's conflict file, by `kind`: routine (expired writes, duplicates and superseded expiries) or lost";
         self.written = by_kind("conflict_records_written", help);
         let help = "Conflict records that this node dropped for lack of room, by `kind`";
         self.dropped = by_kind("conflict_records_dropped", help);

@@ -156,7 +156,7 @@ pub(crate) struct Conflicts {
     /// Database of the key [default: 0; with --all, every database]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) db: Option<u8>,
-    /// With --all: omit expired writes and duplicates
+    /// With --all: omit expired writes, duplicates and superseded expiries
     #[arg(long, requires = "all")]
     pub(crate) skip_routine: bool,
     /// Print one JSON object, as GET /conflicts/KEY returns it; with --all, one for each record

@@ -161,13 +161,17 @@ impl ShardMachine {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quotas::first_quota;
     use crate::state_machine::StateMachine;
+    use crate::state_machine::arbitration::overlay::Held;
+    use crate::state_machine::arbitration::{KeyView, Supply, is_there};
     use proto::batch::{BatchId, BatchPart};
     use proto::command::Command;
     use proto::ids::NodeId;
     use proto::log_entry::LogEntry;
-    use proto::ops::Step;
-    use proto::tentative::Origin;
+    use proto::ops::{HashWrite, Step, Write};
+    use proto::tentative::{Dot, Dots, Operation, Origin};
+    use proto::versions::Versions;
 
     static KEY: Bytes = Bytes::from_static(b"k");
 
@@ -228,6 +232,46 @@ mod tests {
             assert_eq!(state.iter().count(), state.len());
             state.len()
         }
+    }
+
+    #[test]
+    fn an_earlier_state_has_the_marks_and_commit_times_of_its_time() {
+        let (mut log, proposed) = (Log::with(&["HSET k old 1"]), at(4));
+        log.0.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 7 }));
+        log.0.apply_decoded(Some(&mut LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS }));
+        log.begin_images();
+        for (ms, line) in [(10, "HDEL k followed"), (20, "HDEL k rival"), (30, "HDEL k later")] {
+            log.prepare(ms, &[line]);
+            log.commit(ms + 1, ms + 3);
+        }
+        log.0.apply_decoded(Some(&mut LogEntry::GcFloor {
+            proposed,
+            gc_floor: at(25),
+            watermarks: Vec::new(),
+        }));
+        let fields = ["followed", "rival", "later"];
+        let pairs = fields.map(|field| (field.into(), "weak".into())).into();
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(2)), number: 1 },
+            predecessor: 0,
+            time: at(12),
+            seen: at(11),
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::Hash(HashWrite::Set { key: KEY.clone(), fields: pairs, ok_reply: false }),
+        };
+        let past = log.shard().past_of(&[&KEY], at(25));
+        let writes = [Held { operation: &operation, lifetime: None }];
+        let view = KeyView::new(log.shard().committed_at(at(25), Some(&past)), &KEY, 25, &writes, &|_| {
+            Supply::Nothing
+        });
+        assert_eq!(
+            fields.map(|field| is_there(&view.scratch(), &KEY, field.as_bytes())),
+            [true, false, true]
+        );
     }
 
     #[test]

@@ -193,3 +193,24 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
         });
     }
 }
+
+#[test]
+fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_only_routine_records() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let keys = ["early", "late", "renewed", "popped", "pushed"];
+    run(cluster, HOME, "SADD early a; SADD late a; SET renewed a; RPUSH popped a; RPUSH pushed a");
+    keys.iter().for_each(|key| run(cluster, HOME, &format!("PEXPIRE {key} 3500")));
+    cut_off(cluster);
+    keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 60")));
+    run(cluster, HOME, "DEL early; EXPIRE renewed 60; RPUSH pushed b");
+    cluster.pass(1_500);
+    run(cluster, HOME, "DEL late renewed; RPUSH popped b; RPOP popped");
+    heal(cluster);
+    let recorded = |is_routine| {
+        let records =
+            cluster.conflicts.iter().filter(|(at, it)| *at == AWAY && it.loss.is_routine() == is_routine);
+        records.map(|(_, record)| record.key.clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(recorded(true), keys);
+    assert_eq!(recorded(false), ["popped", "pushed"]);
+}

@@ -1,6 +1,6 @@
 //! A renewal reaches the log only after the earlier writes of its value have expired there.
 
-use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, heal, lose_from};
+use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, has_write_from, heal, lose_from, records_with};
 use super::only_without;
 use crate::cluster::Cluster;
 use node::planted::Planted;
@@ -35,10 +35,12 @@ fn strand(cluster: &mut Cluster, write: &str, unresolved: usize) {
     cluster.until("the follower has them", |it| {
         it.cores[1].as_ref().is_some_and(|it| it.held_operations() == unresolved)
     });
-    lose_from(cluster, 1);
+    // The follower must not win an election and propose them itself.
+    cluster.lost = Some(Box::new(|it| matches!(it, Message::Consensus { .. }) || has_write_from(it, 1)));
     cluster.part(&[AWAY]);
     assert_eq!(cluster.call(AWAY, "PEXPIRE@eventual cart 60000"), Reply::Int(1));
     cluster.pass(2_500);
+    lose_from(cluster, 1);
 }
 
 /// The follower passes on its writes, which precede the renewal with this number.
@@ -197,7 +199,7 @@ fn a_renewal_that_was_committed_unnoticed_causes_a_record_only_if_the_value_is_l
     let is_lost = |(_, record): &&(usize, ConflictRecord)| matches!(record.loss, Loss::NotRestored(_));
     let pasts: [&[fn(&mut Cluster)]; 4] =
         [&[catch_up], &[fill_log, catch_up], &[restart, catch_up], &[fill_log, catch_up, restart]];
-    for deletes in [false, true] {
+    for has_rival in [false, true] {
         let results = pasts.map(|steps| {
             let cluster = &mut cluster();
             cluster.call(HOME, "SADD cart tea");
@@ -213,11 +215,35 @@ fn a_renewal_that_was_committed_unnoticed_causes_a_record_only_if_the_value_is_l
             cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
             cluster.pass(3_000);
             steps.iter().for_each(|step| step(cluster));
-            if deletes {
-                cluster.call(HOME, "DEL cart");
+            if has_rival {
+                cluster.call(HOME, "SREM cart milk");
             }
             (members_after_renewal(cluster), cluster.conflicts.iter().filter(is_lost).count())
         });
-        assert_eq!(results, pasts.map(|_| (Reply::Int(i64::from(!deletes)), usize::from(deletes))));
+        assert_eq!(results, pasts.map(|_| (Reply::Int(i64::from(!has_rival)), usize::from(has_rival))));
     }
+}
+
+/// The origin never has the value in its committed state, because it returns by a snapshot.
+#[test]
+fn a_renewed_value_of_unresolved_writes_is_recorded_if_the_key_was_created_again() {
+    let records = [false, true].map(|is_renewal_delayed| {
+        let cluster = &mut cluster();
+        cluster.lost = Some(Box::new(|it| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3)));
+        cluster.call(HOME, "SADD@eventual cart tea");
+        cluster.call(HOME, "PEXPIRE@eventual cart 1000");
+        cluster.pass(50);
+        cluster.part(&[AWAY]);
+        lose_from(cluster, 1);
+        assert_eq!(cluster.call(AWAY, "EXPIRE@eventual cart 60"), Reply::Int(1));
+        fill_log(cluster);
+        cluster.call(HOME, "SADD cart coffee");
+        if is_renewal_delayed {
+            fill_log(cluster);
+            catch_up(cluster);
+        }
+        assert_eq!(members_after_renewal(cluster), Reply::Int(1));
+        records_with(cluster, "tea")
+    });
+    assert_eq!(records, [1, 1]);
 }

@@ -450,7 +450,7 @@ fn whatever_has_no_effect_is_recorded() {
         weak_transaction(cluster, AWAY, &["INCR hits", "PEXPIRE hits 10 NX"]);
         cluster.pass(100);
         weak_transaction(cluster, HOME, &["INCR hits", "PEXPIRE hits 60000 NX"]);
-        cluster.call(HOME, "DEL cart");
+        cluster.call(HOME, "SET cart closed");
         heal(cluster);
         let count = |node, is_kind: fn(&Loss) -> bool| {
             cluster.conflicts.iter().filter(|(at, record)| *at == node && is_kind(&record.loss)).count()
@@ -463,7 +463,7 @@ fn whatever_has_no_effect_is_recorded() {
                 count(node, |loss| matches!(loss, Loss::NotRestored(_))),
             )
         };
-        [of(HOME), of(AWAY)] == [(11, 1, 0), (11, 1, 1)]
+        [of(HOME), of(AWAY)] == [(11, 7, 0), (11, 7, 1)]
     });
 }
 
@@ -585,7 +585,7 @@ fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_i
 }
 
 /// Whether a message carries a tentative write with at least this number.
-fn has_write_from(message: &Message, number: u64) -> bool {
+pub(super) fn has_write_from(message: &Message, number: u64) -> bool {
     match message {
         Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } => {
             operations.iter().any(|operation| operation.dot.number >= number)
@@ -686,7 +686,7 @@ fn a_recorded_value_has_the_writes_that_are_still_unresolved() {
     cluster.call(AWAY, "EXPIRE@eventual cart 60");
     cluster.call(AWAY, "APPEND@eventual cart ,milk");
     cluster.pass(2_000);
-    cluster.call(HOME, "DEL cart");
+    cluster.call(HOME, "SET cart coffee");
     cluster.tampers = Some(Box::new(pass_first_write));
     cluster.part(&[]);
     cluster.until("the value is recorded", |it| records_with(it, "tea") == 1);

@@ -24,7 +24,7 @@ pub(crate) enum Series {
     /// What a single Redis server would have kept.
     #[default]
     Lost,
-    /// Expired writes and duplicates.
+    /// Expired writes, duplicates and superseded expiries.
     Routine,
 }
 

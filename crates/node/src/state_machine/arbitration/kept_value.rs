@@ -244,6 +244,27 @@ impl KeptValue {
         shard.arbitration.compacted <= self.as_of || self.includes.iter().any(is_only_writer)
     }
 
+    /// Whether the item that a renewal has found is certainly gone because a strong write has
+    /// deleted its key.
+    pub(crate) fn was_deleted(shard: &ShardMachine, key: &[u8], item: &Item, renewal: &Operation) -> bool {
+        let arbitration = &shard.arbitration;
+        if arbitration.flushed.max(arbitration.flush_of_database(key)) > renewal.seen {
+            return true;
+        }
+        let history = arbitration.keys.get(key).filter(|_| shard.state.stored(key).is_none());
+        let Some(history) = history.filter(|it| it.whole > renewal.seen) else { return false };
+        // Taking the last element of a later value leaves the same history as a deletion.
+        let may_be_emptied = match item.value {
+            Value::String(_) => false,
+            Value::Hash(_) if arbitration.mixes_levels() && history.whole > arbitration.mixed_since => false,
+            _ => renewal
+                .found()
+                .and_then(|it| it.expires_at_ms)
+                .is_some_and(|ms| ms <= history.whole.wall_ms()),
+        };
+        history.modified_at() < history.whole || history.modified_at() == history.whole && !may_be_emptied
+    }
+
     /// The copy for a write, once the writes that it held are added.
     pub(crate) fn into_copy(self, operation: &Operation) -> Option<ValueCopy<Item>> {
         let item = self.item.filter(|item| !has_ended(item.view(), operation))?;
@@ -366,6 +387,18 @@ mod tests {
         assert_eq!(KeptValue::decode(&encoded).unwrap().encode(b"k", &Dots::NONE), encoded);
         let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, include_str!("../../../tests/fixtures/kept-value-14.txt").trim_end());
+    }
+
+    #[test]
+    fn the_journal_has_the_strong_marks_and_commit_times_of_a_value() {
+        let mut kept = KeptValue { rules: (15, Timestamp(1)), ..KeptValue::absent(Timestamp(9), Dots::NONE) };
+        kept.history.elements.put_strong(&"f".into(), Timestamp(5), Timestamp::ZERO, 7);
+        kept.commit_times.insert(Timestamp(5), Timestamp(4));
+        let read = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
+        assert_eq!(
+            (read.rules, read.history, read.commit_times),
+            (kept.rules, kept.history, kept.commit_times)
+        );
     }
 
     #[test]

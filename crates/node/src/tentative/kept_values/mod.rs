@@ -9,7 +9,8 @@
 //! writes that it lacks. So it is journaled again before those, and not after each write.
 //!
 //! If the log does not restore a value that this origin has renewed, the origin records it as a
-//! conflict. Without a replica, it asks the leader (`reported`).
+//! conflict, unless a strong write has deleted it. Without a replica, it asks the leader
+//! (`reported`).
 //!
 //! Invariants: a key with a kept value has unresolved writes, and the value has every write of the
 //! key that this node held and has dropped since.
@@ -164,6 +165,14 @@ impl Keeper<'_> {
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }
 
+    /// Whether this origin has renewed a value that had expired in the log before the key's present
+    /// value was born, or that has left the key absent.
+    fn has_late_renewal(&self, machine: &ShardMachine, key: &Bytes) -> bool {
+        let born_ms = committed_birth_ms(machine, key);
+        let expiry_ms = self.lost_renewal_of(key, born_ms, u64::MAX).and_then(|it| it.found()?.expires_at_ms);
+        expiry_ms.is_some_and(|ms| ms <= born_ms.unwrap_or(machine.state.last().wall_ms()))
+    }
+
     /// Whether this origin's first renewal of a key after these marks can restore this value.
     fn can_restore(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
         let mut own = self.holdings.first_attempts(key, self.own, marks.of(self.own), u64::MAX);
@@ -182,16 +191,17 @@ impl Keeper<'_> {
     fn record_ended(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item) {
         let renewal = self.lost_renewal_of(key, committed_birth_ms(machine, key), u64::MAX);
         if let Some(renewal) = renewal.filter(|renewal| has_found(renewal, item)).cloned()
-            && !has_all_of(machine, key, item)
+            && is_lost(machine, key, item, &renewal)
         {
             self.record(machine.state.last(), key, item, &renewal);
         }
     }
 }
 
-/// Whether a key's committed value has all of this item.
-fn has_all_of(machine: &ShardMachine, key: &[u8], item: &Item) -> bool {
-    machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
+/// Whether a key's committed value lacks a part of a renewed item, and no client has deleted it.
+fn is_lost(machine: &ShardMachine, key: &[u8], item: &Item, renewal: &Operation) -> bool {
+    !machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
+        && !KeptValue::was_deleted(machine, key, item, renewal)
 }
 
 fn committed_birth_ms(machine: &ShardMachine, key: &[u8]) -> Option<u64> {
@@ -433,10 +443,14 @@ impl KeptValues {
     ) -> bool {
         let holdings = keeper.holdings;
         let committed = machine.and_then(|machine| machine.state.stored(key));
-        // The resolved writes may have expired before a renewal reached the log.
+        // The resolved writes may have expired before a renewal reached the log. If a snapshot has
+        // resolved them, this replica has never had their value. Only the elements of a collection
+        // show whether a later value has their effects.
         let unapplied = || {
             let is_needed = committed.is_none() && holdings.continues(key, marks, keeper.now.wall_ms);
-            is_needed.then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten()
+            let is_string = committed.is_some_and(|item| item.value.text().is_some());
+            let kept = (!is_string).then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten();
+            kept.filter(|_| is_needed || machine.is_some_and(|machine| keeper.has_late_renewal(machine, key)))
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
         let has_duplicate = !duplicates.is_empty() && {
@@ -553,7 +567,7 @@ fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kep
         return;
     };
     kept.is_recorded = true;
-    if !has_all_of(machine, key, item)
+    if is_lost(machine, key, item, &renewal)
         && let Some(newest) = kept.newest_item(key, Some(machine), keeper.holdings)
     {
         keeper.record(machine.state.last(), key, &newest, &renewal);

@@ -60,7 +60,7 @@ struct Record {
     /// its request ID came first; `late expiry`: the write's expiry removed a value that had
     /// changed later; `not restored`: the write renewed a value that could not be restored
     reason: &'static str,
-    /// True for `expired` and `duplicate`: a single Redis server would not have kept it either
+    /// True if no data is missing: for `expired`, `duplicate`, and a superseded lone `EXPIRE`
     routine: bool,
     /// For `superseded`
     #[schema(value_type = Option<SupersededBy>)]
@@ -141,7 +141,7 @@ impl Query {
         ("cursor" = Option<String>, Query, pattern = "^(lost|routine)-[0-9]{1,9}-[0-9]{1,9}$", description = "From the previous page"),
         ("key" = Option<String>, Query, description = "Only the records of this key"),
         ("db" = Option<u8>, Query, maximum = 15, description = "Only the records of this database"),
-        ("routine" = Option<bool>, Query, description = "`false` omits expired writes and duplicates"),
+        ("routine" = Option<bool>, Query, description = "`false` omits expired writes, duplicates and superseded expiries"),
     ),
     responses(
         (status = 200, description = "The records that the user may read", body = Page, content_type = "application/json"),
