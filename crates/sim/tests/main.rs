@@ -4,7 +4,6 @@ mod story_runner;
 
 mod endurance;
 mod excuses;
-mod expected_failures;
 mod fast_paths;
 mod frontend;
 mod partitions;

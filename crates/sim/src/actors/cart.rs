@@ -5,15 +5,14 @@
 //! its cart, and every sale must count once.
 
 use super::{Bounds, Deployment, Launcher};
+use crate::checkers::excuses::Excuse;
 use crate::clients::call::Call;
 use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::replies::{number, text};
 use crate::clients::style::Style;
-use crate::runner::expected;
-use crate::world::schedule::SECOND;
+use crate::world::schedule::{Instant, SECOND};
 use proto::level::Level;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 const PRODUCTS: usize = 4;
@@ -21,12 +20,11 @@ const PRODUCTS: usize = 4;
 #[derive(Default)]
 struct Ledger {
     sold: [Bounds; PRODUCTS],
-    /// The carts that have had a strong write.
-    strongly_written: BTreeSet<String>,
 }
 
 struct Item {
     cart: String,
+    sent: Instant,
     name: String,
     level: Level,
     result: CallResult,
@@ -47,20 +45,17 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 }
 
 /// Draws one of the present carts. Half of them get only weak writes.
-fn draw_cart(client: &mut Client, deployment: Deployment, level: Level, ledger: &RefCell<Ledger>) -> String {
+fn draw_cart(client: &mut Client, deployment: Deployment, level: Level) -> String {
     let nth = client.random.below(if level.is_weak() { 4 } else { 2 });
-    let cart = deployment.key(format_args!("cart:{}:{nth}", client.now().0 / SECOND));
-    if !level.is_weak() {
-        ledger.borrow_mut().strongly_written.insert(cart.clone());
-    }
-    cart
+    deployment.key(format_args!("cart:{}:{nth}", client.now().0 / SECOND))
 }
 
 async fn shop(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<Ledger>>) {
     let mut items = Vec::new();
     while client.continues().await {
         let (level, name, product) = (client.level(), client.unique(), client.random.index(PRODUCTS));
-        let cart = draw_cart(&mut client, deployment, level, &ledger);
+        let cart = draw_cart(&mut client, deployment, level);
+        let sent = client.now();
         let mut add = Call::new(format!("HSET {cart} {name}")).arg(client.value(&name));
         if client.random.chance(1, 2) {
             add = Call::transaction([add, Call::new(format!("EXPIRE {cart} 86400"))]);
@@ -70,25 +65,23 @@ async fn shop(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<Led
         calls.extend((0..client.random.between(1, 2)).map(|_| sell.clone().at(client.level())));
         let mut results = client.call_all(calls).await;
         results.drain(1..).for_each(|result| ledger.borrow_mut().sold[product].add(1, &result));
-        items.push(Item { cart, name, level, result: results.remove(0) });
+        items.push(Item { cart, sent, name, level, result: results.remove(0) });
     }
     client.settle().await;
     let found =
         client.read_settled(items.iter().map(|it| Call::new(format!("HGET {} {}", it.cart, it.name)))).await;
-    for (Item { cart, name, level, result }, found) in items.into_iter().zip(found.iter().map(text)) {
-        let is_lost = level.is_weak() && found.is_none();
-        let invariant = match level {
-            _ if is_lost && ledger.borrow().strongly_written.contains(&cart) => expected::FIELDS_MERGE,
-            Level::Eventual if is_lost && !deployment.is_fully_replicated => expected::HINTS_WIN,
-            _ => "a cart has the items that were acknowledged, and none that were rejected",
-        };
+    for (Item { cart, sent, name, level, result }, found) in items.into_iter().zip(found.iter().map(text)) {
+        // A cart gets its writes within one second. A new shard may log the first before its rules.
+        let is_early = level.is_weak() && !client.timeline().is_upgraded(Instant(sent.0 / SECOND * SECOND));
         let holds = match &found {
             Some(found) => *found == name && result != Err(CallError::Rejected),
-            None => result.is_err(),
+            None => result.is_err() || Excuse::OldProtocol.applies(is_early),
         };
-        client.check(holds, invariant, || {
-            format!("{name} of {cart} got {result:?} at {level:?}, and is {found:?}")
-        });
+        client.check(
+            holds,
+            "a cart has the items that were acknowledged, and none that were rejected",
+            || format!("{name} of {cart} got {result:?} at {level:?}, and is {found:?}"),
+        );
     }
 }
 
@@ -97,7 +90,7 @@ async fn office(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<L
     let mut seen = [0; PRODUCTS];
     while client.continues().await {
         let product = client.random.index(PRODUCTS);
-        let cart = draw_cart(&mut client, deployment, Level::Linearizable, &ledger);
+        let cart = draw_cart(&mut client, deployment, Level::Linearizable);
         let Ok(sold) = client.call(read(product)).await.map(|reply| number(&reply)) else { continue };
         let before = std::mem::replace(&mut seen[product], sold);
         client.check(before <= sold, "a counter never falls", || {

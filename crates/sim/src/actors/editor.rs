@@ -37,10 +37,16 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 async fn work(mut client: Client, deployment: Deployment) {
     let (mut documents, mut shelved) = (Vec::new(), Vec::new());
     while client.continues().await {
+        // These keys would not be checked. A few still give an upgrade writes to resolve.
+        let is_upgraded = client.timeline().is_upgraded(client.now());
+        if !is_upgraded && client.random.chance(7, 8) {
+            continue;
+        }
         let is_resumed = !shelved.is_empty() && isolated_node(&client, deployment).is_some();
         if is_resumed && client.random.chance(2, 3) {
             let (mut document, kind) = shelved.remove(0);
-            edit(&mut client, &mut document, kind, 2..=4, deployment).await;
+            let last = *client.random.pick(&[3, 3, 4]);
+            edit(&mut client, &mut document, kind, 2..=last, deployment).await;
             documents.push(document);
             continue;
         }
@@ -73,15 +79,24 @@ async fn edit(
 ) -> bool {
     let home = client.random.chance(1, 2).then(|| client.random.index(deployment.nodes));
     let has_session = client.random.chance(1, 5);
+    // A strong write would hide how the weak writes of the two sides merge.
+    let is_weak_only = isolated_node(client, deployment).is_some() && client.random.chance(1, 2);
     for (sent, number) in numbers.enumerate() {
         if client.random.chance(1, 6) {
             client.continues().await;
         }
-        let action = draw_action(kind, number, &mut client.random);
-        let level = if matches!(action, Action::Read(_)) { Level::Linearizable } else { client.level() };
+        let action = match is_weak_only && sent == 1 && client.random.chance(1, 3) {
+true => Action::Expire(number),
+false => draw_action(kind, number, &mut client.random),
+};
+        let level = match action {
+Action::Read(_) => Level::Linearizable,
+_ if is_weak_only => *client.random.pick(&[Level::Causal, Level::Eventual]),
+_ => client.level(),
+};
         let node = home.unwrap_or_else(|| client.random.index(deployment.nodes));
         let node = match isolated_node(client, deployment) {
-            Some(isolated) if level.is_weak() && client.random.chance(1, 2) => isolated,
+            Some(isolated) if level.is_weak() && client.random.chance(if sent == 0 { 2 } else { 1 }, 3) => isolated,
             Some(isolated) if !level.is_weak() && node == isolated && client.random.chance(7, 8) => {
                 (node + 1) % deployment.nodes
             }
@@ -97,6 +112,7 @@ async fn edit(
             _ if level.is_weak() => command,
             1 => script(&[document.key()]),
             2 => script(&[document.key(), &other]),
+            5 if client.random.chance(1, 3) => script(&[]),
             3 | 4 => Call::transaction([command, Call::new(format!("SET {other} 1"))]),
             _ => command,
         };

@@ -5,11 +5,11 @@
 //! count once.
 
 use super::{Bounds, Deployment, Launcher};
+use crate::checkers::excuses::Excuse;
 use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::replies::number;
 use crate::clients::style::Style;
-use crate::runner::expected;
 use proto::level::Level;
 
 const INVARIANT: &str = "pipelined writes take effect once and in order";
@@ -37,14 +37,20 @@ async fn measure(mut client: Client, deployment: Deployment) {
             continue;
         }
         let (key, bounds) = &mut counters[client.random.index(COUNTERS)];
-        let (level, errors) = (client.level(), client.errors());
+        let (level, errors, sent) = (client.level(), client.errors(), client.now());
         let count = if client.random.chance(1, 100) { 150 } else { 3 };
         if client.random.chance(2, 3) {
             let key = deployment.key(format_args!("reading:{}", client.unique()));
             client
                 .call_all((1..=count).map(|nth| Call::new(format!("SET {key} {nth}")).at(level)).collect())
                 .await;
-            readings.extend((client.errors() == errors).then_some((key, level, count as i64)));
+            readings.extend((client.errors() == errors).then_some((
+                key,
+                level,
+                count as i64,
+                sent,
+                client.now(),
+            )));
             continue;
         }
         let results = client.call_all(vec![Call::new(format!("INCR {key}")).at(level); count]).await;
@@ -55,10 +61,12 @@ async fn measure(mut client: Client, deployment: Deployment) {
     }
     client.settle().await;
     let found = client.read_settled(readings.iter().map(|(key, ..)| Call::new(format!("GET {key}")))).await;
-    for ((key, level, last), reading) in readings.into_iter().zip(found.iter().map(number)) {
-        let may_be_hint = level == Level::Eventual && !deployment.is_fully_replicated;
-        let invariant = if may_be_hint { expected::HINTS_WIN } else { INVARIANT };
-        client.check(reading == last, invariant, || {
+    for ((key, level, last, sent, ended), reading) in readings.into_iter().zip(found.iter().map(number)) {
+        let may_change_origin = level == Level::Eventual
+            && !deployment.is_fully_replicated
+            && !client.timeline().is_healthy(sent, ended);
+        let is_excused = Excuse::LastOriginLost.applies(may_change_origin && (1..last).contains(&reading));
+        client.check(reading == last || is_excused, INVARIANT, || {
             format!("{key} is {reading} instead of {last} at {level:?}")
         });
     }

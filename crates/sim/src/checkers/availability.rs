@@ -17,13 +17,13 @@
 
 use crate::actors::Actor;
 use crate::clients::call::Call;
-use crate::runner::expected;
 use crate::runner::verdict::Failure;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::wires::PIECE_NS;
 use crate::world::{Event, World};
 
 const INVARIANT: &str = "a request fails only if a node that it needs is absent";
+const ONLY_QUORUM: &str = "a client that uses only strong levels needs only a quorum";
 /// How long the others may take to notice that a node has left, and to replace it as a leader.
 const FAILOVER_NS: u64 = 2 * SECOND;
 /// How long a node that is ready again may take to deliver its backlog.
@@ -131,8 +131,7 @@ impl World {
             }
         };
         if must_succeed {
-            let waits_for_writes = absent > 0 && error.contains("depends on tentative writes");
-            let invariant = if waits_for_writes { expected::STRONG_NEEDS_ONLY_QUORUM } else { INVARIANT };
+            let invariant = if *need == Need::Quorum && absent > 0 { ONLY_QUORUM } else { INVARIANT };
             let explanation =
                 format!("{call}, sent to node {} at {sent} with {absent} absent, got {error}", node + 1);
             self.fail(Failure::liveness(invariant, explanation));

@@ -100,6 +100,17 @@ impl Timeline {
     }
 }
 
+#[cfg(test)]
+impl Timeline {
+    /// Three nodes with exact clocks, of which the last is isolated in this period.
+    pub(crate) fn with_partition(cut: Range<Instant>) -> Timeline {
+        let faultless = Periods(vec![Instant(0)..cut.start, cut.end..NEVER]);
+        let mut nodes = vec![Node::default(); 3];
+        nodes[2].isolated.0.push(cut);
+        Timeline { nodes, faultless, upgraded_at: Some(Instant(0)), ..Timeline::default() }
+    }
+}
+
 impl World {
     /// Starts the timeline. Worlds without actors have none.
     pub(crate) fn begin_timeline(&mut self) {

@@ -16,7 +16,7 @@ pub(super) fn applications(params: &mut Params, random: &mut Random) {
     {
         *kind = Kind::CutOff;
     }
-    let actor = *random.pick(&APPLICATIONS);
+    let actor = if random.chance(1, 6) { Actor::Editor } else { *random.pick(&APPLICATIONS) };
     use_actors(params, &[actor], if actor == Actor::Editor { 300 } else { 60 }, random);
 }
 
@@ -50,17 +50,21 @@ pub(super) fn backlogs(params: &mut Params, random: &mut Random) {
 pub(super) fn mixing(params: &mut Params, random: &mut Random) {
     use_editors(params, &[], 250, random);
     params.network.latency_ns = *random.pick(&[100, 1_000, 5_000, 20_000, 50_000]) * 1_000;
+    if params.network.latency_ns > 20 * MILLISECOND {
+        // Only links with a rate keep their order, as TCP does. A resend takes a round trip.
+        params.network.bits_per_second = Some(100_000_000);
+    }
     params.safety_ns = 3 * SECOND + 40 * params.network.latency_ns;
 }
 
 pub(super) fn rivals(params: &mut Params, random: &mut Random) {
     let second = *random.pick(&[Kind::Outage, Kind::SecondFault, Kind::Kill, Kind::PowerLoss]);
-    use_editors(params, &[Kind::Outage, second], 500, random);
-    (params.warm_up_ns, params.faults.calm_ns) = (3_500 * MILLISECOND, 1_500 * MILLISECOND);
+    use_editors(params, &[Kind::Outage, second], 400, random);
+    (params.warm_up_ns, params.faults.calm_ns) = (3 * SECOND, 1_500 * MILLISECOND);
     if random.chance(1, 6) {
         (params.protocol, params.warm_up_ns) = (Protocol::Upgraded { at_percent: 10 }, 5 * SECOND);
     }
-    params.inject_faults_for(4_500 * MILLISECOND);
+    params.inject_faults_for(4 * SECOND);
 }
 
 fn use_editors(params: &mut Params, faults: &[Kind], think_ms: u64, random: &mut Random) {

@@ -56,9 +56,9 @@ aims! {
     /// Causal readers of a backlog that arrives slowly, or only in part.
     Backlogs: "backlogs", 1, actor_worlds::backlogs;
     /// Keys that are written at several levels, on a healthy cluster with near or distant nodes.
-    Mixing: "mixing", 0, actor_worlds::mixing;
+    Mixing: "mixing", 3, actor_worlds::mixing;
     /// The same on both sides of partitions, with restarts, upgrades and compaction.
-    Rivals: "rivals", 0, actor_worlds::rivals;
+    Rivals: "rivals", 3, actor_worlds::rivals;
     /// Actors beside commands that take seconds.
     SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
     /// The strong levels, under any two kinds of fault.

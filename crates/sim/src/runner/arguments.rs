@@ -59,9 +59,6 @@ struct Arguments {
     /// Run worlds of this kind, instead of the seed's choice
     #[arg(long)]
     aim: Option<Aim>,
-    /// Fail on this expected failure, instead of counting it
-    #[arg(long, value_name = "NAME", value_parser = super::expected::Expected::named)]
-    strict: Option<super::expected::Expected>,
     /// Run this endurance case, or "all" one after another, instead of random worlds
     #[arg(long, value_name = "NAME", value_parser = cases)]
     #[arg(conflicts_with_all = ["aim", "cores", "shrink", "progress"])]
@@ -189,7 +186,6 @@ impl Invocation {
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 aim: arguments.aim,
                 endurance: None,
-                strict: arguments.strict,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),
             },

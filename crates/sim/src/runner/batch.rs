@@ -6,7 +6,6 @@
 
 use crate::coverage::Coverage;
 use crate::drills::DrillCounts;
-use crate::runner::expected::ExpectedCounts;
 use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
 use std::collections::BTreeMap;
@@ -86,7 +85,6 @@ pub struct Summary {
     drills: DrillCounts,
     actor_commands: u64,
     actor_successes: u64,
-    expected: ExpectedCounts,
     user_changes: Vec<u64>,
     watched_changes: Vec<u64>,
     healing_ns: Vec<u64>,
@@ -121,7 +119,6 @@ impl Summary {
         self.contended += u64::from(stats.has_contended);
         self.actor_commands += result.usage.commands;
         self.actor_successes += result.usage.successes;
-        self.expected.add(result.expected);
         self.drills.add(stats.drills);
         self.user_changes.push(result.evidence.user_changes);
         self.watched_changes.push(result.evidence.watched_changes);
@@ -187,7 +184,6 @@ impl fmt::Display for Summary {
             self.contended
         )?;
         writeln!(f, "  actors: {} commands, {} successful calls", self.actor_commands, self.actor_successes)?;
-        writeln!(f, "  expected failures: {}", self.expected)?;
         let DrillCounts { large_values, outages, lost_shards, full_memory, migrations } = self.drills;
         writeln!(
             f,

@@ -8,7 +8,7 @@
 //! disaster (`disasters`) or a check of the traffic after them.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
-//! * `verdict`: classes of failure and their exit codes. `expected`: those that are known.
+//! * `verdict`: classes of failure and their exit codes.
 //! * `batch`: many seeds on several threads. `progress`: resumes such a batch.
 //! * `shrink`: minimizes a failing world.
 //! * `arguments`: the command line of `sim`.
@@ -21,7 +21,6 @@
 pub mod arguments;
 pub mod batch;
 pub(crate) mod catch_up;
-pub mod expected;
 pub mod progress;
 #[cfg(feature = "planted")]
 pub mod search;
@@ -39,7 +38,6 @@ use crate::params::Params;
 use crate::params::aims::Aim;
 use crate::params::overrides::Overrides;
 use crate::runner::catch_up::{Deadline, unshared_lead_ms};
-use crate::runner::expected::{Expected, ExpectedCounts};
 use crate::runner::verdict::Failure;
 use crate::trace::{Filter, TraceParams};
 use crate::workload::stats::WorkloadStats;
@@ -80,8 +78,6 @@ pub struct RunResult {
     pub coverage: Coverage,
     /// What the actors have sent.
     pub usage: Usage,
-    /// Counts of the expected failures.
-    pub expected: ExpectedCounts,
     /// How much the checkers had to check.
     pub evidence: Evidence,
     /// Counts of what was checked of the history.
@@ -131,8 +127,6 @@ pub struct Options {
     pub aim: Option<Aim>,
     /// The endurance case to run instead of the seed's world.
     pub endurance: Option<Endurance>,
-    /// The expected failure that fails the run nevertheless.
-    pub strict: Option<Expected>,
     /// The bug that is planted.
     #[cfg(feature = "planted")]
     pub planted: node::planted::Planted,
@@ -154,7 +148,6 @@ impl Options {
             self.max_cores.map(|cores| format!(" --cores {cores}")),
             self.endurance.map(Endurance::arguments),
             self.aim.map(|aim| format!(" --aim {aim}")),
-            self.strict.map(|expected| format!(" --strict {}", expected.name)),
             #[cfg(feature = "planted")]
             (self.planted != node::planted::Planted::Nothing)
                 .then(|| format!(" --planted {:?}", self.planted)),
@@ -196,7 +189,6 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     {
         world.planted = options.planted;
     }
-    world.strict = options.strict;
     let mut checked = CheckedCounts::default();
     let (mut healing_ns, mut report) = (0, String::new());
     let run = || {
@@ -231,7 +223,6 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
         stats: world.workload.stats,
         coverage: world.coverage,
         usage: world.tasks.usage(),
-        expected: world.expected,
         evidence,
         checked,
         healing_ns,

@@ -14,7 +14,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::ReplicaKeepsDeadline, Aim::SlowCommands, 500),
     (Planted::WaitingStepNotExtended, Aim::SlowCommands, 500),
     (Planted::RepliesNotHeard, Aim::Mixing, 500),
-    (Planted::PromptWriteLoses, Aim::Mixing, 200),
+    (Planted::PromptWriteLoses, Aim::Mixing, 500),
     (Planted::BatchCountsAtOutcome, Aim::Mixing, 200),
     (Planted::StrongOvertakesWeak, Aim::Mixing, 200),
     (Planted::LateWriteIsPrompt, Aim::Rivals, 500),

@@ -49,7 +49,6 @@ use crate::faults::silent_links::SilentLinkFaults;
 use crate::faults::timeline::Timeline;
 use crate::faults::{Fault, Plan};
 use crate::params::Params;
-use crate::runner::expected::{Expected, ExpectedCounts};
 use crate::runner::verdict::Failure;
 use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
@@ -220,9 +219,6 @@ pub struct World {
     /// The tentative writes that had been acknowledged before healing.
     pub(crate) owed: Vec<Dot>,
     pub(crate) failure: Option<Failure>,
-    pub(crate) expected: ExpectedCounts,
-    /// The expected failure that fails this run nevertheless.
-    pub(crate) strict: Option<Expected>,
     #[cfg(feature = "planted")]
     pub(crate) planted: node::planted::Planted,
 }
@@ -285,8 +281,6 @@ impl World {
             pace: (0, 0),
             owed: Vec::new(),
             failure: None,
-            expected: ExpectedCounts::default(),
-            strict: None,
             sockets: Sockets::default(),
             tasks: Tasks::default(),
             params,
@@ -370,14 +364,11 @@ impl World {
         }
     }
 
-    /// Records that the run has failed, unless this failure is expected. The first one counts.
+    /// Records that the run has failed. The first failure counts.
     pub(crate) fn fail(&mut self, failure: Failure) {
         let line = failure.to_string();
         self.trace.add(self.schedule.now(), None, "FAILS", &[], || line);
-        let is_strict = self.strict.is_some_and(|strict| strict.invariant == failure.invariant);
-        if is_strict || !self.expected.count(failure.invariant) {
-            self.failure.get_or_insert(failure);
-        }
+        self.failure.get_or_insert(failure);
     }
 
     fn happen(&mut self, event: Event) {

@@ -187,3 +187,73 @@ impl Search<'_> {
         all
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::steps::Action::{Assign, Increment, Renew, Set};
+    use super::*;
+    use crate::world::id_of;
+    use crate::world::schedule::{Instant, MILLISECOND, SECOND};
+    use proto::level::Level::{self, Eventual, Linearizable};
+    use proto::tentative::Origin;
+
+    fn step(at_ms: u64, node: usize, level: Level, action: Action) -> Step {
+        Step {
+            action,
+            text: String::new(),
+            level,
+            node,
+            session: None,
+            sent: Instant(at_ms * MILLISECOND),
+            ended: Instant((at_ms + 1) * MILLISECOND),
+            is_acknowledged: true,
+            found_nothing: false,
+            origin: level.is_weak().then(|| Origin::first_of(id_of(node))),
+        }
+    }
+
+    /// The verdict if node 2 is isolated from second 5 to second 10.
+    fn verdict(steps: &[Step], elements: &[(u8, i64)], days: Option<u8>) -> Option<&'static str> {
+        let timeline = Timeline::with_partition(Instant(5 * SECOND)..Instant(10 * SECOND));
+        violation(steps, &Value { elements: elements.iter().copied().collect(), days }, &timeline, false)
+    }
+
+    #[test]
+    fn the_winner_of_two_assignments_depends_on_their_nodes_and_the_partition() {
+        for (strong_ms, node, weak_ms, expected) in [
+            (2_000, 0, 2_001, [Some(ANY_NODE), None]),
+            (4_990, 0, 4_999, [None, None]),
+            (4_990, 2, 5_001, [Some(ONE_NODE), None]),
+            (2_000, 0, 7_000, [Some(ANY_NODE), None]),
+            (5_010, 0, 5_020, [None, Some(STRONG_WINS)]),
+            (7_000, 0, 9_990, [None, Some(STRONG_WINS)]),
+        ] {
+            let steps =
+                [step(strong_ms, node, Linearizable, Set(1, None)), step(weak_ms, 2, Eventual, Set(2, None))];
+            assert_eq!([1, 2].map(|end| verdict(&steps, &[(0, end)], None)), expected, "{steps:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_strong_write_of_another_node_may_overtake_a_weak_one() {
+        for (node, expected) in [(0, Some(ONE_NODE)), (1, None)] {
+            let steps = [step(2_000, 0, Eventual, Set(5, None)), step(2_001, node, Linearizable, Increment)];
+            assert_eq!([1, 6].map(|end| verdict(&steps, &[(0, end)], None)), [expected, None]);
+        }
+    }
+
+    #[test]
+    fn another_field_and_a_renewal_are_no_rivals() {
+        let fields = [step(6_000, 0, Linearizable, Assign(0, 1)), step(7_000, 2, Eventual, Assign(1, 2))];
+        assert_eq!(verdict(&fields, &[(0, 1), (1, 2)], None), None);
+        assert_eq!(verdict(&fields, &[(0, 1)], None), Some(ONLY_RIVALS));
+        let renewal = [
+            step(2_000, 0, Linearizable, Set(1, None)),
+            step(6_000, 2, Eventual, Set(2, Some(1))),
+            step(7_000, 0, Eventual, Renew(9)),
+        ];
+        assert_eq!(verdict(&renewal, &[(0, 2)], Some(9)), None);
+        assert!(verdict(&renewal, &[(0, 1)], Some(9)).is_some());
+        assert!(verdict(&renewal, &[(0, 2)], Some(1)).is_some());
+    }
+}

@@ -1,6 +1,6 @@
 //! What the contract promises about two requests of one key, given the times of the faults.
 
-use super::steps::{Scope, Step};
+use super::steps::{Action, Scope, Step};
 use crate::checkers::excuses::Excuse;
 use crate::faults::timeline::Timeline;
 use crate::world::id_of;
@@ -89,7 +89,9 @@ impl Promises<'_> {
             Scope::Expiry => !strong.found_nothing,
             Scope::Key | Scope::Element(_) => true,
         };
+        let is_conditional = matches!(weak.action, Action::Renew(_) | Action::ExpireIfPermanent(_));
         weak.is_weak()
+            && !(is_conditional && weak.found_nothing)
             && !strong.is_weak()
             && has_effect
             && weak.is_acknowledged
@@ -111,7 +113,6 @@ impl Promises<'_> {
             && self.allows(if follows { Excuse::RecentRival } else { Excuse::CompactedRival })
             && overlaps
             && (other.origin.is_none() || other.origin != weak.origin)
-            && !timeline.is_healthy(weak.sent, weak.ended.after(spread_ns))
             && !timeline.was_healthy_for(COMPACTED_NS + spread_ns, other.ended, weak.sent)
     }
 }
