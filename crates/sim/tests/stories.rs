@@ -217,9 +217,11 @@ stories! {
         a_command_of_several_shards_steps_down_behind_weak_writes
         a_hint_loses_only_to_a_later_strong_write
         a_prompt_write_follows_the_commits_of_other_nodes
+        a_script_without_keys_follows_weak_writes_through_a_partition
         a_strong_session_forgets_the_causes_that_it_cannot_have
         a_strong_write_follows_a_weak_one_through_a_partition_and_a_restart
         a_strong_write_passes_weak_writes_that_are_stuck
+        a_weak_write_is_newer_than_what_its_node_has_heard_of
         a_weak_write_follows_a_reply_that_its_replica_lacks
         an_assignment_that_the_cut_hides_delays_no_bystander
         strong_requests_follow_the_weak_writes_of_their_node

@@ -276,11 +276,15 @@ impl LeaderState {
 
     /// Proposes the rules of a protocol version once: ahead of the queued writes, but never ahead
     /// of the shard's first quota.
-    pub(super) fn propose_rules(&mut self, version: u8, has_quota: bool) {
-        match std::mem::replace(&mut self.proposed_rules, version) < version {
-            true if has_quota => self.push_front(Proposal::Rules(version)),
-            true => self.push(Proposal::Rules(version)),
-            false => {}
+    pub(super) fn propose_rules(&mut self, version: u8) {
+        if std::mem::replace(&mut self.proposed_rules, version) < version {
+            let quota = self.proposals.iter().position(|queued| matches!(queued, Proposal::Quota(..)));
+            let quota = quota.and_then(|at| self.proposals.remove(at));
+            self.push_front(Proposal::Rules(version));
+            if let Some(quota) = quota {
+                self.proposal_bytes -= weight(&quota);
+                self.push_front(quota);
+            }
         }
     }
 

@@ -54,10 +54,10 @@ impl Group {
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
-        if let Some(shard) = self.machine.as_shard().filter(|shard| shard.arbitration.rules() < ctx.protocol)
+        if self.machine.as_shard().is_some_and(|shard| shard.arbitration.rules() < ctx.protocol)
             && ctx.protocol >= Versions::MIXED_LEVELS
         {
-            self.leader_state.propose_rules(ctx.protocol, shard.quota().is_some());
+            self.leader_state.propose_rules(ctx.protocol);
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.

@@ -121,6 +121,7 @@ impl Tentative {
         request: &WeakRequest,
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
+        ctx.merge_heard(id);
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
             None => self.estimate(ctx, id, (request, turn), parts),

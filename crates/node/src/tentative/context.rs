@@ -93,6 +93,12 @@ impl TentativeContext<'_> {
         self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms()
     }
 
+    /// Makes the next write newer than the commits of which this node has heard. It could
+    /// otherwise lose to a weak write among them.
+    pub(super) fn merge_heard(&mut self, id: GroupId) {
+        self.clock.merge_reported(self.heard.of(id), self.now.wall_ms);
+    }
+
     /// Logs how far a shard is applied, so that a restart does not go back before what this origin
     /// has seen or promised.
     pub(super) fn log_applied(&mut self, id: GroupId) {

@@ -265,6 +265,7 @@ impl Tentative {
         let hinted = shards.entry(id).or_default();
         let time =
             if ctx.config.planted.is(Planted::HintHearsNothing) { Timestamp::ZERO } else { ctx.heard.of(id) };
+        ctx.merge_heard(id);
         let heard = (!protocol_14::is_used(ctx)).then_some(Heard { time, is_live: false });
         let (mut last, mut at) = (None, self.journal.newest());
         for draft in drafts {

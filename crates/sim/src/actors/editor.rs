@@ -86,17 +86,19 @@ async fn edit(
             client.continues().await;
         }
         let action = match is_weak_only && sent == 1 && client.random.chance(1, 3) {
-true => Action::Expire(number),
-false => draw_action(kind, number, &mut client.random),
-};
+            true => Action::Expire(number),
+            false => draw_action(kind, number, &mut client.random),
+        };
         let level = match action {
-Action::Read(_) => Level::Linearizable,
-_ if is_weak_only => *client.random.pick(&[Level::Causal, Level::Eventual]),
-_ => client.level(),
-};
+            Action::Read(_) => Level::Linearizable,
+            _ if is_weak_only => *client.random.pick(&[Level::Causal, Level::Eventual]),
+            _ => client.level(),
+        };
         let node = home.unwrap_or_else(|| client.random.index(deployment.nodes));
         let node = match isolated_node(client, deployment) {
-            Some(isolated) if level.is_weak() && client.random.chance(if sent == 0 { 2 } else { 1 }, 3) => isolated,
+            Some(isolated) if level.is_weak() && client.random.chance(if sent == 0 { 2 } else { 1 }, 3) => {
+                isolated
+            }
             Some(isolated) if !level.is_weak() && node == isolated && client.random.chance(7, 8) => {
                 (node + 1) % deployment.nodes
             }

@@ -106,8 +106,9 @@ impl Coordinator {
             routing.members().keys().copied().filter(|it| !outbox.may_hand_to(*it)).collect();
         let unavailable: GroupSet =
             precedence.writes.groups().filter(|it| !outbox.is_available(*it, routing)).collect();
-        // A wait that has failed for lack of a quorum says nothing about the next one.
-        unavailable.clone().for_each(|group| precedence.writes.forget_misses(group));
+        // A wait that has failed for lack of a quorum says nothing about those after its return.
+        let recovered = precedence.unavailable.clone().filter(|group| !unavailable.contains(*group));
+        recovered.for_each(|group| precedence.writes.forget_misses(group));
         precedence.has_news |=
             unreachable != precedence.unreachable || unavailable.clone().ne(precedence.unavailable.clone());
         (precedence.unreachable, precedence.unavailable) = (unreachable, unavailable);

@@ -66,6 +66,8 @@ pub(crate) struct UnaskedWait {
     pub(super) limit: WaitLimit,
     /// This node's writes that it still follows. `None` until they are looked up.
     writes: Option<Vec<(GroupId, Dot)>>,
+    /// Whether it declares no keys, so that it may not need the shards of those writes.
+    may_be_needless: bool,
 }
 
 /// All of this node's writes at some time. The requests of a pipeline that had arrived by then
@@ -166,10 +168,8 @@ impl Precedence {
                 Access::Key(key) => add(routing.shard_of(slot_of(key)).group(), Some(key)),
                 Access::Shard(group) => add(group, None),
                 Access::Anything => {
-                    self.writes
-                        .groups()
-                        .filter(|it| !self.unavailable.contains(*it))
-                        .for_each(|it| add(it, None));
+                    wait.may_be_needless = true;
+                    self.writes.groups().for_each(|it| add(it, None));
                 }
             });
         }
@@ -194,10 +194,12 @@ impl Precedence {
         never_passes: bool,
     ) -> Option<Mono> {
         let awaited = wait.writes.as_mut()?;
+        // Passing them would not help a request while its shard cannot commit.
+        let is_stalled = |all: &Precedence, group| !wait.may_be_needless && all.unavailable.contains(group);
         awaited.retain(|&(group, dot)| {
+            let may_pass = !never_passes && !is_stalled(self, group);
             let Some(series) = self.writes.series_of(group, dot) else { return false };
-            let is_hopeless =
-                series.is_stuck() && !never_passes || self.unreachable.contains(&dot.origin.node);
+            let is_hopeless = series.is_stuck() && may_pass || self.unreachable.contains(&dot.origin.node);
             self.probe(group, dot);
             self.passed += u64::from(is_hopeless);
             !is_hopeless
@@ -206,8 +208,7 @@ impl Precedence {
             return None;
         }
         reached(Mark::StrongAwaitsWeak);
-        // Passing them would not help a request while its shard cannot commit.
-        if awaited.iter().any(|(group, _)| self.unavailable.contains(*group)) {
+        if awaited.iter().any(|(group, _)| is_stalled(self, *group)) {
             wait.limit = WaitLimit::default();
             return Some(until);
         }

@@ -95,11 +95,14 @@ impl Contest<'_> {
         self.operation.dot.origin.is_hints() && self.operation.heard().is_none()
     }
 
+    fn heard(&self) -> Timestamp {
+        self.operation.seen.max(self.operation.heard().unwrap_or_default().time)
+    }
+
     /// The write follows all commits up to this time: those that its node had seen or heard of,
     /// and if it is prompt, all up to the end of the millisecond in which it was accepted.
     pub(super) fn follows(&self) -> Timestamp {
-        let (operation, planted) = (self.operation, self.arbitration.planted);
-        let heard = operation.seen.max(operation.heard().unwrap_or_default().time);
+        let (operation, planted, heard) = (self.operation, self.arbitration.planted, self.heard());
         let at = if planted.is(Planted::LateWriteIsPrompt) { operation.time } else { self.place.log_time() };
         match operation.is_prompt_at(at) && !planted.is(Planted::PromptWriteLoses) {
             true => heard.max(Timestamp(Timestamp::from_wall_ms(operation.time.wall_ms() + 1).0 - 1)),
@@ -140,7 +143,9 @@ impl Contest<'_> {
 
     /// Why a write loses to such a compacted write. Blind hints have no filters.
     fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
-        (!self.is_blind_hint() && self.is_in_filter(traces, self.follows()) && !self.follows_compacted())
+        // The rest of its millisecond may have had a newer weak write, which must still win.
+        let follows = self.follows().min(self.heard().max(self.operation.time));
+        (!self.is_blind_hint() && self.is_in_filter(traces, follows) && !self.follows_compacted(follows))
             .then(|| {
                 self.place.reached(Mark::FilterSupersedes);
                 SupersedeReason::Floor(self.arbitration.horizon())
@@ -149,10 +154,10 @@ impl Contest<'_> {
 
     /// Whether the write follows all compacted writes of its key. A filter has only one time for
     /// many keys, but the key's version has dated them, unless one changed nothing.
-    fn follows_compacted(&self) -> bool {
+    fn follows_compacted(&self, follows: Timestamp) -> bool {
         self.arbitration.mixes_levels()
-            && self.known.forgotten.max(self.arbitration.mixed_since) <= self.follows()
-            && !self.is_in_filter(&[Trace::Undated], self.follows())
+            && self.known.forgotten.max(self.arbitration.mixed_since) <= follows
+            && !self.is_in_filter(&[Trace::Undated], follows)
     }
 
     /// Why a write loses if it does not follow the strong write at this time.

@@ -201,6 +201,7 @@ mod tests {
         Step {
             action,
             text: String::new(),
+            declares_key: true,
             level,
             node,
             session: None,

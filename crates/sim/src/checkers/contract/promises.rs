@@ -47,7 +47,9 @@ impl Promises<'_> {
         }
         let is_stored_here = earlier.origin.is_some_and(|origin| origin.node == id_of(earlier.node));
         let has_one_origin = earlier.origin.is_some() && earlier.origin == later.origin;
-        let may_have_waited = !later.is_weak() && earlier.sent.after(WAIT_NS) <= later.ended;
+        // Another script without keys may have waited in vain for an earlier write of the shard.
+        let may_have_waited =
+            !later.is_weak() && (earlier.sent.after(WAIT_NS) <= later.ended || !later.declares_key);
         let is_excused = self.allows(Excuse::WaitEnded) && may_have_waited
             || !is_stored_here && self.may_forget(later, earlier)
             || !is_stored_here && earlier.is_weak() && self.allows(Excuse::LastOriginLost);
