@@ -26,7 +26,7 @@ class SoldOut(Exception):
 
 class Shop:
     def __init__(self, db: Quartet) -> None:
-        self.carts = db.at("causal")
+        self.carts = db.at("causal, eventual")
         self.orders = db.at("linearizable")
         self.stock: dict[str, int] = {}
         self.stock_is_live = False
@@ -36,7 +36,7 @@ class Shop:
         self.carts.hincrby(f"cart:{user}", item, 1)
 
     def cart(self, user: str) -> dict[str, int]:
-        """Includes the session's own additions, at whichever node they were made."""
+        """Includes the session's own additions, unless a partition keeps them from this node."""
         return {str(item): int(count) for item, count in self.carts.hgetall(f"cart:{user}").items()}
 
     def checkout(self, user: str) -> dict[str, int]:

@@ -75,6 +75,8 @@ def test_the_cart_works_in_a_partition_and_the_checkout_waits(shops):
     with isolated(3):
         assert phone("POST", f"{minority}/cart/ada/mug") == {"mug": 1}
         assert laptop("POST", f"{majority}/cart/ada/mug") == {"mug": 1}
+        # The laptop's session is ahead of this node.
+        assert laptop("GET", f"{minority}/cart/ada") == {"mug": 1}
         assert phone("POST", f"{minority}/checkout/ada") == 503
         until(lambda: not phone("GET", f"{minority}/stock")["live"])
     until(lambda: phone("GET", f"{majority}/cart/ada") == {"mug": 2})
