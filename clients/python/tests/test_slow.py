@@ -1,14 +1,23 @@
 """Watches and locks over time and through failures. The last test kills a node."""
 
+import asyncio
 import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import LIMIT_S, NODES, PORTS, isolated, next_event, plain, until
+import redis.asyncio
+from support import HOST, LIMIT_S, NODES, PORTS, isolated, next_event, plain, until
 
-from quartet_client import BehindError, LockLostError, NoQuorumError, Quartet, UnknownOutcomeError
+from quartet_client import (
+    AsyncQuartet,
+    BehindError,
+    LockLostError,
+    NoQuorumError,
+    Quartet,
+    UnknownOutcomeError,
+)
 
 pytestmark = pytest.mark.slow
 both = pytest.mark.parametrize("flavour", ["sync", "async"])
@@ -52,6 +61,22 @@ def test_a_blocking_command_ends_at_a_silent_node(connect_as, flavour, proxy, ke
     with pytest.raises(UnknownOutcomeError):
         db.blpop([key])
     proxy.is_silent = False
+
+
+@pytest.mark.parametrize("levels", [["linearizable"], ["linearizable", "causal"]])
+def test_a_session_merges_the_tokens_of_a_thousand_concurrent_calls(connect_as, levels, key):
+    async def write():
+        pool = redis.asyncio.BlockingConnectionPool(host=HOST, port=PORTS[0], timeout=LIMIT_S)
+        async with AsyncQuartet(redis.asyncio.Redis.from_pool(pool), retry_for=LIMIT_S) as db:
+            await asyncio.gather(*(db.at(levels[n % len(levels)]).incr(keys[n]) for n in range(1000)))
+            return db.current_session.token
+
+    keys, reader = [f"{key}{n}" for n in range(1000)], connect_as("sync", PORTS[2])
+    token = asyncio.run(write())
+    # Tokens without tentative writes always cover each other.
+    assert "causal" in levels or "." not in token
+    with reader.session(token):
+        assert reader.at("sequential").mget(keys) == [b"1"] * 1000
 
 
 def test_only_the_implicit_session_gives_up_a_stranded_write(connect_as, key):

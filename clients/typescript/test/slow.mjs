@@ -43,6 +43,19 @@ test('commands end at a silent node', async (key) => {
   assert.deepEqual(errors, ['UnknownOutcomeError', 'ConnectionError', 'ConnectionError']);
 });
 
+for (const levels of [['linearizable'], ['linearizable', 'causal']]) {
+  test(`a session merges the tokens of a thousand concurrent calls (${levels})`, async (key) => {
+    const [db, reader] = [connect(), connect({ port: PORTS[2] })];
+    const keys = Array.from({ length: 1000 }, (_, n) => key + n);
+    await Promise.all(keys.map((each, n) => db.at(levels[n % levels.length]).incr(each)));
+    const { token } = db.currentSession;
+    // Tokens without tentative writes always cover each other.
+    assert.ok(levels.includes('causal') || !token.includes('.'), token);
+    const values = await reader.session(token, () => reader.at('sequential').mget(keys));
+    assert.deepEqual(values, Array(1000).fill('1'));
+  });
+}
+
 test('only the implicit session gives up a stranded write', async (key) => {
   const resets = [];
   const [db, remote] = [

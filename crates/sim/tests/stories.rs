@@ -228,6 +228,13 @@ stories! {
         the_first_and_last_writes_of_a_partition_lose_to_the_majority
         writes_follow_a_hint_of_their_key
     }
+    protocol_14 {
+        a_deletion_holds_after_its_tombstone_was_dropped
+        a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log
+        a_repeated_reply_depends_only_on_what_the_first_one_saw
+        a_strong_write_hides_a_weak_one_as_soon_as_it_is_seen
+        a_weak_deletion_holds_after_its_tombstone_was_dropped
+    }
     rebuild {
         a_damaged_node_is_rebuilt_from_its_peers
         damaged_snapshots_of_different_groups_heal_by_themselves

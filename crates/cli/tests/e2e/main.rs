@@ -22,6 +22,7 @@ mod cart;
 mod chaos;
 mod chaos_disks;
 mod client_cache;
+mod client_sessions;
 mod clients;
 mod command_line;
 mod conflicts;

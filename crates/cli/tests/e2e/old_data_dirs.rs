@@ -5,15 +5,21 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
+use crate::support::socket::until;
 use crate::transfer_formats::comparable;
 use metadata::bootstrap::StoredBootstrap;
-use node::state_machine::StateMachine;
+use metadata::state::MetadataState;
+use node::state_machine::{Applied, StateMachine};
 use proto::ids::{GroupId, NodeId, Slot};
+use proto::log_entry::LogEntry;
+use proto::peer::EntryKind;
+use proto::versions::Versions;
 use proto::wire::Wire;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use server::DataDirDisk;
 use server::backup::Files;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -107,6 +113,11 @@ const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
     ("EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0", "7"),
     ("AUTH shop swordfish\nGET log:string", "value+edited"),
 ];
+
+/// Release c26d711, with five nodes and many conflicts that protocol 15 would not have. Node 5 was
+/// the isolated one. `tests/upgrade/record_conflicts.py` wrote it and describes it.
+const CONFLICTS: Stored =
+    Stored { archive: "conflicts-c26d711.tar.gz", subnet: "127.77.9", resp_port: 22001 };
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
@@ -355,16 +366,31 @@ fn data_dirs_of_protocol_13_open_intact_and_accept_writes() {
 /// The state of each shard after these entries of a node's log. A running node would drop the
 /// request IDs and the history at once, because they are old.
 fn replayed(data: &Path, last: [u64; 2]) -> [StateMachine; 2] {
+    replayed_with(data, last, |shard, entry| drop(apply(shard, entry)))
+}
+
+fn apply(shard: &mut StateMachine, entry: Option<&LogEntry>) -> Applied {
+    let mut bytes = Vec::new();
+    entry.into_iter().for_each(|entry| entry.put(&mut bytes));
+    shard.apply(&bytes)
+}
+
+fn replayed_with(
+    data: &Path,
+    last: [u64; 2],
+    mut step: impl FnMut(&mut StateMachine, Option<&LogEntry>),
+) -> [StateMachine; 2] {
     let mut disk = DataDirDisk::new(data);
     let identity = storage::identity::load(&mut disk).expect("it decodes").expect("it exists");
     let (cluster, node, incarnation) = (identity.cluster, identity.node, identity.incarnation);
     let bootstrap = StoredBootstrap::decode(&identity.bootstrap_record).expect("it decodes");
-    let members: Vec<NodeId> = (1..).take(bootstrap.set.members.len()).map(NodeId).collect();
+    let genesis = MetadataState::genesis(&bootstrap.set);
     let (_, recovered) =
         Log::open(&mut disk, &LogOwner { cluster, node, incarnation, core: 0 }).expect("the log opens");
     [(GroupId(1), Slot(0), last[0]), (GroupId(2), Slot(8192), last[1])].map(|(group, first, last)| {
         let log = &recovered.groups[&group];
-        let mut shard = StateMachine::shard(first, 8192).with_initial_members(members.clone());
+        let placement = group.shard().and_then(|shard| genesis.map.placement(shard)).expect("a shard");
+        let mut shard = StateMachine::shard(first, 8192).with_initial_members(placement.replicas.clone());
         let marked = log.mark.map(|(index, _)| index);
         if let Some(index) = marked {
             let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");
@@ -372,11 +398,9 @@ fn replayed(data: &Path, last: [u64; 2]) -> [StateMachine; 2] {
             assert!(shard.restore(slots.collect(), &snapshot.tables), "the tables decode");
         }
         for run in log.entries.iter().filter(|entry| Some(entry.index) > marked && entry.index.0 <= last) {
-            for entry in proto::entry_run::entries(&run.data) {
-                let mut bytes = Vec::new();
-                entry.iter().for_each(|entry| entry.put(&mut bytes));
-                shard.apply(&bytes);
-            }
+            // A change of the configuration is an empty entry for the state machine.
+            let data = if run.kind == EntryKind::Normal { run.data.clone() } else { run.data.slice(..0) };
+            proto::entry_run::entries(&data).for_each(|entry| step(&mut shard, entry.as_ref()));
         }
         shard
     })
@@ -394,13 +418,63 @@ fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release(
 
 #[test]
 fn deltas_and_entries_of_protocol_14_give_the_state_digests_of_their_release() {
-    let dir = FIVE_NODES.unpack();
-    let recorded = dir.path().to_owned().manifest().expect("a manifest").shards;
-    // This node has both shards.
-    let shards = replayed(&dir.path().join("node-3"), [recorded[0].index, recorded[1].index]);
-    for (shard, recorded) in shards.iter().zip(recorded) {
-        assert_eq!(format!("{:032x}", shard.freeze().digest()), recorded.digest);
+    for stored in [FIVE_NODES, CONFLICTS] {
+        let dir = stored.unpack();
+        let recorded = dir.path().to_owned().manifest().expect("a manifest").shards;
+        // This node has both shards.
+        let shards = replayed(&dir.path().join("node-3"), [recorded[0].index, recorded[1].index]);
+        for (shard, recorded) in shards.iter().zip(recorded) {
+            assert_eq!(format!("{:032x}", shard.freeze().digest()), recorded.digest, "{}", stored.archive);
+        }
     }
+}
+
+/// A returning node completes the upgrade, so its backlog can arrive before or after the switch.
+#[test]
+fn writes_and_hints_of_protocol_14_have_the_same_outcomes_after_the_switch_to_15() {
+    let dir = CONFLICTS.unpack();
+    let outcomes = |switches: bool| {
+        let mut outcomes = Vec::new();
+        replayed_with(&dir.path().join("node-3"), [u64::MAX; 2], |shard, entry| {
+            if let Some(&LogEntry::Tentative { proposed, ref operation }) = entry
+                && switches
+                && operation.dot.origin.node == NodeId(5)
+            {
+                apply(shard, Some(&LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS }));
+                apply(shard, Some(&LogEntry::HintOrigins { proposed, nodes: (1..=5).map(NodeId).collect() }));
+            }
+            if let Applied::Tentative { dot, took_effect, .. } = apply(shard, entry) {
+                outcomes.push((dot, took_effect));
+            }
+        });
+        outcomes
+    };
+    let released = outcomes(false);
+    let applied = released.iter().filter(|(dot, took_effect)| dot.origin.node == NodeId(5) && *took_effect);
+    assert_eq!(applied.count(), 5, "the release recorded 27 of these 32 writes as lost");
+    assert_eq!(outcomes(true), released);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn journaled_writes_and_hints_of_protocol_14_are_resolved_as_by_their_release() {
+    let dir = CONFLICTS.unpack();
+    let recorded = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("a file");
+    let losses = |listing: &str| {
+        let loss = |line: &str| {
+            let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
+            format!("{} {} {}", record["operation"], record["reason"], record["commands"])
+        };
+        listing.lines().map(loss).collect::<BTreeSet<_>>()
+    };
+    let _nodes = CONFLICTS.start(dir.path(), [1, 1, 1, 1, 2]);
+    (1..=5).for_each(|node| CONFLICTS.wait_until_resolved(node));
+    assert_eq!(comparable(&CONFLICTS.quartet(&["export"])), comparable(&recorded("export.jsonl")));
+    let (expected, listed) = (losses(&recorded("conflicts.jsonl")), || {
+        losses(&CONFLICTS.quartet(&["conflicts", "--all", "--json"]))
+    });
+    until("the conflict files are written", || listed().len() >= expected.len());
+    assert_eq!(listed(), expected);
 }
 
 #[test]

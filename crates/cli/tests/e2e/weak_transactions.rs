@@ -66,7 +66,9 @@ fn an_isolated_node_accepts_transactions_on_one_key() {
         let mut state =
             |command: &str| state_of(socket.call(&format!("WITH {level} {level} META DO {command}")));
         let (committed, tentative) = (Reply::bulk("committed"), Reply::bulk("tentative"));
-        assert_eq!(state(&format!("EXPIRE {level} 1000 NX")), (committed, false));
+        assert_eq!(state(&format!("GETEX {level} EX 1000")), (committed, false));
+        // The key may be on its way to this replica, so the log evaluates the condition.
+        assert_eq!(state(&format!("EXPIRE {level} 1000 NX")), (tentative.clone(), true));
         assert_eq!(state(&format!("SET {level} text EX 1000")), (tentative.clone(), true));
         for unlogged in
             [format!("EXPIRE {level} 5 NX"), format!("INCR {level}"), format!("MULTI 2 GET {level}")]
