@@ -1,4 +1,4 @@
-"""Three nodes on loopback, the last of which a test can cut off and restart. It needs no root."""
+"""Nodes on loopback, the last of which a test can cut off and restart. It needs no root."""
 
 import json
 import os
@@ -86,8 +86,9 @@ class Node:
             raise SetupError(f"there is no metric quartet_{name}")
         return sum(map(float, values))
 
-    def applied(self) -> list[int]:
-        return [shard["local"]["applied"] for shard in self.status()["shards"]]
+    def applied(self) -> dict[int, int]:
+        """The applied index of each shard that this node has."""
+        return {shard["shard"]: shard["local"]["applied"] for shard in self.status()["shards"] if shard["local"]}
 
 
 class Cluster:
@@ -102,9 +103,24 @@ class Cluster:
         at = ["--at", f"{HOST}:{self.victim.resp_port}", "--deadline", str(DEADLINE_MS)]
         subprocess.run([self.binary, "fault", *arguments, *at], check=True, stdout=subprocess.DEVNULL)
 
+    def wait_for_protocol(self) -> None:
+        """A new cluster can be ready before it has switched to its newest peer protocol."""
+
+        def has_switched(node: Node) -> bool:
+            status = node.status()
+            return all(it["newest_protocol"] == status["protocol"] for it in status["nodes"])
+
+        wait_for("the newest protocol", lambda: all(map(has_switched, self.nodes)))
+
     def isolate(self) -> None:
         """Returns at once. The cut survives a restart of the victim."""
         self.fault("isolate", str(self.victim_id))
+
+    def delay(self, round_trip_ms: int) -> None:
+        """Slows the victim's links until `heal`."""
+        with closing(self.victim.connect()) as connection:
+            for node in self.majority:
+                connection.require("QUARTET", "FAULT", "DELAY", round_trip_ms // 2, self.victim_id, node.status()["node"])
 
     def wait_for_failover(self) -> None:
         def has_failed_over(node: Node) -> bool:
@@ -136,24 +152,25 @@ class Cluster:
             return bool(status["ready"] and not status["undecided"])
 
         wait_for("all writes to be resolved", lambda: all(map(is_resolved, self.nodes)))
-        goals = [max(indexes) for indexes in zip(*(node.applied() for node in self.nodes), strict=True)]
+        goals = dict(sorted(pair for node in self.nodes for pair in node.applied().items()))
         wait_for(
             "all replicas to catch up",
-            lambda: all(index >= goal for node in self.nodes for index, goal in zip(node.applied(), goals, strict=True)),
+            lambda: all(index >= goals[shard] for node in self.nodes for shard, index in node.applied().items()),
         )
 
 
 @contextmanager
-def start(binary: str, options: Sequence[str], ladders: Sequence[str] = ()) -> Iterator[Cluster]:
-    """`options` are for `quartet start`. Each node gets a level port for each of `ladders`."""
+def start(binary: str, options: Sequence[str], ladders: Sequence[str] = (), regions: Sequence[str | None] = (None,) * 3) -> Iterator[Cluster]:
+    """Starts a node for each of `regions`, with a level port for each of `ladders`. `options` are for `quartet start`."""
+    count = len(regions)
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-partitioned-", dir=memory_directory())))
-        all_ports = free_ports(3 * (3 + len(ladders)))
-        ports = [all_ports[number::3] for number in range(3)]
+        all_ports = free_ports(count * (3 + len(ladders)))
+        ports = [all_ports[number::count] for number in range(count)]
         join = ",".join(f"{HOST}:{own[2]}" for own in ports)
-        command = [binary, "start", "--allow-faults", "--bootstrap-expect=3", f"--join={join}", *options]
+        command = [binary, "start", "--allow-faults", f"--bootstrap-expect={count}", f"--join={join}", *options]
         nodes = []
-        for own in ports:
-            nodes.append(Node(command, directory, own, ladders))
+        for own, region in zip(ports, regions, strict=True):
+            nodes.append(Node([*command, f"--region={region}"] if region else command, directory, own, ladders))
             stack.callback(nodes[-1].kill)
         yield Cluster(binary, nodes)

@@ -25,6 +25,7 @@ fn lints() -> Vec<Step> {
             commands: &[
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
+                "env MYPYPATH=tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy tests/mixing",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py benches/compare/memory.py benches/compare/cpu.py benches/compare/disk.py benches/compare/limit.py benches/compare/pipelines.py benches/compare/shapes.py",
                 "env MYPYPATH=tests/endurance:tests/differential:tests/monitoring python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/regions.py",
@@ -32,7 +33,7 @@ fn lints() -> Vec<Step> {
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/applications/sessions.py tests/differential/partitioned.py tests/clients/run_go.py tests/packages",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/failover",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_14.py tests/upgrade/held.py tests/upgrade/record.py",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_14.py tests/upgrade/held.py tests/upgrade/record.py tests/upgrade/record_conflicts.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/instructions/scaling.py",
                 "env MYPYPATH=tests/upgrade:tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/mixed.py",
                 "python3 -m ruff check --no-cache clients/python examples",
@@ -132,6 +133,7 @@ fn external_tests() -> Vec<Step> {
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
                 "python3 tests/differential/offline.py --seed 1 --windows 3",
+                "python3 tests/differential/mixed_levels.py --seed 1 --rounds 3",
             ],
             ..Step::TEST
         },

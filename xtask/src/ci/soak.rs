@@ -140,6 +140,17 @@ fn behaviour() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "mixed-levels",
+            tools: DIFFERENTIAL,
+            commands: &[
+                "python3 tests/mixing/run.py",
+                "python3 tests/differential/mixed_levels.py --seeds 6",
+                "python3 tests/differential/mixed_levels.py --seeds 2 --nodes 5",
+                "python3 tests/differential/mixed_levels.py --seeds 2 --round-trip 20",
+            ],
+            ..OPTIMISED
+        },
+        Step {
             name: "migration",
             tools: &[
                 PYTHON,

@@ -1,0 +1,126 @@
+"""A cluster in one of several layouts, with a background load, and the requests that the tests send to it."""
+
+import itertools
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from typing import NamedTuple, TypeVar
+
+import partitioned
+from partitioned import DEADLINE_MS, HOST, Cluster, Node, wait_for
+from resp import Connection, Reply, words
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+WEAK = ("causal", "eventual")
+# One hash tag for each shard.
+TAGS = "bcda"
+LOAD_PAUSE_S = 0.1
+CLIENTS = 64
+
+
+class Layout(NamedTuple):
+    """With regions, the last node has all shards and leads none."""
+
+    regions: Sequence[str | None]
+    round_trip_ms: int = 0
+
+    @property
+    def lacks_shards(self) -> bool:
+        return len(self.regions) > 3 and not self.regions[-1]
+
+
+class Answer(NamedTuple):
+    text: str
+    node: int | None = None
+    token: str = "new"
+
+
+def text_of(reply: Reply) -> str:
+    return "nil" if reply.is_nil else b" ".join(reply.leaves()).decode()
+
+
+def ask(node: Node, level: str, key: str, command: str, token: str = "new", deadline_ms: int = DEADLINE_MS) -> Answer:
+    """Sends one command on a new connection. An error has no node."""
+    with closing(Connection((HOST, node.resp_port))) as connection:
+        reply = connection.call("WITH", key, level, "AFTER", token, "DEADLINE", deadline_ms, "META", "LINE", "DO", *command.split())
+    if reply.is_error:
+        return Answer(text_of(reply))
+    metadata = text_of(reply.items[1]).split()
+    return Answer(text_of(reply.items[0]), int(metadata[2]), metadata[6])
+
+
+class Rig:
+    def __init__(self, name: str, layout: Layout, cluster: Cluster, keys: int) -> None:
+        self.name, self.layout, self.cluster, self.keys = name, layout, cluster, keys
+        self.names = (f"key:{number}" for number in itertools.count())
+        self.verdicts: list[bool] = []
+
+    def report(self, what: str, failures: Sequence[str], total: int) -> None:
+        self.verdicts.append(total > 0 and not failures)
+        if self.verdicts[-1]:
+            print(f"ok {self.name}: {what} ({total})", flush=True)
+        else:
+            print(f"not ok {self.name}: {what}: {len(failures)} of {total} failed", *failures[:2], sep="\n  ", flush=True)
+
+    def each(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            return list(pool.map(work, items))
+
+    def set(self, setting: str, value: str) -> None:
+        with closing(self.cluster.nodes[0].connect()) as connection:
+            connection.require("QUARTET", "SETTINGS", setting, value)
+
+    def isolate(self) -> None:
+        self.cluster.isolate()
+        self.cluster.wait_for_failover()
+        victim = self.cluster.victim
+        wait_for("the isolated node to notice", lambda: not victim.metric("peer_heard"))
+
+    def heal(self) -> None:
+        self.cluster.heal()
+        if self.layout.round_trip_ms:
+            self.cluster.delay(self.layout.round_trip_ms)
+        self.cluster.converge()
+
+    def catch_up(self) -> None:
+        """Waits until the causal requests of the last node see all strong writes, which a cut can hide."""
+        mark, keys = next(self.names), [f"{{{tag}}}mark" for tag in TAGS]
+        with closing(self.cluster.nodes[0].connect()) as connection:
+            connection.pipeline([words("SET", key, mark) for key in keys])
+        wait_for("the cut", lambda: all(ask(self.cluster.victim, "causal", key, f"GET {key}").text == mark for key in keys))
+
+    def write_in_background(self, stopping: threading.Event) -> None:
+        """Strong writes keep the cluster from being quiet, in which case causal requests would wait for the cut."""
+        with closing(self.cluster.nodes[0].connect()) as connection:
+            for tag in itertools.cycle(TAGS):
+                connection.require("INCR", f"{{{tag}}}load")
+                if stopping.wait(LOAD_PAUSE_S):
+                    return
+
+    def place_leaders(self) -> None:
+        def is_placed() -> bool:
+            shards, site = self.cluster.victim.status()["shards"], self.cluster.victim_id
+            return all(it["local"] and site in it["replicas"] and not it["next"] and it["leader"] not in (None, site) for it in shards)
+
+        wait_for("the regions", lambda: all(it["region"] for it in self.cluster.nodes[0].status()["nodes"]))
+        self.set("VOTER-REGIONS", ",".join(dict.fromkeys(filter(None, self.layout.regions))))
+        wait_for("the replicas and leaders to move", is_placed)
+
+
+@contextmanager
+def start(binary: str, name: str, layout: Layout, keys: int) -> Iterator[Rig]:
+    with partitioned.start(binary, [f"--shards={len(TAGS)}", "--cores=2"], regions=layout.regions) as cluster, ThreadPoolExecutor(1) as pool:
+        rig, stopping = Rig(name, layout, cluster, keys), threading.Event()
+        cluster.wait_for_protocol()
+        if layout.regions[-1]:
+            rig.place_leaders()
+        rig.heal()
+        load = pool.submit(rig.write_in_background, stopping)
+        try:
+            yield rig
+        finally:
+            stopping.set()
+        load.result()
