@@ -64,7 +64,8 @@ async fn work(mut client: Client, deployment: Deployment) {
     verify(&mut client, &documents, deployment).await;
 }
 
-fn isolated_node(client: &Client, deployment: Deployment) -> Option<usize> {
+/// A node that has no link at present.
+pub(super) fn isolated_node(client: &Client, deployment: Deployment) -> Option<usize> {
     (0..deployment.nodes)
         .find(|node| client.timeline().isolation(*node, client.now(), client.now()).is_some())
 }

@@ -12,6 +12,7 @@ mod audit;
 mod bank;
 mod cache;
 mod cart;
+mod courier;
 mod document;
 mod editor;
 mod lock;
@@ -56,6 +57,8 @@ pub enum Actor {
     Report,
     /// Keys of every type, each written at several levels and nodes.
     Editor,
+    /// Strong readers of writes whose causes only an isolated node has.
+    Courier,
     /// Causal sessions that read the backlog of a returning node, and then write strongly.
     Audit,
 }
@@ -174,6 +177,7 @@ impl World {
                 Actor::Meter => meter::launch,
                 Actor::Report => report::launch,
                 Actor::Editor => editor::launch,
+                Actor::Courier => courier::launch,
                 Actor::Audit => audit::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });

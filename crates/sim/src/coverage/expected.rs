@@ -38,6 +38,16 @@ const RAREST: &[(Family, &str, &str)] = &[
         "a leader proposes writes without their copies, because their origin is silent",
         "an origin must fall silent after its write has left it, and no other holder may have the value",
     ),
+    (
+        Family::Branches,
+        "a hint lost to a deletion that was forgotten",
+        "only a hint from before an upgrade can",
+    ),
+    (
+        Family::Branches,
+        "a hint lost to a write whose level was no longer known",
+        "only a hint from before an upgrade can",
+    ),
     (Family::Verdicts, "hints repeated", "as repeated, while a hint is in flight"),
     (
         Family::Branches,

@@ -67,6 +67,15 @@ pub(super) fn rivals(params: &mut Params, random: &mut Random) {
     params.inject_faults_for(4 * SECOND);
 }
 
+pub(super) fn stranded(params: &mut Params, random: &mut Random) {
+    use_actors(params, &[Actor::Courier], 150, random);
+    require_availability(params, &[Kind::Outage]);
+    // Each node lacks one shard.
+    (params.nodes, params.shards, params.actors.is_uneven) = (4, 4, false);
+    (params.warm_up_ns, params.faults.calm_ns) = (2 * SECOND, 2 * SECOND);
+    params.inject_faults_for(6 * SECOND);
+}
+
 fn use_editors(params: &mut Params, faults: &[Kind], think_ms: u64, random: &mut Random) {
     use_actors(params, &[Actor::Editor], think_ms, random);
     require_availability(params, faults);

@@ -59,6 +59,8 @@ aims! {
     Mixing: "mixing", 3, actor_worlds::mixing;
     /// The same on both sides of partitions, with restarts, upgrades and compaction.
     Rivals: "rivals", 3, actor_worlds::rivals;
+    /// Writes on the majority whose causes only an isolated node has, and their strong readers.
+    Stranded: "stranded", 1, actor_worlds::stranded;
     /// Actors beside commands that take seconds.
     SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
     /// The strong levels, under any two kinds of fault.

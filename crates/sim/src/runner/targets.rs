@@ -21,7 +21,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::HintHearsNothing, Aim::Rivals, 500),
     (Planted::ElementMarksKey, Aim::Rivals, 200),
     (Planted::RenewalSupersedesValue, Aim::Rivals, 500),
-    (Planted::StrongSessionWaits, Aim::Shops, 500),
+    (Planted::StrongSessionWaits, Aim::Stranded, 500),
     (Planted::ReadBeforeApplied, Aim::Lagging, 200),
     (Planted::SessionNotAwaited, Aim::Lagging, 200),
     (Planted::SafeTimeByClock, Aim::Lagging, 200),

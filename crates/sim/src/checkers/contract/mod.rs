@@ -39,7 +39,7 @@ const EXCEPTIONS: [Excuse; 8] = [
 ];
 
 /// The invariant that these requests and the final value of their key violate, if any. Only the
-/// last request may be unacknowledged.
+/// last request may be unacknowledged. If several invariants could be the cause, it names one.
 pub(crate) fn violation(
     steps: &[Step],
     end: &Value,
