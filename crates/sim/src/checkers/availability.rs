@@ -9,7 +9,7 @@
 //! | any | no node is absent |
 //! | strong, in a session without causal requests | its node is present, with a quorum of every shard |
 //! | eventual | the same, or its node runs and has every shard |
-//! | of `actors::audit` | its node is present, with a quorum, and no backlog can arrive with gaps |
+//! | of `actors::audit` | its node is present, with a quorum, and no backlog is on its way or has gaps |
 //!
 //! A node is *absent* while it is down, frozen, cut off or behind a slow link, and until it has
 //! caught up. Nothing is required during the failover after it leaves. Not here: causal sessions in
@@ -63,13 +63,16 @@ struct Presence {
 pub(crate) struct Availability {
     nodes: Vec<Presence>,
     last_departure: Option<Instant>,
+    /// When a link last had a queue. The leaders may then have different parts of a backlog.
+    last_queue: Instant,
 }
 
 impl World {
     /// From now on, calls must not fail without a cause.
     pub(crate) fn require_availability(&mut self) {
         let nodes = vec![Presence { faults: [true; 3], ..Presence::default() }; self.nodes()];
-        self.checkers.availability = Some(Availability { nodes, last_departure: None });
+        self.checkers.availability =
+            Some(Availability { nodes, last_departure: None, last_queue: Instant(0) });
     }
 
     pub(crate) fn poll_presence(&mut self) {
@@ -103,6 +106,9 @@ impl World {
                 presence.last_stopped = now;
             }
         }
+        if self.wires.backlog_ns() > PIECE_NS {
+            all.last_queue = now;
+        }
         self.checkers.availability = Some(all);
     }
 
@@ -122,7 +128,7 @@ impl World {
             && self.params.replicas >= self.nodes();
         let must_succeed = match need {
             _ if all.last_departure.is_some_and(|at| *sent < at.after(FAILOVER_NS + travel_ns)) => false,
-            Need::AllNodes if has_no_gaps => has_quorum,
+            Need::AllNodes if has_no_gaps && !is_recent(all.last_queue) => has_quorum,
             Need::AllNodes => absent == 0,
             Need::Quorum if !self.timeline.borrow().is_upgraded(*sent) => absent == 0,
             Need::Quorum => has_quorum,

@@ -125,9 +125,8 @@ pub const CASES: &[Case] = &[
     },
     Case {
         name: "cache",
-        // As on a busy machine, the snapshots arrive in turn, and take longer than a deadline.
-        shards: 8,
-        disk_operation_ns: 2 * MILLISECOND,
+        // As on a busy machine, the snapshots take about four seconds.
+        disk_operation_ns: MILLISECOND * 3 / 5,
         memory_limit_bytes: 16 * MIB,
         bursts: &[(Burst::Cache, 40_000 / SCALE)],
         reaches: &[Mechanism::Branch(Mark::KeyEvicted), COMPACTION, Mechanism::Snapshot],

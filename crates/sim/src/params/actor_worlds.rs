@@ -41,10 +41,11 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
 
 pub(super) fn backlogs(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Audit], 150, random);
-    require_availability(params, &[Kind::SecondFault, Kind::SlowLink]);
+    // The first fault should begin an outage, so that the slow link hits the returning node.
+    require_availability(params, &[Kind::SecondFault, Kind::SecondFault, Kind::SecondFault, Kind::SlowLink]);
     (params.nodes, params.max_cores, params.shards) = (3, 1, params.shards.max(2));
-    (params.warm_up_ns, params.faults.length_ns, params.faults.calm_ns) = (SECOND, 2 * SECOND, SECOND / 2);
-    params.inject_faults_for(10 * SECOND);
+    (params.warm_up_ns, params.faults.length_ns, params.faults.calm_ns) = (SECOND, 4 * SECOND, SECOND / 4);
+    params.inject_faults_for(12 * SECOND);
 }
 
 pub(super) fn mixing(params: &mut Params, random: &mut Random) {

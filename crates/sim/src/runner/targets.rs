@@ -54,7 +54,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::OutboxAnsweredBeforeSync, Aim::Origins, 200),
     (Planted::ClockBackOnRestart, Aim::Origins, 1_000),
     (Planted::DurableWhenHandedOver, Aim::Cores, 500),
-    (Planted::WatermarkOfWholeBacklog, Aim::Backlogs, 500),
+    (Planted::WatermarkOfWholeBacklog, Aim::Backlogs, 200),
     (Planted::WatermarkOfOneCore, Aim::Cores, 200),
     (Planted::NumbersNotLeftOut, Aim::Cores, 200),
     (Planted::LossNotRecorded, Aim::Offline, 500),
