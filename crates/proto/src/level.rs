@@ -25,7 +25,7 @@ pub enum Level {
     Causal,
     /// One total order for the whole cluster. Any replica that is not behind the session can reply.
     Sequential,
-    /// The reply reflects every write that was acknowledged before this operation began.
+    /// The reply reflects every write that was committed or resolved before this operation began.
     #[default]
     Linearizable,
 }
