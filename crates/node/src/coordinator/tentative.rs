@@ -474,9 +474,15 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut cut_off = outbox(4, &[]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, Mono(1), &routing, &mut cut_off);
+        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut cut_off);
         assert!(tentative.can_withdraw(id));
-        tentative.send(INCARNATION, Mono(2), &routing, &mut outbox(4, &[3]));
+        tentative.send(
+            INCARNATION,
+            (&mut Precedence::default(), None),
+            Mono(2),
+            &routing,
+            &mut outbox(4, &[3]),
+        );
         assert!(!tentative.can_withdraw(id));
         assert_eq!(tentative.withdraw(id), None);
         assert_eq!(tentative.expire(id).kind, ErrorKind::Unknown);
@@ -489,17 +495,17 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, Mono(1), &routing, &mut own);
+        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut own);
         assert!(own.next_loopback().is_some(), "the local replica is tried first");
         assert_eq!(tentative.rejected(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
         let (_, _, again) = tentative.rejected(NodeId(1), id, Mono(2)).expect("the write is pending");
         assert!(again != id && tentative.can_withdraw(again));
         assert_eq!(tentative.rejected(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
-        tentative.send(INCARNATION, Mono(3), &routing, &mut own);
+        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(3), &routing, &mut own);
         assert!(tentative.can_withdraw(again), "the retry is delayed");
-        tentative.send(INCARNATION, Mono(20_000_000), &routing, &mut own);
+        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(20_000_000), &routing, &mut own);
         assert_eq!(tentative.entries[&again].holder, Some(NodeId(2)));
-        assert_eq!(tentative.answered(id), None);
+        assert!(tentative.answered(id).is_none());
         assert!(tentative.answered(again).is_some());
     }
 
@@ -508,9 +514,15 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, Mono(1), &routing, &mut own);
+        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut own);
         let (_, _, id) = tentative.found_behind(NodeId(1), id).expect("the write is pending");
-        tentative.send(INCARNATION, Mono(999_999_999), &routing, &mut own);
+        tentative.send(
+            INCARNATION,
+            (&mut Precedence::default(), None),
+            Mono(999_999_999),
+            &routing,
+            &mut own,
+        );
         assert!(tentative.can_withdraw(id));
         assert_eq!(tentative.expire(id).kind, ErrorKind::Behind);
     }
