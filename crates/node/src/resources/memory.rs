@@ -200,6 +200,12 @@ impl Memory {
         }
     }
 
+    /// How much of a backlog a leader stores even without that room, among this many shards of its
+    /// worker. Otherwise two nodes can fill their room with the writes that the other must propose.
+    pub(crate) fn leader_reserve_bytes(&self, shards: usize) -> usize {
+        self.share_of_margin(self.limit_bytes.unwrap_or(MAX_HELD_BYTES)) as usize / shards.max(1)
+    }
+
     /// Whether writes may be waiting for eviction.
     pub(crate) fn is_short(&self) -> bool {
         self.limit_bytes.is_some() && (self.is_full() || self.wanted_bytes() > 0)

@@ -282,6 +282,7 @@ impl Tentative {
         (origin, here): (Origin, u64),
         operations: Vec<SharedOperation>,
     ) -> bool {
+        let shards = self.shards.ids().len();
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let mut before = here;
         for mut operation in operations {
@@ -295,7 +296,15 @@ impl Tentative {
                 continue;
             }
             let is_backlog = operation.time.wall_ms() + BACKLOG_AGE_MS < ctx.now.wall_ms;
-            if is_backlog && shard.holdings.holds(origin) && !ctx.memory.has_room_for_peers() {
+            let has_reserve = || {
+                ctx.groups.view(id).is_some_and(|view| view.leads)
+                    && shard.holdings.memory_bytes() < ctx.memory.leader_reserve_bytes(shards)
+            };
+            if is_backlog
+                && shard.holdings.holds(origin)
+                && !ctx.memory.has_room_for_peers()
+                && !has_reserve()
+            {
                 // This is back-pressure: the sender repeats the write.
                 shard.turned_away.insert(origin, from);
                 return false;
