@@ -101,7 +101,7 @@ marks! {
     ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",
     RequestBehindSiblingRead: "a request waited for reads at another worker",
-    WatermarkCompleted: "the watermark of an origin that was away was completed",
+    WatermarkCompleted: "a node completed the watermark of another origin",
     // forwarded writes
     WriteAtFollower: "a write was forwarded to a replica that did not lead",
     WriteAtNewLeader: "a write was forwarded to a leader that did not serve yet",
@@ -205,7 +205,7 @@ marks! {
     // stable reads
     CutPublished: "a node published a new cut",
     CutRecovered: "a node started with the cut of its earlier process",
-    StableReadsPaused: "a node paused stable reads",
+    StableReadsPaused: "a node dropped its cut, and started again",
     ReadFromImage: "a request was served from an earlier version of its key",
     WriteHiddenByCut: "the cut hid a tentative write",
     RequestAwaitsCut: "a request waited for the cut",
