@@ -34,7 +34,7 @@ pub mod waiting_pops;
 mod admission;
 mod apply;
 mod idle;
-mod notify;
+pub(crate) mod notify;
 mod persist;
 mod propose;
 pub(crate) mod reading;

@@ -65,7 +65,7 @@ impl Group {
 }
 
 /// Fills in the serving node. Replicated outcomes omit it, so that replicas stay identical.
-fn served_by(outcome: Outcome, me: NodeId) -> Outcome {
+pub(crate) fn served_by(outcome: Outcome, me: NodeId) -> Outcome {
     match outcome {
         Outcome::Done { reply, certificate } => {
             Outcome::Done { reply, certificate: Certificate { served_by: me, ..certificate } }

@@ -27,6 +27,7 @@ use super::weak_action::WeakAction;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
 use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, answer, protocol_14};
 use crate::event::Event;
+use crate::group::notify::served_by;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -174,7 +175,7 @@ impl Tentative {
                 let drafts = action.key().map(Draft::of_repeat).map(with_basis).into_iter().collect();
                 Some(Accepted { drafts, session, reply, version: certificate.version, is_tentative: false })
             }
-            Some(known) => return Err(NotAccepted::Rejected(known)),
+            Some(known) => return Err(NotAccepted::Rejected(served_by(known, ctx.outbox.me()))),
             None => None,
         };
         if let Some(rejection) = ctx.rejection_of(action) {

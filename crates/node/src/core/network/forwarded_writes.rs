@@ -4,6 +4,7 @@
 
 use crate::core::Core;
 use crate::group::channel_order::Acceptance;
+use crate::group::notify::served_by;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::growth_rejection;
@@ -59,7 +60,7 @@ impl Core {
         }
         let mark = shard.dedup.mark(position.coordinator, position.incarnation);
         if position.number <= mark {
-            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position) {
+            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, self.me) {
                 self.outbox.answer(position.coordinator, answer);
             }
             return Ok(());
@@ -118,7 +119,12 @@ fn channel_of(id: GroupId, position: &ChannelPosition) -> GroupId {
 
 /// The reply to a write that was already applied. Any replica can give it, because the dedup table
 /// is committed state.
-fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPosition) -> Option<Message> {
+fn answer_from_table(
+    group: GroupId,
+    shard: &ShardMachine,
+    position: &ChannelPosition,
+    me: NodeId,
+) -> Option<Message> {
     let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
     reached(Mark::WriteAnsweredFromTable);
     let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
@@ -131,7 +137,7 @@ fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPos
         group,
         incarnation: position.incarnation,
         number: position.number,
-        outcome,
+        outcome: served_by(outcome, me),
         dots,
         lookups: Lookups::default(),
     })
