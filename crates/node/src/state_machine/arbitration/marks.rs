@@ -149,10 +149,13 @@ pub(super) enum Located {
     New(Box<KeyHistory>),
 }
 
+/// A key with both parts of its history.
+type StoredHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>);
+
 /// The snapshot encoding of what histories have gained with protocol 15.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StoredQueue<'a> {
-    queued: Vec<(Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>)>,
+    queued: Vec<StoredHistory<'a>>,
     /// For each history of the index in the order of the keys, and then for each queued one.
     strong_marks: Vec<Option<Cow<'a, StrongMarks>>>,
 }
