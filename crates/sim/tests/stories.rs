@@ -213,27 +213,28 @@ stories! {
         the_unreplicated_writes_of_a_force_removed_node_are_abandoned
         a_write_that_only_a_removed_replica_held_is_still_resolved
     }
-    mixing {
-        a_command_of_several_shards_steps_down_behind_weak_writes
-        a_hint_loses_only_to_a_later_strong_write
-        a_prompt_write_follows_the_commits_of_other_nodes
-        a_script_without_keys_follows_weak_writes_through_a_partition
-        a_strong_session_forgets_the_causes_that_it_cannot_have
-        a_strong_write_follows_a_weak_one_through_a_partition_and_a_restart
-        a_strong_write_passes_weak_writes_that_are_stuck
-        a_weak_write_is_newer_than_what_its_node_has_heard_of
-        a_weak_write_follows_a_reply_that_its_replica_lacks
-        an_assignment_that_the_cut_hides_delays_no_bystander
-        strong_requests_follow_the_weak_writes_of_their_node
-        the_first_and_last_writes_of_a_partition_lose_to_the_majority
-        writes_follow_a_hint_of_their_key
-    }
     protocol_14 {
         a_deletion_holds_after_its_tombstone_was_dropped
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log
         a_repeated_reply_depends_only_on_what_the_first_one_saw
         a_strong_write_hides_a_weak_one_as_soon_as_it_is_seen
         a_weak_deletion_holds_after_its_tombstone_was_dropped
+    }
+    mixing {
+        a_command_of_several_shards_steps_down_behind_weak_writes
+        a_hint_loses_only_to_a_later_strong_write
+        a_prompt_write_follows_the_commits_of_other_nodes
+        a_range_removal_spares_a_member_that_a_strong_write_has_moved
+        a_script_without_keys_follows_weak_writes_through_a_partition
+        a_strong_session_forgets_the_causes_that_it_cannot_have
+        a_strong_write_follows_a_weak_one_through_a_partition_and_a_restart
+        a_strong_write_passes_weak_writes_that_are_stuck
+        a_weak_write_follows_a_reply_that_its_replica_lacks
+        a_weak_write_is_newer_than_what_its_node_has_heard_of
+        an_assignment_that_the_cut_hides_delays_no_bystander
+        strong_requests_follow_the_weak_writes_of_their_node
+        the_first_and_last_writes_of_a_partition_lose_to_the_majority
+        writes_follow_a_hint_of_their_key
     }
     rebuild {
         a_damaged_node_is_rebuilt_from_its_peers

@@ -50,7 +50,7 @@ fn the_clients_own_session_gives_up_a_stranded_write() {
     let client =
         [[1, 3], [3, 1]].into_iter().find_map(write_at_node_3).expect("a client chooses the isolated node");
     cluster.kill(3);
-    let (sender, resets) = mpsc::sync_channel(1_000);
+    let (sender, resets) = mpsc::sync_channel(16);
     let client = client.on_session_reset(move |cause| sender.send(cause).expect("the test is running"));
     assert_eq!(client.incr("strong", 1).expect("written"), 1);
     assert_eq!(resets.try_iter().collect::<Vec<_>>(), [SessionReset::StrandedWrite]);

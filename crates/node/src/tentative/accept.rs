@@ -305,6 +305,7 @@ impl Tentative {
         let mut last = None;
         for (draft, Basis { seen, hidden }) in drafts {
             let hidden = hidden.max(listed);
+            let heard = heard.map(|heard| if draft.removes_range { Heard::default() } else { heard });
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {

@@ -33,6 +33,9 @@ pub(super) struct Draft {
     pub(super) details: Details,
     /// By how much the value grows beyond the size of the writes, as for SETBIT.
     pub(super) extra_bytes: usize,
+    /// Whether it removes members for the scores or ranks that the origin saw. It must then not
+    /// follow a write that it has not seen, which may have moved one of them out of the range.
+    pub(super) removes_range: bool,
 }
 
 /// A trial in progress.
@@ -43,6 +46,7 @@ pub(super) struct Trial<'a> {
     writes: Vec<Write>,
     until_ms: Option<u64>,
     removes: bool,
+    removes_range: bool,
     /// Whether the logged writes produce another reply than the command.
     is_rewritten: bool,
     /// Whether the reply is the key's string, which the writes leave as it is.
@@ -66,6 +70,7 @@ impl<'a> Trial<'a> {
             writes: Vec::new(),
             until_ms,
             removes: false,
+            removes_range: false,
             is_rewritten: false,
         }
     }
@@ -104,6 +109,7 @@ impl<'a> Trial<'a> {
 
     /// Tries a write that has absolute times, and returns its reply.
     pub(super) fn write(&mut self, write: Write) -> Reply {
+        let is_range = matches!(write, Write::SortedSet(SortedSetWrite::RemoveRange { .. }));
         let write = match self.with_named_members(write) {
             Ok(write) => write,
             Err(reply) => return reply,
@@ -128,6 +134,7 @@ impl<'a> Trial<'a> {
             _ => None,
         };
         let is_in_past = own_expiry.is_some_and(|at_ms| at_ms <= at.wall_ms());
+        self.removes_range |= is_range;
         self.is_rewritten |= sets_expiry;
         self.returns_value = after.is_some() && matches!(write, Write::String(StringWrite::GetEx { .. }));
         let logged = match after {
@@ -201,14 +208,19 @@ impl<'a> Trial<'a> {
             reply,
             ..Details::default()
         };
-        Some(Draft { write, details, extra_bytes })
+        Some(Draft { write, details, extra_bytes, removes_range: self.removes_range })
     }
 }
 
 impl Draft {
     /// The draft of a SET without options, which needs no trial.
     pub(super) fn of_plain_set(write: Write) -> Draft {
-        Draft { write, details: Details { removes: true, ..Details::default() }, extra_bytes: 0 }
+        Draft {
+            write,
+            details: Details { removes: true, ..Details::default() },
+            extra_bytes: 0,
+            removes_range: false,
+        }
     }
 
     /// A write without effect, for a retry whose copies must be counted.
@@ -217,6 +229,7 @@ impl Draft {
             write: Write::expiry(key.clone(), None),
             details: Details { is_repeat: true, ..Details::default() },
             extra_bytes: 0,
+            removes_range: false,
         }
     }
 }
