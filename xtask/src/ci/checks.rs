@@ -26,6 +26,7 @@ fn lints() -> Vec<Step> {
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
                 "env MYPYPATH=tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy tests/mixing",
+                "env MYPYPATH=tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy tests/scale",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py benches/compare/memory.py benches/compare/cpu.py benches/compare/disk.py benches/compare/limit.py benches/compare/pipelines.py benches/compare/shapes.py",
                 "env MYPYPATH=tests/endurance:tests/differential:tests/monitoring python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/regions.py",

@@ -150,6 +150,7 @@ fn behaviour() -> Vec<Step> {
             ],
             ..OPTIMISED
         },
+        Step { name: "scale", tools: DIFFERENTIAL, commands: &["python3 tests/scale/run.py"], ..OPTIMISED },
         Step {
             name: "migration",
             tools: &[
