@@ -31,6 +31,8 @@ impl Versions {
     /// Weak writes carry what their node has heard of, strong requests follow their node's weak
     /// writes, conflicts are as fine as writes, and tokens tell whether a session is causal.
     pub const MIXED_LEVELS: u8 = 15;
+    /// Replicas are balanced by the fullness of nodes, and a new cluster may stripe its shards.
+    pub const BALANCED_PLACEMENT: u8 = 15;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.

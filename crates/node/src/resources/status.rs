@@ -1,9 +1,11 @@
 //! The data that `quartet status` shows, built for each request.
 
 use crate::stable::StableReport;
+use proto::database::Database;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, Term};
 use proto::quota::Quota;
 use serde::Serialize;
+use storage::state::ShardState;
 
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Serialize)]
@@ -232,12 +234,37 @@ pub struct GroupStatus {
     pub data_bytes: u64,
     /// Their weight, which bounds the size of a snapshot.
     pub weight_bytes: u64,
+    /// The slot with most of its data, if the shard takes half of the node's memory limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub large_slot: Option<LargeSlot>,
     /// The shard's request IDs, if it has any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_ids: Option<RequestIdStatus>,
     /// The shard's bookkeeping, once its log has a quota.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bookkeeping: Option<BookkeepingStatus>,
+}
+
+/// A slot with most of the data of a large shard.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct LargeSlot {
+    /// Its number.
+    pub slot: u16,
+    /// The numbered database that has keys in it, if there is one.
+    pub database: Option<u8>,
+}
+
+impl LargeSlot {
+    /// Only the slots of a large shard are read, so that a status usually reads none.
+    pub(crate) fn of(state: &ShardState, memory_limit_bytes: Option<u64>) -> Option<LargeSlot> {
+        if state.allocated_bytes() < memory_limit_bytes? / 2 {
+            return None;
+        }
+        let (slot, content) = state.dominant_slot()?;
+        let mut databases = Database::numbered().filter(|it| *it != Database::SCRIPTS);
+        let database = databases.find(|it| it.slot() == Some(slot) && content.tagged_len() > 0);
+        Some(LargeSlot { slot: slot.0, database: database.map(Database::number) })
+    }
 }
 
 /// The histories, request IDs and filters of one shard or of several.

@@ -1,13 +1,18 @@
-//! Checks of memory and disk: what a node holds now, and whether the replicas that it is to hold
-//! will fit.
+//! Checks of memory, disk and workers: what a node holds now, and whether the replicas that it is
+//! to hold will fit.
 
-use super::finding::{Finding, Kind};
-use super::status::{GroupId, Replica, Status};
+use super::finding::{Finding, Kind, node_list};
+use super::status::{GroupId, LargeSlot, Replica, Status};
 use super::survey::Survey;
+use node::siblings::Layout;
+use proto::ids::CoreId;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
+use proto::versions::Versions;
 
 /// Memory is low from this share of the limit on.
 const LOW_MEMORY_PERCENT: u64 = 90;
+/// If one shard takes this share of the limit, moving the others frees little.
+const LARGE_SHARD_PERCENT: u64 = 75;
 const RESOLVE: &str = "reconnect it to a majority of the nodes, which resolves these writes";
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
@@ -45,6 +50,11 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     if is_unresolved {
         usage += &format!(", {} of it for unresolved causal and eventual writes", size(unresolved));
         action = format!("{RESOLVE}, or restart it with a higher --memory-limit");
+    } else if let Some((part, remedy)) = large_shard(status, limit) {
+        usage += &format!(", {part}");
+        action = format!(
+            "more nodes cannot divide a shard: raise its --memory-limit or maxmemory, delete keys, or {remedy}"
+        );
     }
     let (kind, message) = if used >= limit {
         (Kind::MemoryFull, format!("node {node} uses {usage}, so writes that add data fail with OOM"))
@@ -60,6 +70,49 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
         return None;
     };
     Some(kind.finding([node], message, action))
+}
+
+/// Describes the shard that nearly fills a node by itself, and how to divide its data.
+fn large_shard(status: &Status, limit_bytes: u64) -> Option<(String, &'static str)> {
+    let mut replicas = status.shards.iter().enumerate().filter_map(|(at, it)| Some((at, it.local.as_ref()?)));
+    let (shard, replica) =
+        replicas.find(|(_, it)| it.data_bytes >= limit_bytes / 100 * LARGE_SHARD_PERCENT)?;
+    let part = format!("{} of it for shard {shard}", size(replica.data_bytes));
+    Some(match replica.large_slot {
+        Some(LargeSlot { database: Some(database), .. }) => {
+            (format!("{part} with database {database}"), "move keys to database 0, which spans all shards")
+        }
+        Some(LargeSlot { slot, .. }) => {
+            (format!("{part} with slot {slot}"), "split that slot's hash tag or large key")
+        }
+        // An earlier release names no slot, and more shards would not divide one.
+        None if status.supported_protocol < Some(Versions::BALANCED_PLACEMENT) => {
+            (part, "spread its keys over more shards")
+        }
+        None => (part, "restore a backup with more --shards"),
+    })
+}
+
+/// A note on the nodes that have fewer replicas than workers. Moves in progress may still change
+/// that.
+pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
+    let first = survey.first();
+    let has_unused = |status: &&Status| {
+        let layout = Layout { last: CoreId(status.cores.saturating_sub(1)), ..Layout::default() };
+        let replicas = first.shards.iter().filter(|shard| shard.is_placed_on(status.node)).count();
+        !layout.is_alone() && replicas < layout.serving().len()
+    };
+    let hosts = first.hosts().filter_map(|host| survey.statuses.get(&host.id));
+    let nodes: Vec<u64> = hosts.filter(has_unused).map(|status| status.node).collect();
+    if nodes.is_empty() || first.shards.iter().any(|shard| shard.next.is_some()) {
+        return None;
+    }
+    let message = format!(
+        "there are fewer replicas than workers on {}, so some workers have no data",
+        node_list(&nodes)
+    );
+    let action = "a shard uses one worker: lower --cores, or spread the data over more shards";
+    Some(Kind::WorkersUnused.finding(nodes, message, action))
 }
 
 /// Without a memory limit, unresolved writes have one of their own.

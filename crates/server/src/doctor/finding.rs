@@ -136,6 +136,7 @@ kinds! {
     CausalUnprotected "causal_unprotected" Info,
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
+    WorkersUnused "workers_unused" Info,
 }
 
 impl Kind {

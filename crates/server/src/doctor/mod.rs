@@ -48,6 +48,7 @@ impl Survey {
         let notes = stable_reads::check(self)
             .into_iter()
             .chain(regions::spread_leaders(self))
+            .chain(capacity::unused_workers(self))
             .chain(migration::check(self))
             .chain(versions::hold(self))
             .collect();

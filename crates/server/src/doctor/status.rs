@@ -16,6 +16,8 @@ pub(super) struct Status {
     pub supported_protocol: Option<u8>,
     #[serde(default)]
     pub holds_upgrade: bool,
+    #[serde(default)]
+    pub cores: u8,
     pub ready: bool,
     pub nodes: Vec<Member>,
     pub shards: Vec<Shard>,
@@ -165,7 +167,14 @@ pub(super) struct Replica {
     /// Earlier releases have only `data_bytes`, which is the weight there.
     #[serde(default)]
     pub weight_bytes: u64,
+    pub large_slot: Option<LargeSlot>,
     pub request_ids: Option<RequestIds>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(super) struct LargeSlot {
+    pub slot: u16,
+    pub database: Option<u8>,
 }
 
 #[derive(Clone, Debug, Deserialize)]

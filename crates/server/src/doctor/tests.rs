@@ -317,6 +317,33 @@ fn memory_is_checked_against_the_limit() {
 }
 
 #[test]
+fn more_nodes_are_not_advised_for_one_large_shard() {
+    let advice = |mib: u64, slot: Value| {
+        let full = |status: &mut Value| {
+            (status["memory_limit_bytes"], status["supported_protocol"]) = (json!(20 * MIB), json!(15));
+            let replica = &mut status["shards"][1]["local"];
+            (replica["data_bytes"], replica["large_slot"]) = (json!(mib * MIB), slot);
+        };
+        let text = Cluster::of(3).at(2, full).finds(&["memory_full"]);
+        assert_eq!(text.contains("add nodes"), mib < 15, "{text}");
+        text
+    };
+    advice(12, json!({ "slot": 9 }));
+    assert_contains(&advice(18, json!({ "slot": 9, "database": 8 })), "shard 1 with database 8");
+    assert_contains(&advice(18, json!({ "slot": 9 })), "18.0 MiB of it for shard 1 with slot 9");
+    assert_contains(&advice(18, Value::Null), "more --shards");
+}
+
+#[test]
+fn workers_without_a_replica_are_noted() {
+    let with = |cores: u8| Cluster::of(4).at(2, |status| status["cores"] = json!(cores));
+    let is_noted = |cluster: Cluster| cluster.survey().report().has(Kind::WorkersUnused);
+    assert!(is_noted(with(3)) && !is_noted(with(2)));
+    assert!(!is_noted(with(3).member(2, "leaving", json!("drains"))));
+    with(3).finds(&[]);
+}
+
+#[test]
 fn a_new_node_is_too_small_before_it_is_filled() {
     let small = |status: &mut Value| {
         (status["memory_limit_bytes"], status["disk_free_bytes"]) = (json!(15 * MIB), json!(270 * MIB));

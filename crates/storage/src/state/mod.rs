@@ -576,6 +576,12 @@ impl ShardState {
         self.slots().zip(self.slots.iter().cloned()).collect()
     }
 
+    /// The slot that has more than half of the shard's memory, if there is one.
+    pub fn dominant_slot(&self) -> Option<(Slot, &SlotState)> {
+        let mut slots = self.slots().zip(self.slots.iter().map(|content| &**content));
+        slots.find(|(_, content)| content.sizes().allocated > self.sizes.allocated / 2)
+    }
+
     /// Each slot with its digest, in order.
     pub fn slot_digests(&self) -> Vec<(Slot, u128)> {
         self.slots().zip(self.slots.iter().map(|content| content.digest())).collect()

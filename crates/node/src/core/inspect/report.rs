@@ -12,8 +12,8 @@ use crate::group::applied_entry::AppliedEntry;
 use crate::quotas::budget_bytes;
 use crate::resources::status::RoundTripStatus;
 use crate::resources::status::{
-    BookkeepingStatus, GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus,
-    RequestIdStatus, ShardStatus, Status,
+    BookkeepingStatus, GroupStatus, KeyLocation, LargeSlot, LocalKey, LogStatus, MetadataPlacement,
+    NodeStatus, RequestIdStatus, ShardStatus, Status,
 };
 use crate::stable::StableReport;
 use crate::state_machine::ShardMachine;
@@ -496,6 +496,10 @@ impl Core {
             keys: group_keys(group),
             data_bytes: group.machine.allocated_bytes(),
             weight_bytes: group.machine.bytes(),
+            large_slot: group
+                .machine
+                .as_shard()
+                .and_then(|it| LargeSlot::of(&it.state, self.memory.limit_bytes())),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
