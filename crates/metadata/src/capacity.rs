@@ -10,15 +10,24 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A move that only balances the cluster fills a node's memory up to this share of its limit.
-const BALANCING_PERCENT: u128 = 75;
+pub(crate) const BALANCING_PERCENT: u128 = 75;
 
 /// The limits that a node has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Capacity {
-    /// Its memory limit, if it has one.
+    /// Its memory limit, if it has one and is not a full cache, which makes room for any replica.
     pub memory_limit_bytes: Option<u64>,
+    /// Its memory limit, if it is a cache: it has keys to evict.
+    pub cache_limit_bytes: Option<u64>,
     /// Its free disk space above the reserve, if that is known.
     pub spare_disk_bytes: Option<u64>,
+}
+
+impl Capacity {
+    /// Its memory limit, whether or not it evicts.
+    pub(crate) fn limit_bytes(&self) -> Option<u128> {
+        self.memory_limit_bytes.or(self.cache_limit_bytes).map(u128::from)
+    }
 }
 
 /// The last reports of all nodes.
@@ -90,7 +99,7 @@ impl<'a> Budget<'a> {
     pub(crate) fn fits_with_headroom(&self, group: GroupId, from: NodeId, to: NodeId) -> bool {
         let needed = self.memory(to) + self.size(group);
         let is_no_fuller = |limit: u128| {
-            self.limit(from).is_some_and(|theirs| {
+            self.capacities.nodes.get(&from).and_then(Capacity::limit_bytes).is_some_and(|theirs| {
                 needed.saturating_mul(theirs) <= self.memory(from).saturating_mul(limit)
             })
         };

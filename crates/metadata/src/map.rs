@@ -8,6 +8,7 @@
 //!
 //! The map lists the nodes that *should* hold a shard. Consensus decides which of them leads it.
 
+use crate::bootstrap::Pattern;
 use proto::ids::{NodeId, ShardId, Slot};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_SHARDS, SLOT_COUNT};
 use serde::{Deserialize, Serialize};
@@ -53,12 +54,21 @@ pub struct ShardMap {
 }
 
 impl ShardMap {
-    /// The initial map: `shard_count` ranges, as even as possible, with replicas assigned round
-    /// robin.
+    /// The [initial](ShardMap::initial) map with replicas assigned round robin.
+    pub fn even(nodes: &[NodeId], replication_factor: u32, shard_count: u32) -> ShardMap {
+        ShardMap::initial(Pattern::Ring, nodes, replication_factor, shard_count)
+    }
+
+    /// The initial map: `shard_count` ranges, as even as possible.
     ///
     /// # Panics
     /// If there is no node, a node is named twice, or a number is outside its limits.
-    pub fn even(nodes: &[NodeId], replication_factor: u32, shard_count: u32) -> ShardMap {
+    pub fn initial(
+        pattern: Pattern,
+        nodes: &[NodeId],
+        replication_factor: u32,
+        shard_count: u32,
+    ) -> ShardMap {
         assert!(!nodes.is_empty(), "a shard map needs a node");
         assert!((1..=MAX_SHARDS).contains(&shard_count), "{shard_count} shards; expected 1 to {MAX_SHARDS}");
         let replica_count = nodes.len().min(replication_factor as usize);
@@ -69,8 +79,9 @@ impl ShardMap {
                 shard: ShardId(shard),
                 first_slot: slot(bound(shard)),
                 last_slot: slot(bound(shard + 1) - 1),
-                replicas: (0..replica_count)
-                    .map(|copy| nodes[(shard as usize + copy) % nodes.len()])
+                replicas: (pattern.first_node(shard as usize, nodes.len(), replica_count)..)
+                    .take(replica_count)
+                    .map(|at| nodes[at % nodes.len()])
                     .collect(),
             })
             .collect();

@@ -208,7 +208,7 @@ fn committed_copies(state: &MetadataState) -> Vec<usize> {
 mod tests {
     use super::*;
     use crate::address::Address;
-    use crate::bootstrap::{BootstrapNode, BootstrapSet};
+    use crate::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
     use proto::ids::{ClusterId, Incarnation, ReplicaId};
     use proto::limits::SLOT_COUNT;
 
@@ -225,6 +225,7 @@ mod tests {
             members: vec![bootstrap_node(1), bootstrap_node(2), bootstrap_node(3), bootstrap_node(4)],
             replicas: 3,
             shards,
+            pattern: Pattern::Ring,
         })
     }
 

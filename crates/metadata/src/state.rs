@@ -10,7 +10,7 @@
 //! appends [`Users`]. Once a node has had a region it is version 4, which also appends [`Regions`].
 
 use crate::address::Address;
-use crate::bootstrap::BootstrapSet;
+use crate::bootstrap::{BootstrapSet, Pattern};
 use crate::map::ShardMap;
 use crate::placement::{Placement, ReplicaSet};
 use crate::regions::Regions;
@@ -154,7 +154,7 @@ impl Member {
 
 impl MetadataState {
     /// The initial state, which is the same on every initial member: node ids from 1 in peer
-    /// address order, shards assigned round robin, epoch 1.
+    /// address order, shards assigned by the set's pattern, epoch 1.
     ///
     /// # Panics
     /// If the set breaks its invariants ([`BootstrapSet::check`]).
@@ -177,11 +177,14 @@ impl MetadataState {
             })
             .collect();
         let nodes: Vec<NodeId> = members.keys().copied().collect();
-        let map = ShardMap::even(&nodes, set.replicas, set.shards);
+        let map = ShardMap::initial(set.pattern, &nodes, set.replicas, set.shards);
+        // Earlier releases cannot read such a set, so the cluster must never seem open to them.
+        let protocol = (set.pattern == Pattern::Striped)
+            .then(|| (PROTOCOL_SETTING.to_owned(), Versions::BALANCED_PLACEMENT.to_string()));
         MetadataState {
             cluster: set.cluster,
             token_key: set.token_key,
-            settings: BTreeMap::new(),
+            settings: protocol.into_iter().collect(),
             next_node_id: NodeId(nodes.len() as u64 + 1),
             membership: Membership::initial(&members, &map),
             users: Arc::default(),
@@ -482,6 +485,7 @@ pub(crate) mod tests {
             members: ports.iter().map(bootstrap_node).collect(),
             replicas,
             shards: 32,
+            pattern: Pattern::Ring,
         }
     }
 

@@ -2,7 +2,7 @@
 //! replicas created with the optimum.
 
 use metadata::address::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::capacity::{Capacities, Capacity};
 use metadata::moves::{Situation, plan};
 use metadata::placement::PlannedReplica;
@@ -14,7 +14,7 @@ use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
-fn bootstrap_node(number: u16) -> BootstrapNode {
+pub(crate) fn bootstrap_node(number: u16) -> BootstrapNode {
     let at = |port| Address::new("127.0.0.1", port);
     BootstrapNode {
         id: u128::from(number),
@@ -32,6 +32,7 @@ pub(crate) fn cluster(initial_members: u16, newcomers: u16, shards: u32) -> Meta
         members: (1..=initial_members).map(bootstrap_node).collect(),
         replicas: 3,
         shards,
+        pattern: Pattern::Ring,
     };
     let mut state = MetadataState::genesis(&set);
     for newcomer in initial_members + 1..=initial_members + newcomers {
@@ -68,12 +69,12 @@ pub(crate) fn settle(state: &mut MetadataState, situation: &Situation) -> usize 
 }
 
 /// The voters of each shard.
-fn votes(state: &MetadataState) -> Vec<BTreeSet<NodeId>> {
+pub(crate) fn votes(state: &MetadataState) -> Vec<BTreeSet<NodeId>> {
     let shards = state.membership.groups.iter().filter(|(group, _)| group.shard().is_some());
     shards.map(|(_, placement)| placement.now.voters.iter().map(|replica| replica.node()).collect()).collect()
 }
 
-fn loads(state: &MetadataState) -> BTreeMap<NodeId, usize> {
+pub(crate) fn loads(state: &MetadataState) -> BTreeMap<NodeId, usize> {
     let mut loads: BTreeMap<NodeId, usize> = state.members.keys().map(|node| (*node, 0)).collect();
     votes(state).iter().flatten().for_each(|node| *loads.get_mut(node).expect("a member") += 1);
     loads
@@ -308,7 +309,7 @@ pub(crate) fn sized(
     nodes: &[(u64, Option<u64>, Option<u64>)],
 ) -> Situation {
     let capacity = |&(node, memory_limit_bytes, spare_disk_bytes)| {
-        (NodeId(node), Capacity { memory_limit_bytes, spare_disk_bytes })
+        (NodeId(node), Capacity { memory_limit_bytes, spare_disk_bytes, ..Capacity::default() })
     };
     let capacities = Capacities {
         nodes: nodes.iter().map(capacity).collect(),
@@ -406,13 +407,14 @@ fn the_nodes_of_each_zone_get_even_shares() {
 fn a_new_node_gets_what_fits_and_nothing_before_it_has_reported() {
     let share = |limits: &[(u64, Option<u64>, Option<u64>)]| {
         let mut state = upgraded(cluster(3, 1, 32));
-        let situation = sized(&state, 100, limits);
+        let old = [1, 2, 3].map(|node| (node, None, None));
+        let situation = sized(&state, 100, &[&old, limits].concat());
         settle(&mut state, &situation);
         loads(&state)[&NodeId(4)]
     };
     assert_eq!(share(&[(4, None, None)]), 24);
     assert_eq!(share(&[]), 0);
-    assert_eq!(share(&[(4, Some(1_000), None)]), 7, "three quarters of its limit");
+    assert_eq!(share(&[(4, Some(1_000), None)]), 6, "it stays less full than the others");
     assert_eq!(share(&[(4, None, Some(0))]), 0);
     assert_eq!(share(&[1, 2, 3, 4].map(|node| (node, Some(3_100), None))), 24, "it relieves full nodes");
 }

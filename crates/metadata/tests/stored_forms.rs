@@ -1,7 +1,7 @@
 //! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
 //! must never change, because existing files must stay readable.
 
-use metadata::bootstrap::{BootstrapNode, BootstrapSet, StoredBootstrap};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern, StoredBootstrap};
 use metadata::placement::{PlannedReplica, ReplicaSet};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use metadata::users::{Rules, UserChange};
@@ -27,6 +27,7 @@ fn set() -> BootstrapSet {
         ],
         replicas: 3,
         shards: 4,
+        pattern: Pattern::Ring,
     }
 }
 
@@ -72,6 +73,30 @@ fn the_bootstrap_file_matches_version_1() {
     for (name, bootstrapped) in [("confirmed", false), ("founded", true)] {
         let stored = StoredBootstrap { set: set(), bootstrapped };
         assert_eq!(StoredBootstrap::decode(&recorded(name, &stored.encode())), Ok(stored));
+    }
+}
+
+/// Logs are replayed on the first placement, so it is a part of the format.
+#[test]
+fn each_version_of_the_bootstrap_file_keeps_its_first_placement() {
+    for (name, pattern, placement) in [
+        ("six members", Pattern::Ring, "123 234 345 456 561 612 123 234"),
+        ("six members of version 2", Pattern::Striped, "123 456 234 561 345 612 456 123"),
+        ("seven members of version 2", Pattern::Striped, "123 456 712 345 671 234 567 234"),
+    ] {
+        let count = if name.starts_with("six") { 6 } else { 7 };
+        let members = (1..=count).map(|id| bootstrap_node(&format!("n{id}"), id)).collect();
+        let stored = StoredBootstrap {
+            set: BootstrapSet { members, shards: 8, pattern, ..set() },
+            bootstrapped: true,
+        };
+        let mut bytes = recorded(name, &stored.encode());
+        assert_eq!(StoredBootstrap::decode(&bytes).as_ref(), Ok(&stored));
+        let shards = MetadataState::genesis(&stored.set).map.shards;
+        let nodes = shards.iter().map(|shard| shard.replicas.iter().map(NodeId::to_string).collect());
+        assert_eq!(nodes.collect::<Vec<String>>().join(" "), placement);
+        bytes[0] = 3 - bytes[0];
+        assert!(StoredBootstrap::decode(&bytes).is_err(), "damage changes the version");
     }
 }
 

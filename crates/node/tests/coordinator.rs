@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use node::coordinator::reads::ReadReply;
@@ -76,6 +76,7 @@ impl Alone {
             members: vec![initial_member(1), initial_member(2), initial_member(3)],
             replicas: 3,
             shards: 1,
+            pattern: Pattern::Ring,
         }));
         if let Some(leader) = leader {
             routing.learn_leader(ShardId(0).group(), Term(1), leader);

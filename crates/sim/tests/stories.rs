@@ -190,6 +190,9 @@ stories! {
         a_joiner_that_dies_does_not_stop_the_growth
         a_node_that_joins_after_a_removal_is_ready_when_it_votes
         a_node_without_room_gets_no_more_than_fits
+        a_cache_gets_replicas_in_proportion_to_its_limit
+        new_nodes_take_the_databases_of_full_ones
+        other_shards_leave_the_nodes_of_a_full_database
         a_replacement_that_cannot_take_over_is_not_ready
         all_nodes_are_replaced_in_turn
         the_cluster_survives_the_loss_of_each_zone

@@ -130,6 +130,7 @@ impl Joining {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bootstrap::Pattern;
 
     fn bootstrap_node(port: u16) -> BootstrapNode {
         let at = |port| Address::new("127.0.0.1", port);
@@ -162,6 +163,7 @@ mod tests {
             members: vec![bootstrap_node(100)],
             replicas: 3,
             shards: 1,
+            pattern: Pattern::Striped,
         };
         let (index, metadata) = (LogIndex(7), Bytes::from_static(b"copy"));
         let stage = Stage::Welcome { set: set.clone(), node: NodeId(2), index, metadata: metadata.clone() };

@@ -10,7 +10,10 @@
 //! [`BootstrapMessage`]. The magic distinguishes a bootstrap message from a peer frame on the same
 //! port. One message type is enough: each node repeats its whole view, so loss, duplication and
 //! reordering only cause delay.
+//!
+//! A message with a set has the version of the set's [`Pattern`], and any other has version 1.
 
+use super::pattern::Pattern;
 use super::set::{BootstrapNode, BootstrapSet};
 use crate::address::Address;
 use bytes::Bytes;
@@ -19,8 +22,8 @@ use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NO
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The bootstrap message version of this build.
-pub const BOOTSTRAP_VERSION: u8 = 1;
+/// The newest bootstrap message version of this build.
+pub const BOOTSTRAP_VERSION: u8 = 2;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8; 4] = b"QTB1";
@@ -50,6 +53,10 @@ pub struct BootstrapMessage {
     pub knows: Vec<Address>,
     /// Its progress.
     pub stage: Stage,
+    /// The peer protocol version that the sender offers. It is not encoded: the receiving driver
+    /// takes it from the link's handshake.
+    #[serde(skip)]
+    pub protocol: Option<u8>,
 }
 
 /// The sender's progress.
@@ -126,7 +133,7 @@ impl fmt::Display for MessageError {
             MessageError::Version(version) => {
                 write!(
                     f,
-                    "unsupported bootstrap message version {version} (this build uses {BOOTSTRAP_VERSION}); run the same version on all initial members"
+                    "unsupported bootstrap message version {version} (this build supports up to {BOOTSTRAP_VERSION}); run the same version on all initial members"
                 )
             }
             MessageError::Length => f.write_str("bootstrap message has an invalid length"),
@@ -152,6 +159,7 @@ impl BootstrapMessage {
             heard: Vec::new(),
             knows: Vec::new(),
             stage,
+            protocol: None,
         }
     }
 
@@ -178,7 +186,7 @@ impl BootstrapMessage {
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        if buffer[4] != BOOTSTRAP_VERSION {
+        if Pattern::of_version(buffer[4]).is_none() {
             return Err(MessageError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[8..12].try_into().expect("four bytes")) as usize;
@@ -194,7 +202,12 @@ impl BootstrapMessage {
             postcard::to_extend(self, vec![0; HEADER_BYTES]).expect("writing to memory cannot fail");
         let length = u32::try_from(out.len() - HEADER_BYTES).expect("a bootstrap message is small");
         out[..4].copy_from_slice(MAGIC);
-        out[4] = BOOTSTRAP_VERSION;
+        out[4] = match &self.stage {
+            Stage::Confirmed { set } | Stage::Bootstrapped { set } | Stage::Welcome { set, .. } => {
+                set.pattern.version()
+            }
+            _ => 1,
+        };
         out[8..12].copy_from_slice(&length.to_le_bytes());
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&out[..12]), &out[HEADER_BYTES..]);
         out[12..16].copy_from_slice(&checksum.to_le_bytes());
@@ -210,10 +223,16 @@ impl BootstrapMessage {
         if crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[HEADER_BYTES..]) != checksum {
             return Err(MessageError::Checksum);
         }
-        match postcard::take_from_bytes::<BootstrapMessage>(&bytes[HEADER_BYTES..]) {
-            Ok((message, [])) if message.is_valid() => Ok(message),
-            _ => Err(MessageError::Payload),
+        let mut message = match postcard::take_from_bytes::<BootstrapMessage>(&bytes[HEADER_BYTES..]) {
+            Ok((message, [])) if message.is_valid() => message,
+            _ => return Err(MessageError::Payload),
+        };
+        if let Stage::Confirmed { set } | Stage::Bootstrapped { set } | Stage::Welcome { set, .. } =
+            &mut message.stage
+        {
+            set.pattern = Pattern::of_version(bytes[4]).ok_or(MessageError::Version(bytes[4]))?;
         }
+        Ok(message)
     }
 
     fn is_valid(&self) -> bool {

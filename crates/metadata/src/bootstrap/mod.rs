@@ -39,6 +39,7 @@
 
 mod joining;
 mod message;
+mod pattern;
 mod restored;
 mod round;
 mod set;
@@ -47,6 +48,7 @@ mod tests;
 
 pub use joining::{JoinOutput, Joining, Welcome};
 pub use message::{BOOTSTRAP_VERSION, BootstrapMessage, HEADER_BYTES, MessageError, Stage};
+pub use pattern::Pattern;
 pub use restored::{Probe, RestoreCheck, RestoreCheckOutput};
 pub use round::{BootstrapOptions, BootstrapRound, Input, Output, ProposedIdentity};
 pub use set::{BootstrapNode, BootstrapSet, StoredBootstrap};

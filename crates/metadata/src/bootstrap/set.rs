@@ -3,6 +3,7 @@
 //! The cluster id identifies a set. A proposer generates a new id at each start and confirms at
 //! most one set, so no two sets share an id.
 
+use super::pattern::Pattern;
 use crate::address::Address;
 use crate::state::DecodeError;
 use bytes::Bytes;
@@ -10,9 +11,6 @@ use proto::ids::{ClusterId, NodeId};
 use proto::limits::{MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// The version of the bytes that [`StoredBootstrap::encode`] writes.
-const STORED_VERSION: u8 = 1;
 
 /// A node that is bootstrapping or joining a cluster, identified by its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +39,9 @@ pub struct BootstrapSet {
     pub replicas: u32,
     /// Number of shards.
     pub shards: u32,
+    /// The first placement. It is encoded as the version of the enclosing file or message.
+    #[serde(skip)]
+    pub pattern: Pattern,
 }
 
 /// A node's bootstrap file: the one set that it confirmed, and whether all members have.
@@ -104,17 +105,18 @@ impl fmt::Debug for BootstrapSet {
             .field("members", &self.members)
             .field("replicas", &self.replicas)
             .field("shards", &self.shards)
+            .field("pattern", &self.pattern)
             .finish_non_exhaustive()
     }
 }
 
 impl StoredBootstrap {
-    /// The bytes: version, CRC-32C of the rest (little endian), `postcard`. The driver writes them
-    /// durably to a file of their own.
+    /// The bytes: version, CRC-32C (little endian), `postcard`. The driver writes them durably to
+    /// a file of their own.
     pub fn encode(&self) -> Bytes {
-        let mut out = postcard::to_extend(self, vec![STORED_VERSION, 0, 0, 0, 0])
+        let mut out = postcard::to_extend(self, vec![self.set.pattern.version(), 0, 0, 0, 0])
             .expect("writing to memory cannot fail");
-        let checksum = crc32c::crc32c(&out[5..]);
+        let checksum = checksum_of(self.set.pattern, &out[5..]);
         out[1..5].copy_from_slice(&checksum.to_le_bytes());
         out.into()
     }
@@ -124,20 +126,28 @@ impl StoredBootstrap {
         if bytes.len() > MAX_BOOTSTRAP_MESSAGE_BYTES {
             return Err(DecodeError::TooLong);
         }
-        match bytes.first() {
-            None => return Err(DecodeError::Damaged),
-            Some(&version) if version > STORED_VERSION => return Err(DecodeError::Version(version)),
-            Some(_) => {}
-        }
+        let pattern = match bytes.first() {
+            None | Some(0) => return Err(DecodeError::Damaged),
+            Some(&version) => Pattern::of_version(version).ok_or(DecodeError::Version(version))?,
+        };
         let (head, payload) = bytes.split_at_checked(5).ok_or(DecodeError::Damaged)?;
         let checksum = u32::from_le_bytes(head[1..5].try_into().expect("four bytes"));
-        if head[0] != STORED_VERSION || crc32c::crc32c(payload) != checksum {
+        if checksum_of(pattern, payload) != checksum {
             return Err(DecodeError::Damaged);
         }
-        let Ok((stored, [])) = postcard::take_from_bytes::<StoredBootstrap>(payload) else {
+        let Ok((mut stored, [])) = postcard::take_from_bytes::<StoredBootstrap>(payload) else {
             return Err(DecodeError::Damaged);
         };
+        stored.set.pattern = pattern;
         stored.set.check().map_err(DecodeError::Broken)?;
         Ok(stored)
+    }
+}
+
+/// From version 2 on the checksum covers the version, so that damage cannot change the pattern.
+fn checksum_of(pattern: Pattern, payload: &[u8]) -> u32 {
+    match pattern {
+        Pattern::Ring => crc32c::crc32c(payload),
+        Pattern::Striped => crc32c::crc32c_append(crc32c::crc32c(&[pattern.version()]), payload),
     }
 }

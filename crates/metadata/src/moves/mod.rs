@@ -13,13 +13,15 @@
 //! 4. Votes are spread over the voter regions, and every other region has a learner of each shard
 //!    (`pools`). All other moves stay within a region.
 //! 5. The voters of each group, the metadata group included, are spread over zones (`balance`).
-//! 6. Then replicas move from the nodes with the most to those with the fewest.
+//! 6. Then replicas move from the fullest nodes to the emptiest (`level`).
 //!
 //! A replica is placed only where it fits (`capacity`). A move that would wait for a silent node is
 //! not started, and one that is already waiting does not count towards `MAX_MOVES`.
 
 mod balance;
 pub mod impact;
+mod level;
+mod loads;
 mod obstacles;
 mod pools;
 mod repair;
@@ -30,6 +32,7 @@ use crate::capacity::{Budget, Capacities};
 use crate::change::Change;
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::MetadataState;
+use loads::Loads;
 use pools::Pools;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_MOVES;
@@ -100,8 +103,7 @@ struct Planner<'a> {
     /// Nodes that may have replicas. Lost ones without a successor are included: they may return.
     hosts: BTreeSet<NodeId>,
     pools: Pools,
-    /// The number of shard replicas on each host, changes in progress included.
-    loads: BTreeMap<NodeId, usize>,
+    loads: Loads,
     budget: Budget<'a>,
     /// Groups with a change in progress.
     changing: BTreeSet<GroupId>,
@@ -121,20 +123,12 @@ impl<'a> Planner<'a> {
             state.takes_replicas(*node) && !successors.contains_key(node) && !is_replaced
         };
         let hosts: BTreeSet<NodeId> = state.members.keys().copied().filter(is_host).collect();
-        let mut loads: BTreeMap<NodeId, usize> = hosts.iter().map(|node| (*node, 0)).collect();
-        let groups = &state.membership.groups;
-        for placement in groups.iter().filter(|(group, _)| group.shard().is_some()).map(|(_, p)| p) {
-            for replica in placement.next.as_ref().unwrap_or(&placement.now).iter() {
-                if let Some(load) = loads.get_mut(&replica.node()) {
-                    *load += 1;
-                }
-            }
-        }
+        let loads = Loads::new(state, &hosts, &situation.capacities);
         let budget = Budget::new(state, &situation.capacities);
         let (pools, changing) = (Pools::new(&state.geography(), &hosts), BTreeSet::new());
         let mut planner =
             Planner { state, situation, successors, hosts, pools, loads, budget, changing, room: MAX_MOVES };
-        for (group, placement) in groups {
+        for (group, placement) in &state.membership.groups {
             let Some(next) = &placement.next else { continue };
             planner.changing.insert(*group);
             if !planner.would_wait(&placement.now, &voter_nodes(next)) {
@@ -174,10 +168,6 @@ impl<'a> Planner<'a> {
         hosts.filter(move |node| {
             now.on(*node).is_none() && self.is_reachable(*node) && self.budget.knows(*node)
         })
-    }
-
-    fn load(&self, node: NodeId) -> usize {
-        self.loads.get(&node).copied().unwrap_or_default()
     }
 
     /// Whether two members with the same address appear reachable. One of them has just stopped,
@@ -239,17 +229,14 @@ impl<'a> Planner<'a> {
     fn account(&mut self, group: GroupId, now: &ReplicaSet, replicas: &[PlannedReplica]) {
         self.changing.insert(group);
         self.room = self.room.saturating_sub(1);
-        let weight = usize::from(group.shard().is_some());
         for planned in replicas {
             if let PlannedReplica::New(node) = planned {
-                *self.loads.entry(*node).or_default() += weight;
+                self.loads.add(group, *node);
                 self.budget.add(group, *node);
             }
         }
         for gone in now.iter().filter(|replica| !replicas.contains(&PlannedReplica::Kept(*replica))) {
-            if let Some(load) = self.loads.get_mut(&gone.node()) {
-                *load -= weight;
-            }
+            self.loads.remove(group, gone.node());
         }
     }
 }

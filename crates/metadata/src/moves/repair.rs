@@ -188,7 +188,7 @@ impl Planner<'_> {
                 let node = replicas[*at].node();
                 let is_learner = now.learners.iter().any(|learner| learner.node() == node);
                 let neighbours = self.state.neighbours(node, replicas.iter().map(|planned| planned.node()));
-                (!self.is_reachable(node), is_learner, neighbours, self.load(node), *at)
+                (!self.is_reachable(node), is_learner, neighbours, self.loads.of(node), *at)
             };
             let at = (0..replicas.len()).max_by_key(dispensable).expect("there are too many replicas");
             replicas.remove(at);
@@ -210,7 +210,12 @@ impl Planner<'_> {
         let is_successor =
             |node: NodeId| now.iter().any(|old| self.successors.get(&old.node()) == Some(&node));
         let rank = |node: &NodeId| {
-            (!is_successor(*node), self.state.neighbours(*node, taken()), self.load(*node), *node)
+            (
+                !is_successor(*node),
+                self.state.neighbours(*node, taken()),
+                self.loads.with(*node, group),
+                *node,
+            )
         };
         let best = free().filter(|node| self.budget.fits(group, *node, now)).min_by_key(rank);
         best.ok_or_else(|| if free().next().is_some() { Shortage::Room } else { Shortage::Nodes })

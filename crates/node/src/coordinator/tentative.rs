@@ -422,7 +422,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use metadata::address::Address;
-    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
     use metadata::state::MetadataState;
     use proto::ids::{ClusterId, ShardId};
     use proto::ops::{StringWrite, Write};
@@ -443,6 +443,7 @@ mod tests {
             members: vec![initial_member(1), initial_member(2), initial_member(3), initial_member(4)],
             replicas: 3,
             shards: 1,
+            pattern: Pattern::Ring,
         }))
     }
 

@@ -167,7 +167,7 @@ fn successor_on(group: &Group, node: NodeId) -> Option<ReplicaId> {
 mod tests {
     use super::*;
     use metadata::address::Address;
-    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
     use metadata::state::MetadataState;
     use proto::ids::ClusterId;
 
@@ -181,7 +181,8 @@ mod tests {
         };
         let members = (1..=4).map(initial_member).collect();
         let (cluster, token_key) = (ClusterId([0; 16]), [0; 32]);
-        let set = BootstrapSet { cluster, token_key, members, replicas: 3, shards: 1 };
+        let set =
+            BootstrapSet { cluster, token_key, members, replicas: 3, shards: 1, pattern: Pattern::Ring };
         let routing = Routing::new(&MetadataState::genesis(&set));
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
             let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));

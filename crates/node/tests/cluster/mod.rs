@@ -11,7 +11,7 @@ mod workers;
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;
@@ -216,6 +216,7 @@ impl Cluster {
             members,
             replicas: u32::from(nodes.min(3)),
             shards,
+            pattern: Pattern::Ring,
         };
         let count = usize::from(nodes);
         Cluster {

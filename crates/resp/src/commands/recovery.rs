@@ -161,7 +161,7 @@ fn check_quorum_is_lost(
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
     use proto::ids::ClusterId;
 
     /// Three members in these states, as node 1 sees them.
@@ -204,6 +204,7 @@ mod tests {
             members: initial,
             replicas: 3,
             shards: 2,
+            pattern: Pattern::Ring,
         };
         let argv: Vec<Bytes> =
             format!("QUARTET RECOVER {arguments}").split(' ').map(|word| word.to_owned().into()).collect();

@@ -121,7 +121,7 @@ fn parse_settings(words: &[&str]) -> Result<Vec<Change>, String> {
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
     use metadata::state::PROTOCOL_SETTING;
     use proto::ids::ClusterId;
 
@@ -137,6 +137,7 @@ mod tests {
             members: (1..=3).map(member).collect(),
             replicas: 3,
             shards: 2,
+            pattern: Pattern::Ring,
         };
         let mut metadata = MetadataState::genesis(&set);
         metadata

@@ -19,7 +19,7 @@ use crate::disk::restore_target::Target;
 use crate::error::ServerError;
 use crate::startup::bootstrap;
 use bytes::Bytes;
-use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
 use metadata::users::{Rules, UserChange};
@@ -457,6 +457,7 @@ fn bootstrap_set(id: u128, manifest: &Manifest, options: Options) -> BootstrapSe
         members: vec![BootstrapNode { id, peer: at(1), resp: at(2), http: at(3) }],
         replicas: options.replicas.unwrap_or(manifest.replicas),
         shards: options.shards.unwrap_or(count),
+        pattern: Pattern::Ring,
     }
 }
 

@@ -204,7 +204,8 @@ fn restart(
     let set = stored.set.clone();
     let bootstrap = set.member(id).cloned().map(|me| {
         let (expect, replicas, shards) = (set.members.len(), set.replicas, set.shards);
-        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards };
+        let protocol = bootstrap::offered_protocol(config);
+        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards, protocol };
         Box::new(BootstrapRound::new(me, wanted, bootstrap::proposed_identity(), Some(stored)))
     });
     Ok((identity, set, bootstrap))

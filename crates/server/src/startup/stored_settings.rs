@@ -93,7 +93,7 @@ fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metadata::bootstrap::BootstrapNode;
+    use metadata::bootstrap::{BootstrapNode, Pattern};
     use proto::ids::ClusterId;
 
     fn cluster(nodes: u16) -> MetadataState {
@@ -110,6 +110,7 @@ mod tests {
             replicas: 3,
             shards: 32,
             members: members.collect(),
+            pattern: Pattern::Ring,
         })
     }
 

@@ -155,7 +155,7 @@ impl Cluster {
             return Err("spare nodes must join in numerical order".to_owned());
         }
         let metadata = metadata.clone();
-        let set = bootstrap::ready_set(&self.world.params);
+        let set = self.asked()?.1.bootstrap_set().clone();
         store_welcome(&mut self.world.machines[node].disk, set, id_of(node), index, &metadata);
         self.world.start_node(node)?;
         if let Some(free_bytes) = free_bytes {

@@ -10,6 +10,7 @@ use crate::clients::sockets::{level_port, standalone_port};
 use crate::params::Params;
 use crate::world::World;
 use crate::world::schedule::MILLISECOND;
+use metadata::bootstrap::Pattern;
 use proto::limits::MAX_CORES;
 use proto::versions::Versions;
 use resp::Port;
@@ -54,11 +55,14 @@ impl Cluster {
             }
         }
         params.nodes += params.members.newcomers;
-        let world = World::scripted(params, move |config| {
+        let mut world = World::scripted(params, move |config| {
             (config.settle, config.speaks) = (settle, protocol);
             config.segment_sizes.largest_bytes = SEGMENT_BYTES;
             config.tail_bytes = config.snapshot_min_log_bytes as usize;
         });
+        if let Some(set) = &mut world.ready_set {
+            set.pattern = Pattern::choose(nodes, set.replicas, protocol);
+        }
         Ok(Cluster {
             world,
             clients: Clients::new(port),

@@ -10,7 +10,9 @@
 use crate::params::Params;
 use crate::world::random::Random;
 use metadata::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapOptions, BootstrapSet, ProposedIdentity, StoredBootstrap};
+use metadata::bootstrap::{
+    BootstrapNode, BootstrapOptions, BootstrapSet, Pattern, ProposedIdentity, StoredBootstrap,
+};
 use metadata::state::Member;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};
@@ -49,6 +51,7 @@ pub fn ready_set(params: &Params) -> BootstrapSet {
         members: (0..params.initial_members()).map(initial_member).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
+        pattern: Pattern::choose(params.initial_members(), params.replicas as u32, params.protocol.initial()),
     }
 }
 
@@ -60,6 +63,7 @@ pub fn wanted(params: &Params, random: &mut Random) -> BootstrapOptions {
         join: (0..known).map(peer_address).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
+        protocol: params.protocol.initial(),
     }
 }
 

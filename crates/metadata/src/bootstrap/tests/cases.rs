@@ -196,15 +196,15 @@ fn emptying_is_not_advised_while_an_unreachable_member_may_be_serving() {
 fn mismatched_options_are_logged_with_both_values() {
     for (options, words) in [
         (
-            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
+            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8, protocol: 15 },
             "--bootstrap-expect 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8, protocol: 15 },
             "--replicas 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9, protocol: 15 },
             "--shards 9, this node with 8",
         ),
     ] {
@@ -260,4 +260,21 @@ fn an_address_conflict_is_logged() {
         world.tick();
     }
     assert!(world.nodes[0].waiting.contains("a unique address"), "{}", world.nodes[0].waiting);
+}
+
+#[test]
+fn version_2_is_used_only_if_every_member_offers_it() {
+    for (outdated, version, protocol) in [(None, 2, 15), (Some(0), 1, 6), (Some(5), 1, 6)] {
+        let mut world = World::new(1, 6, 6);
+        world.outdated = outdated;
+        world.start_all();
+        for _ in 0..30 {
+            world.tick();
+            assert!(world.wire.iter().all(|(.., bytes)| bytes[4] <= version));
+        }
+        for node in &world.nodes {
+            assert_eq!(node.stored.as_ref().unwrap().encode()[0], version);
+            assert_eq!(MetadataState::genesis(node.bootstrapped.as_ref().unwrap()).protocol(), protocol);
+        }
+    }
 }

@@ -12,7 +12,7 @@ fn address(node: usize) -> Address {
 
 fn restored_set(me: &Address) -> BootstrapSet {
     let (cluster, members) = (ClusterId([me.port as u8; 16]), vec![bootstrap_node(u128::from(me.port), me)]);
-    BootstrapSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8 }
+    BootstrapSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8, pattern: Pattern::Ring }
 }
 
 fn check(me: &Address, join: &[Address], had_conflict: bool) -> RestoreCheck {

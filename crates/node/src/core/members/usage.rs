@@ -46,7 +46,7 @@ impl Core {
     pub(in crate::core) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
         let (known, metadata) = (&mut self.replica_changes.capacities, &self.metadata);
-        known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
+        known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes, cache_limit_bytes: None });
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
         for (id, bytes) in shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)) {
