@@ -105,6 +105,14 @@ pub struct Metrics {
     pub connected_clients: Gauge,
     /// Requests to `/redis` in progress.
     pub http_exchanges: Gauge,
+    /// Times that the figures of all workers were combined, for any number of requests.
+    pub statistics_rounds: Counter,
+    /// Rounds of statistics that used the earlier figures of a worker with a slow command.
+    pub stale_statistics_rounds: Counter,
+    /// Times that all workers were paused, such as for CLIENT KILL or CONFIG SET.
+    pub worker_pauses: Counter,
+    /// Commands relayed to this node that wait for its workers.
+    pub relayed_commands: Gauge,
     /// RDB files that are being written or sent.
     pub rdb_transfers: Gauge,
     /// Bytes that the state holds in memory.
@@ -183,6 +191,10 @@ impl Metrics {
             finding: Family::default(),
             connected_clients: Gauge::default(),
             http_exchanges: Gauge::default(),
+            statistics_rounds: Counter::default(),
+            stale_statistics_rounds: Counter::default(),
+            worker_pauses: Counter::default(),
+            relayed_commands: Gauge::default(),
             rdb_transfers: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
@@ -257,6 +269,14 @@ impl Metrics {
         let help = "Open Redis and HTTP client connections";
         r.register("connected_clients", help, self.connected_clients.clone());
         r.register("http_command_requests", "Requests to /redis in progress", self.http_exchanges.clone());
+        let help = "Times that the figures of all workers were combined, for any number of requests";
+        r.register("statistics_rounds", help, self.statistics_rounds.clone());
+        let help = "Rounds of statistics that used the earlier figures of a worker with a slow command";
+        r.register("stale_statistics_rounds", help, self.stale_statistics_rounds.clone());
+        let help = "Times that all workers were paused, such as for CLIENT KILL or CONFIG SET";
+        r.register("worker_pauses", help, self.worker_pauses.clone());
+        let help = "Commands relayed to this node that wait for its workers";
+        r.register("relayed_commands", help, self.relayed_commands.clone());
         r.register(
             "rdb_transfers",
             "RDB files that are being written or sent for SYNC",

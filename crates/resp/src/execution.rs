@@ -14,6 +14,7 @@ use super::connection::pipeline::ReplyTransform;
 use super::connection::rejected;
 use super::connection::rejected::Setting;
 use super::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode};
+use super::node_wide::needs::Need;
 use super::state::context::Context;
 use super::state::hot_keys::HotKeys;
 use super::{RespFrontend, STOPPING, row_number};
@@ -33,7 +34,7 @@ use proto::watch::WatchRequest;
 use std::time::Duration;
 
 impl RespFrontend {
-    /// Starts a command. `others` is empty unless the command was parked.
+    /// Starts a command. `others` is empty unless the workers are borrowed.
     pub(super) fn execute(
         &mut self,
         connection: &mut Connection,
@@ -69,10 +70,13 @@ impl RespFrontend {
         {
             return self.hold_paused(connection, head);
         }
-        if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
+        if let Ok(row) = row
+            && !matches!(row.family, Family::Data(_))
+            && others.is_empty()
+            && let Some(need) = self.unmet_need(connection, row, &head.argv, core)
+        {
             connection.put_back(head);
-            connection.park();
-            return self.parked.push((super::index_of(connection.id()), connection.id()));
+            return self.park_client(connection, need);
         }
         self.shared.counts.commands_processed += 1;
         let is_skipped = connection.session().replies == ReplyMode::SkipNext;
@@ -300,6 +304,9 @@ impl RespFrontend {
             Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
                 self.change_users(connection, command, argv, meta, core, now)
+            }
+            Family::Server(_) if let Some(Need::Worker(worker)) = Need::of(row, argv, core) => {
+                self.forward(worker, connection, argv, meta)
             }
             _ if cluster_wide::is_cluster_wide(connection.peer().port, row) => {
                 self.run_everywhere(connection, argv, meta, core, others, now)

@@ -19,13 +19,13 @@
 //! 4. Unless `first.is_settling`: `connect` new clients (or `admit` and `open_connection`), then
 //!    `turn`. Until then, no other worker may get a client.
 //! 5. Step 2 again, for what other workers sent before the requests of step 4 arrived. First
-//!    worker: if a tick is due, step it, then `first.announce_master`.
+//!    worker: if a tick is due, step it, then `first.announce_master`. Then `serve_statistics`.
 //! 6. `flush_core`, and `deliver` for each output; the driver executes those that come back.
 //!    Repeat this while `finish_delivery` returns true.
-//! 7. First worker: `first.settle_users`. If any frontend `needs_all_workers`, pause them all and
-//!    call [`run_parked`]; take their `admin_requests` and `fault_commands`, whose replies go to
-//!    `complete_admin`. Once before and twice after that, each worker runs steps 2 and 6, the first
-//!    worker last.
+//! 7. First worker: `first.settle_users`. Take the `admin_requests` and `fault_commands`, whose
+//!    replies go to `complete_admin`. If any frontend `needs_all_workers` and none runs a slow
+//!    command, pause them all and call [`run_parked`]. Each then runs step 6, the first worker
+//!    last.
 //! 8. Send what `take_messages` returns, then `flush`. First worker: `first.poll_ready`.
 //!
 //! Once its core has stopped, a node calls `drain` after each turn until every frontend `is_empty`.
@@ -43,6 +43,7 @@
 //! * `commands`: the commands that the frontend handles or translates itself.
 //! * `state`: settings, counters and other state that a worker's connections share.
 //! * `siblings`: cooperation with the frontends of the node's other workers.
+//! * `node_wide`: statistics, and other commands that need those workers.
 //! * This file: writes replies, and keeps the memory accounts that isolate slow or greedy clients.
 //!
 //! Invariants:
@@ -64,6 +65,7 @@ mod failover;
 mod first_worker;
 mod host;
 mod lock;
+mod node_wide;
 pub mod security;
 mod setup;
 mod siblings;
@@ -85,10 +87,12 @@ pub use connection::transport::{Readiness, Transport};
 pub use exchange::{ExchangeRequest, ExchangeResult, Replies, Responder};
 pub use first_worker::FirstWorker;
 pub use host::{Host, RdbContent, RdbFile, Resident};
+pub use node_wide::figures::NodeFigures;
+pub use node_wide::relayed::Relayer;
 pub use scripts::CpuClock;
 pub use setup::NodeSetup;
 pub use siblings::{FrontendMessage, Sibling};
-pub use steps::{run_parked, run_relayed};
+pub use steps::run_parked;
 
 use admission::Admission;
 use commands::cluster_settings::PendingSetting;
@@ -102,6 +106,8 @@ use connection::{Connection, ConnectionEnd, Queue, SMALL_BYTES, Share};
 use node::core::Core;
 use node::io::Input;
 use node::siblings::Layout;
+use node_wide::Parked;
+use node_wide::rounds::Rounds;
 use observe::tally::Tally;
 use proto::commands::{Row, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
@@ -190,8 +196,12 @@ pub struct RespFrontend {
     layout: Layout,
     /// Outgoing messages for the frontends of other workers.
     outgoing: Vec<(CoreId, SiblingMessage)>,
-    /// Connections whose next command needs all workers.
-    parked: Vec<ConnectionRef>,
+    /// The commands that need all workers, and those that need their figures.
+    parked: Vec<Parked>,
+    rounds: Rounds<Parked>,
+    /// Results that the driver has yet to take.
+    requested_figures: Option<Arc<NodeFigures>>,
+    relayed_replies: Vec<(Relayer, Reply)>,
     /// Connections whose next command waits for the end of CLIENT PAUSE.
     paused: Vec<ConnectionRef>,
     /// Other workers that have MONITOR clients.
@@ -255,6 +265,9 @@ impl RespFrontend {
             layout: core.layout(),
             outgoing: Vec::new(),
             parked: Vec::new(),
+            rounds: Rounds::new(core.layout()),
+            requested_figures: None,
+            relayed_replies: Vec::new(),
             paused: Vec::new(),
             monitoring_cores: BTreeSet::new(),
             shared,
@@ -308,6 +321,9 @@ impl RespFrontend {
             || !self.admission_queue.is_empty() && self.admission.has_room()
             || !self.dirty.is_empty()
             || !self.outgoing.is_empty()
+            || self.rounds.has_work()
+            || !self.relayed_replies.is_empty()
+            || !self.admin_requests.is_empty()
     }
 
     /// Stores the core's reply to a request. The next [`RespFrontend::flush`] writes it.
@@ -425,10 +441,9 @@ impl RespFrontend {
         if connection.is_exchange() { &mut self.http_tally } else { &mut self.tally }
     }
 
-    /// Adds this frontend's tallies to the metrics.
-    pub(crate) fn add_to_metrics(&mut self) {
-        self.shared.metrics.add("resp", &std::mem::take(&mut self.tally));
-        self.shared.metrics.add("http", &std::mem::take(&mut self.http_tally));
+    /// The counts of HTTP requests that are not yet in the metrics.
+    pub fn http_tally(&mut self) -> &mut Tally {
+        &mut self.http_tally
     }
 
     fn write(&mut self, connection: &mut Connection, now: Now) {
@@ -537,6 +552,9 @@ impl RespFrontend {
         let totals =
             [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];
         shared.rates.sample(now.mono, totals);
+        if !self.layout.is_alone() {
+            self.post_figures(core, now);
+        }
         let (is_full, idle_timeout) = (self.are_requests_full(), self.shared.settings.seconds("timeout"));
         for at in 0..self.connections.len() {
             let Some(mut connection) = self.connections[at].take() else { continue };

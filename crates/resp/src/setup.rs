@@ -83,12 +83,15 @@ impl NodeSetup {
             slow_log: SlowLog::new(&settings),
             settings,
             buffers: Buffers::default(),
+            board: Arc::default(),
             started: now,
             run_id: self.host.random::<20>().iter().map(|byte| format!("{byte:02x}")).collect(),
         };
         let start_worker = |core: &mut Core| {
             core.run_scripts_with(wrap(self.interpreter(&common)));
-            RespFrontend::new(core, self.open.clone(), Shared::new(&self, common.clone()))
+            let mut frontend = RespFrontend::new(core, self.open.clone(), Shared::new(&self, common.clone()));
+            frontend.post_figures(core, core.latest_time());
+            frontend
         };
         cores.into_iter().map(start_worker).collect()
     }

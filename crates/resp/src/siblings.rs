@@ -1,17 +1,14 @@
 //! Cooperation between the frontends of a node's workers, which clients see as one server.
 //!
 //! The first worker's frontend admits clients and distributes them round-robin. A frontend reaches
-//! another's clients through a [`SiblingMessage`]. A command on the whole node is *parked* until
-//! the driver has borrowed all workers; later commands of its connection wait.
+//! another's clients through a [`SiblingMessage`]. `node_wide` has the commands on the whole node.
 
-use super::connection::{Connection, Queue};
-use super::{INDEX_BITS, RespFrontend, ScriptCache, index_of};
+use super::{AdminRequest, FaultRequest, INDEX_BITS, RespFrontend, ScriptCache, index_of};
+use crate::node_wide::relayed::{Caller, Forwarded};
+use crate::node_wide::rounds::Round;
 use bytes::Bytes;
 use node::core::Core;
-use proto::commands::{
-    ClusterCommand, ConnectionCommand, Family, Row, ServerCommand, TrackingCommand, TransactionCommand,
-};
-use proto::ids::{ConnectionId, CoreId};
+use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -47,6 +44,18 @@ pub(crate) enum SiblingMessage {
     FlushRedirect { reader: ConnectionId, to: ConnectionId },
     /// The invalidations were written.
     RedirectFlushed { reader: ConnectionId },
+    /// This worker asks the receiver to post its figures.
+    FiguresWanted(CoreId, Round),
+    /// This worker has posted them.
+    FiguresPosted(CoreId, Round),
+    /// A command that reads the receiver's core.
+    Run(Forwarded),
+    /// To the first worker: a request that involves other nodes.
+    Admin(Box<(ConnectionId, RequestId, AdminRequest)>),
+    /// To the first worker: QUARTET FAULT.
+    Fault(FaultRequest),
+    /// The reply to one of these three.
+    Reply(Caller, Reply),
 }
 
 impl FrontendMessage {
@@ -57,40 +66,10 @@ impl FrontendMessage {
                 SiblingMessage::Line(line) => line.len(),
                 SiblingMessage::Script(_, source) => source.len(),
                 SiblingMessage::Invalidate { keys, .. } => keys.weight_bytes(),
+                SiblingMessage::Run(command) => command.argv.iter().map(Bytes::len).sum(),
+                SiblingMessage::Reply(_, reply) => reply.weight_bytes(),
                 _ => 0,
             }
-    }
-}
-
-/// Whether a command reads or changes the state of other workers.
-pub(super) fn needs_other_workers(row: &Row) -> bool {
-    match row.family {
-        Family::Server(command) => !matches!(
-            command,
-            ServerCommand::Command
-                | ServerCommand::CommandCount
-                | ServerCommand::CommandDocs
-                | ServerCommand::CommandGetKeys
-                | ServerCommand::CommandGetKeysAndFlags
-                | ServerCommand::CommandInfo
-                | ServerCommand::CommandList
-                | ServerCommand::ConfigGet
-                | ServerCommand::Help
-                | ServerCommand::QuartetFeed
-                | ServerCommand::Role
-                | ServerCommand::Time
-        ),
-        Family::Connection(command) => matches!(
-            command,
-            ConnectionCommand::ClientKill
-                | ConnectionCommand::ClientList
-                | ConnectionCommand::ClientPause
-                | ConnectionCommand::ClientUnpause
-                | ConnectionCommand::ClientUnblock
-                | ConnectionCommand::Tracking(TrackingCommand::Tracking)
-        ),
-        Family::Cluster(command) => command == ClusterCommand::Info,
-        _ => false,
     }
 }
 
@@ -121,29 +100,19 @@ impl RespFrontend {
             SiblingMessage::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
             SiblingMessage::FlushRedirect { reader, to } => self.flush_redirect(reader, to, core, now),
             SiblingMessage::RedirectFlushed { reader } => self.redirect_flushed(reader, core, now),
+            SiblingMessage::FiguresWanted(by, round) => self.figures_wanted(by, round, core, now),
+            SiblingMessage::FiguresPosted(by, round) => self.rounds.answered(by, round),
+            SiblingMessage::Run(command) => self.run_forwarded(&command, core, &mut [], now),
+            SiblingMessage::Admin(request) => self.admin_requests.push(*request),
+            SiblingMessage::Fault(request) => self.fault_commands.push(request),
+            SiblingMessage::Reply(caller, reply) => self.reply_to(caller, reply, now.mono),
         }
-    }
-
-    /// Whether this command must wait for the other workers.
-    pub(super) fn must_park(&self, connection: &Connection, row: &Row) -> bool {
-        let transaction = &connection.session().transaction;
-        !self.layout.is_alone()
-            && connection.session().account.is_some()
-            && match transaction.is_open() {
-                true => {
-                    matches!(row.family, Family::Transaction(TransactionCommand::Exec))
-                        && transaction.has_own(needs_other_workers)
-                }
-                false => needs_other_workers(row),
-            }
     }
 
     /// Whether commands wait for all workers, or the node must find the client with the most unread
     /// replies.
     pub fn needs_all_workers(&self) -> bool {
-        !self.parked.is_empty()
-            || !self.admin_requests.is_empty()
-            || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+        !self.parked.is_empty() || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
     }
 
     /// Closes the clients with the most unread replies until the node is within its budget.
@@ -173,27 +142,5 @@ impl RespFrontend {
             );
             frontend.count_broadcasts();
         }
-    }
-
-    /// Runs the parked commands.
-    pub(crate) fn run_parked(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
-        self.close_slowest_readers(core, others, now);
-        if self.parked.is_empty() {
-            return;
-        }
-        others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
-        for ticket @ (at, _) in std::mem::take(&mut self.parked) {
-            let Some(mut connection) = self.take(ticket) else { continue };
-            connection.unpark();
-            if let Some(head) = connection.take_head() {
-                self.execute(&mut connection, head, core, others, now);
-            }
-            connection.close_if_ended();
-            if connection.enter(Queue::Flush) {
-                self.dirty.push(at);
-            }
-            self.settle(at, connection, Ok(()), core, now);
-        }
-        others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
     }
 }

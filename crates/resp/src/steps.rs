@@ -6,9 +6,7 @@ use bytes::Bytes;
 use node::core::Core;
 use node::io::Output;
 use proto::admin::AdminMessage;
-use proto::commands::Row;
 use proto::ids::CoreId;
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
 impl RespFrontend {
@@ -96,9 +94,9 @@ impl RespFrontend {
     }
 }
 
-/// Runs the parked commands, which need the whole node. `workers` are all its workers, in order.
+/// Runs the commands that need all workers of a node. `workers` are in their order.
 pub fn run_parked(workers: &mut [Sibling<'_>], now: Now) {
-    workers.iter_mut().for_each(|worker| worker.frontend.add_to_metrics());
+    workers.iter_mut().for_each(|worker| worker.frontend.add_to_totals());
     for at in 0..workers.len() {
         let mut others: Vec<_> =
             workers.iter_mut().map(|Sibling { core, frontend }| Sibling { core, frontend }).collect();
@@ -106,12 +104,4 @@ pub fn run_parked(workers: &mut [Sibling<'_>], now: Now) {
         frontend.run_parked(core, &mut others, now);
         frontend.step_core_inputs(core, now);
     }
-}
-
-/// Runs a command that another node has relayed, on the first of all these workers.
-pub fn run_relayed(workers: &mut [Sibling<'_>], row: &Row, argv: &[Bytes], now: Now) -> Reply {
-    let (Sibling { core, frontend }, others) = workers.split_first_mut().expect("a node has a core");
-    let reply = frontend.run_relayed(row, argv, core, others, now);
-    frontend.step_core_inputs(core, now);
-    reply
 }

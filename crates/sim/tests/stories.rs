@@ -120,6 +120,7 @@ stories! {
         a_read_waits_while_the_followers_apply_a_slow_write
         a_request_waits_out_a_slow_command
         a_script_runs_once_across_a_failover
+        only_a_change_of_the_node_waits_for_a_slow_worker
     }
     lease {
         a_lease_in_use_is_renewed_before_it_ends

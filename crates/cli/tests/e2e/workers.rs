@@ -130,6 +130,38 @@ fn node_wide_commands_cover_all_workers() {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn monitoring_pauses_no_worker_and_sees_every_earlier_command() {
+    let (cluster, mut clients) = three_workers(&[]);
+    let get = |path: &str| request(&cluster.node(1).http, "GET", path, &[], b"");
+    let pauses = || {
+        get("/metrics").text().lines().find(|it| it.starts_with("quartet_worker_pauses")).map(str::to_owned)
+    };
+    let before = pauses();
+    for count in 1..=60 {
+        let client = &mut clients[count % 3];
+        assert_eq!(client.call(&format!("SET k{count} v")), "OK");
+        let info = client.call("INFO keyspace commandstats");
+        assert!(
+            info.contains(&format!("keys={count},")) && info.contains(&format!("set:calls={count},")),
+            "{info}"
+        );
+    }
+    let routine = "CLUSTER INFO,CLUSTER SLOTS,CLIENT LIST,CLIENT TRACKING on,CONFIG GET *,SLOWLOG GET,LASTSAVE,\
+        LATENCY LATEST,LATENCY HISTOGRAM,MEMORY STATS,MODULE LIST,SENTINEL MASTERS,QUARTET STATUS,QUARTET PLAN,\
+        QUARTET SETTINGS,QUARTET DOCTOR,QUARTET REPLICA k1,QUARTET RELAY 1 QUARTET ACTIVITY";
+    for client in &mut clients {
+        routine.split(',').for_each(|line| assert!(!client.call(line).starts_with("ERR"), "{line}"));
+    }
+    for page in ["status", "members", "nodes", "activity", "slowlog", "doctor", "replicas/a", "replicas/b"] {
+        assert_eq!(get(&format!("/admin/{page}")).status, 200, "{page}");
+    }
+    assert_eq!((get("/readyz").status, &pauses()), (200, &before));
+    assert_eq!(clients[0].call("CLIENT KILL TYPE pubsub"), "0");
+    assert_ne!(pauses(), before);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn a_reply_is_sent_although_the_next_pipelined_command_blocks() {
     let (_cluster, clients) = three_workers(&[]);
     for mut client in clients {

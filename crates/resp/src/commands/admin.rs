@@ -1,19 +1,16 @@
 //! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
-//! nodes have responded to the driver. Also runs the commands that other nodes relay here.
+//! nodes have responded to the driver.
 
-use super::{connection_commands, server_commands};
 use crate::connection::Connection;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::state::context::Context;
-use crate::{Gathered, Port, RespFrontend, Sibling};
+use crate::node_wide::relayed::Caller;
+use crate::siblings::SiblingMessage;
+use crate::{Gathered, RespFrontend};
 use bytes::Bytes;
-use node::core::Core;
-use proto::commands::{ConnectionCommand, Family, Row, ServerCommand};
-use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::limits::MAX_RELAYED_COMMAND_BYTES;
-use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
-use proto::time::{Mono, Now};
+use proto::time::Mono;
 
 /// A request of an authenticated client that the driver must take to other nodes.
 #[derive(Debug)]
@@ -71,65 +68,25 @@ impl RespFrontend {
             }
             _ => AdminRequest::Doctor,
         };
-        self.admin_requests.push((connection.id(), connection.reserve_reply(meta), request));
+        self.queue_admin((connection.id(), connection.reserve_reply(meta), request));
         Dispatch::NoReply
     }
 
-    /// Takes the requests that involve other nodes, since the last call.
+    /// Passes a request to the first worker, whose driver has the links.
+    pub(crate) fn queue_admin(&mut self, request: (ConnectionId, RequestId, AdminRequest)) {
+        match self.layout.is_first() {
+            true => self.admin_requests.push(request),
+            false => self.outgoing.push((CoreId::FIRST, SiblingMessage::Admin(Box::new(request)))),
+        }
+    }
+
+    /// At the first worker, takes all workers' new requests that involve other nodes.
     pub fn admin_requests(&mut self) -> Vec<(ConnectionId, RequestId, AdminRequest)> {
         std::mem::take(&mut self.admin_requests)
     }
 
     /// Stores the reply to one of them, or to a fault command.
     pub fn complete_admin(&mut self, connection: ConnectionId, request: RequestId, reply: Reply, now: Mono) {
-        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-        self.complete(connection, request, outcome, Achieved::default(), now);
-    }
-
-    /// Runs a relayed command as if a local client had sent it.
-    pub(crate) fn run_relayed(
-        &mut self,
-        row: &Row,
-        argv: &[Bytes],
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Reply {
-        let dispatch = match row.family {
-            Family::Connection(ConnectionCommand::ClientKill) => {
-                self.client_kill(None, argv, core, others, now)
-            }
-            Family::Connection(ConnectionCommand::ClientUnblock) => {
-                self.client_unblock(argv, core, others, now)
-            }
-            Family::Server(ServerCommand::HotKeys) => {
-                // The sender has stopped tracking, which this node may have missed.
-                if ["start", "reset"].iter().any(|name| argv[1].eq_ignore_ascii_case(name.as_bytes())) {
-                    self.hot_keys(&["hotkeys", "stop"].map(Bytes::from), others, now);
-                }
-                Dispatch::Reply(self.hot_keys(argv, others, now))
-            }
-            _ => Dispatch::NoReply,
-        };
-        if let Dispatch::Reply(reply) = dispatch {
-            return reply;
-        }
-        others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
-        let mut context = Context {
-            now,
-            port: Port::default(),
-            core,
-            connections: &self.connections,
-            siblings: others,
-            shared: &mut self.shared,
-        };
-        let reply = match row.family {
-            Family::Connection(ConnectionCommand::ClientList) => {
-                connection_commands::client_list(None, argv, &context)
-            }
-            _ => server_commands::run(row, argv, &mut context),
-        };
-        others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
-        reply
+        self.reply_to(Caller::Client(connection, request), reply, now);
     }
 }

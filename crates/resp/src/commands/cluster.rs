@@ -119,7 +119,7 @@ fn nodes(core: &Core, me: NodeId) -> String {
 }
 
 fn info(context: &Context<'_>) -> String {
-    let (core, figures) = (context.core, context.node().info_stats(context.now));
+    let (core, figures) = (context.core, context.figures().stats);
     let metadata = core.metadata();
     let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
     let state = if metadata.map.shards.iter().all(is_led) { "ok" } else { "fail" };

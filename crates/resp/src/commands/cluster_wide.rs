@@ -87,7 +87,7 @@ impl RespFrontend {
             (Gathered::new(row, connection.restrictions().cloned(), own), connection.reserve_reply(meta));
         connection.await_reply(request, Awaited::Cluster);
         let everywhere = AdminRequest::Everywhere { words: argv.to_vec(), gathered };
-        self.admin_requests.push((connection.id(), request, everywhere));
+        self.queue_admin((connection.id(), request, everywhere));
         Dispatch::NoReply
     }
 }

@@ -7,6 +7,7 @@ use super::pubsub;
 use crate::access::login::authenticate;
 use crate::connection::dispatch::{Dispatch, misrouted};
 use crate::connection::{Connection, ReplyMode, Session};
+use crate::node_wide::figures::ListedClient;
 use crate::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
@@ -239,7 +240,7 @@ fn set_info(connection: &mut Connection, what: &Bytes, value: &Bytes) -> Reply {
 }
 
 /// CLIENT LIST of this node. `connection` is the caller's, if that is here.
-pub(super) fn client_list(connection: Option<&Connection>, argv: &[Bytes], context: &Context<'_>) -> Reply {
+pub(crate) fn client_list(connection: Option<&Connection>, argv: &[Bytes], context: &Context<'_>) -> Reply {
     let now = context.now.mono;
     let mut wanted: Option<Vec<u64>> = None;
     let mut wants_subscribers = None;
@@ -262,13 +263,16 @@ pub(super) fn client_list(connection: Option<&Connection>, argv: &[Bytes], conte
         }
         _ => return Reply::error("ERR syntax error"),
     }
+    let is_wanted = |id: u64| wanted.as_ref().is_none_or(|wanted| wanted.contains(&id));
+    let at_hand = context.others().chain(connection).filter(|client| is_wanted(client.peer().id));
+    let elsewhere = context.core.layout().siblings().filter(|_| context.siblings.is_empty());
+    let lists = elsewhere.map(|worker| context.shared.board.clients_of(worker));
     let mut text = String::new();
-    for client in context.others().chain(connection).filter(|client| client.is_listed()) {
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.peer().id))
-            && wants_subscribers.is_none_or(|wanted| wanted != client.session().subscriptions.is_empty())
-        {
-            text.push_str(&client.describe(now));
-            text.push('\n');
+    for list in lists.chain([ListedClient::all(at_hand, now).collect()]) {
+        for ListedClient { id, is_subscriber, line } in &*list {
+            if is_wanted(*id) && wants_subscribers.is_none_or(|wanted| wanted == *is_subscriber) {
+                text.extend([line, "\n"]);
+            }
         }
     }
     Reply::Verbatim("txt", text)

@@ -12,8 +12,9 @@ use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::pipeline::ReplyTransform;
 use crate::connection::replies::error_reply;
 use crate::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
+use crate::node_wide::needs::Need;
 use crate::security::users::log::Context;
-use crate::{RespFrontend, Sibling, index_of, row_number};
+use crate::{RespFrontend, Sibling, row_number};
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::{AclCommand, ConnectionCommand, Family, Row, ServerCommand};
@@ -143,8 +144,7 @@ impl RespFrontend {
     ) {
         if others.is_empty() && !self.layout.is_alone() {
             connection.defer(exec);
-            connection.park();
-            return self.parked.push((index_of(connection.id()), connection.id()));
+            return self.park_client(connection, Need::AllWorkers);
         }
         if let Some(sources) = exec.scripts_after_flush.take().filter(|_| exec.has_committed()) {
             self.forget_scripts_everywhere(core, now);

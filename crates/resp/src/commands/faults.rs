@@ -3,8 +3,9 @@
 use crate::RespFrontend;
 use crate::connection::Connection;
 use crate::connection::dispatch::CommandMeta;
+use crate::siblings::SiblingMessage;
 use bytes::Bytes;
-use proto::ids::{ConnectionId, RequestId};
+use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::reply::Reply;
 
 /// The arguments of a `QUARTET FAULT` that the host has validated.
@@ -21,12 +22,15 @@ impl RespFrontend {
         if let Err(error) = self.shared.host.check_fault(&argv[2..]) {
             return Some(error);
         }
-        let request = connection.reserve_reply(meta);
-        self.fault_commands.push((connection.id(), request, argv[2..].to_vec()));
+        let request = (connection.id(), connection.reserve_reply(meta), argv[2..].to_vec());
+        match self.layout.is_first() {
+            true => self.fault_commands.push(request),
+            false => self.outgoing.push((CoreId::FIRST, SiblingMessage::Fault(request))),
+        }
         None
     }
 
-    /// Fault commands since the last call.
+    /// At the first worker, the fault commands of all workers since the last call.
     pub fn fault_commands(&mut self) -> Vec<FaultRequest> {
         std::mem::take(&mut self.fault_commands)
     }

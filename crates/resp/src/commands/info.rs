@@ -9,7 +9,7 @@ use super::cluster_settings;
 use super::connection_commands::REDIS_VERSION;
 use crate::lock::locked;
 use crate::state::context::Context;
-use crate::{Host, Resident};
+use crate::{Host, NodeFigures, Resident};
 use bytes::Bytes;
 use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::{BookkeepingStatus, Status};
@@ -50,13 +50,12 @@ const DENIALS: [(&str, &str); 4] = [
 const LONG_SECTIONS: [&str; 2] = ["commandstats", "latencystats"];
 
 /// The text of the requested sections.
-pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
+pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
     let sections: Vec<String> =
         sections.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
     let has = |wanted: &str| sections.iter().any(|name| name == wanted);
     let (all, usual) = (has("all") || has("everything"), sections.is_empty() || has("default"));
-    let status = context.node().status(context.now);
-    let figures = context.node().info_stats(context.now);
+    let node = context.figures();
     let mut out = String::new();
     for &section in if context.port.is_sentinel() { &SENTINEL_SECTIONS[..] } else { &SECTIONS } {
         if all || has(section) || usual && !LONG_SECTIONS.contains(&section) {
@@ -67,12 +66,15 @@ pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
             title[..1].make_ascii_uppercase();
             let title = if section == "cpu" { "CPU" } else { &title };
             let _ = write!(out, "# {title}\r\n");
-            for (name, value) in fields(section, &status, &figures, context) {
+            for (name, value) in fields(section, &node, context) {
                 let _ = write!(out, "{name}:{value}\r\n");
             }
             let lines = match section {
-                "sentinel" => context.shared.sentinel.info(context.node().first()),
-                _ => context.shared.command_stats.info(section),
+                "sentinel" => context.shared.sentinel.info(node.sentinel_master, context.core),
+                "commandstats" | "errorstats" | "latencystats" => {
+                    context.shared.totals().command_stats.info(section)
+                }
+                _ => Vec::new(),
             };
             out.extend(lines.into_iter().map(|line| line + "\r\n"));
         }
@@ -86,21 +88,19 @@ fn field(name: &'static str, value: impl ToString) -> Field {
     (name, value.to_string())
 }
 
-fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
+fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
+    let NodeFigures { status, stats: figures, clients, .. } = node;
     let is_cluster = context.port.own_number().is_none();
     match section {
         "server" => server(status, context),
         "clients" => vec![
-            field("connected_clients", context.others().count() + 1),
+            field("connected_clients", clients.connected),
             field("cluster_connections", if is_cluster { figures.linked_nodes } else { 0 }),
             field("maxclients", context.shared.settings.value("maxclients")),
-            field(
-                "blocked_clients",
-                figures.waiting_clients + context.shared.pause.count(context.others(), context.now.mono),
-            ),
-            field("tracking_clients", tracking(context)[0]),
+            field("blocked_clients", figures.waiting_clients + clients.paused),
+            field("tracking_clients", clients.tracking[0]),
         ],
-        "memory" => memory(status, context),
+        "memory" => memory(node, context),
         "persistence" => vec![
             field("loading", 0),
             field("async_loading", 0),
@@ -115,7 +115,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             field("aof_last_write_status", if status.disk == "out" { "err" } else { "ok" }),
             field("aof_current_size", status.log.disk_bytes),
         ],
-        "stats" => stats(figures, context),
+        "stats" => stats(node, context),
         "replication" => vec![
             field("role", "master"),
             field("connected_slaves", 0),
@@ -144,7 +144,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             first.into_iter().chain(others).collect()
         }
         "quartet" => weak_writes(status, context),
-        "cpu" => cpu(&*context.shared.host),
+        "cpu" => cpu(node.cpu_s(&*context.shared.host)),
         _ => Vec::new(),
     }
 }
@@ -176,9 +176,9 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     ]
 }
 
-fn memory(status: &Status, context: &Context<'_>) -> Vec<Field> {
-    let Resident { now_bytes: now, peak_bytes: peak } = context.shared.host.resident();
-    let total = context.shared.host.total_memory_bytes();
+fn memory(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
+    let (Resident { now_bytes: now, peak_bytes: peak }, total) = node.memory(&*context.shared.host);
+    let status = &node.status;
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
     vec![
         field("used_memory", now),
@@ -233,7 +233,7 @@ fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
 /// MEMORY STATS: the fields of Redis that this node measures.
 pub(crate) fn memory_stats(context: &Context<'_>) -> Reply {
     let Resident { now_bytes, peak_bytes } = context.shared.host.resident();
-    let Status { keys, data_bytes, .. } = context.node().status(context.now);
+    let Status { keys, data_bytes, .. } = context.figures().status;
     let buffers = &context.shared.buffers;
     let number = |number: u64| Reply::Int(number as i64);
     let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);
@@ -268,19 +268,13 @@ fn answers_at(level: Level) -> &'static str {
     }
 }
 
-fn tracking(context: &Context<'_>) -> [usize; 4] {
-    std::array::from_fn(|at| context.frontends().map(|frontend| frontend.client_caches.counts()[at]).sum())
-}
-
-fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
+fn stats(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
-    let before = &shared.figures_before;
-    let [commands, input_bytes, output_bytes] = std::array::from_fn(|at| {
-        context.frontends().map(|frontend| frontend.rates.per_second[at]).sum::<f64>()
-    });
-    let counts = context.counts().with(shared.counts_before, u64::saturating_sub);
+    let (figures, before) = (&node.stats, &shared.figures_before);
+    let [commands, input_bytes, output_bytes] = node.clients.rates;
+    let counts = node.clients.counts.with(shared.counts_before, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
-    let [_, tracked_keys, entries, prefixes] = tracking(context);
+    let [_, tracked_keys, entries, prefixes] = node.clients.tracking;
     let mut fields = vec![
         field("total_connections_received", counts.connections_received),
         field("total_commands_processed", counts.commands_processed),
@@ -311,7 +305,6 @@ fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
     fields
 }
 
-fn cpu(host: &dyn Host) -> Vec<Field> {
-    let (user_s, system_s) = host.cpu_s();
+fn cpu((user_s, system_s): (f64, f64)) -> Vec<Field> {
     vec![field("used_cpu_user", format!("{user_s:.6}")), field("used_cpu_sys", format!("{system_s:.6}"))]
 }

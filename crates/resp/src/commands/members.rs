@@ -13,11 +13,10 @@ use metadata::moves;
 use metadata::placement::ReplicaSet;
 use metadata::state::MetadataState;
 use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
+use node::resources::status::Status;
 use proto::ids::GroupId;
 use proto::reply::Reply;
-use proto::time::Now;
 
 const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";
 
@@ -70,9 +69,9 @@ pub(crate) fn plan(core: &Core) -> serde_json::Value {
 }
 
 /// The replica moves, with all members as this node sees them.
-pub fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
-    let mut all = plan(node.first());
-    all["nodes"] = serde_json::to_value(node.status(now).nodes).expect("texts and numbers are valid JSON");
+pub fn overview(first: &Core, status: &Status) -> serde_json::Value {
+    let mut all = plan(first);
+    all["nodes"] = serde_json::to_value(&status.nodes).expect("texts and numbers are valid JSON");
     all
 }
 

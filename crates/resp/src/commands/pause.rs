@@ -52,12 +52,11 @@ impl Pause {
     /// How many of these connections have a command that waits for its end.
     pub(crate) fn count<'a>(self, connections: impl Iterator<Item = &'a Connection>, now: Mono) -> usize {
         let is_delayed = |connection: &&Connection| {
-            let head = connection.head().filter(|_| self.is_active(now));
-            head.is_some_and(|head| {
+            connection.head().is_some_and(|head| {
                 resolve(&head.argv).is_ok_and(|row| self.delays(connection, row, &head.argv))
             })
         };
-        connections.filter(is_delayed).count()
+        if self.is_active(now) { connections.filter(is_delayed).count() } else { 0 }
     }
 
     /// Whether an active pause delays this command. Operators can still log in and end the pause.

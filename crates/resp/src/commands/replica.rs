@@ -4,7 +4,6 @@
 use crate::support::{Text, json_of};
 use bytes::Bytes;
 use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
 use proto::command::Command;
 use proto::commands::parse_in;
 use proto::database::{Database, plain};
@@ -20,9 +19,9 @@ const MAX_ELEMENT_BYTES: usize = 256;
 const MAX_WRITES: usize = 20;
 
 /// `key` is the stored name, which includes the database.
-pub(super) fn describe(node: &WholeNode<&Core>, key: &Bytes) -> Value {
-    let location = node.locate_key(key);
-    let local = node.replica_key(key).map(|replica| {
+pub(super) fn describe(core: &Core, key: &Bytes) -> Value {
+    let location = core.locate_key(key);
+    let local = core.replica_key(key).map(|replica| {
         let (committed, visible) = (Reader { key, read: &|read| replica.committed(read) }, Reader { key, read: &|read| replica.visible(read) });
         let unresolved = replica.unresolved();
         let (count, version) = (unresolved.len(), replica.version.to_string());

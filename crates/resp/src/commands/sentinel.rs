@@ -87,8 +87,8 @@ impl Sentinel {
     }
 
     /// The lines of INFO SENTINEL.
-    pub(super) fn info(&self, core: &Core) -> Vec<String> {
-        let (master, sentinels) = (core.sentinel_master(), neighbours(core).count());
+    pub(super) fn info(&self, master: Option<NodeId>, core: &Core) -> Vec<String> {
+        let sentinels = neighbours(core).count();
         let address = self.address(master.unwrap_or(core.node()), core).unwrap_or_default().join(":");
         let (status, replicas) = (if master.is_some() { "ok" } else { "odown" }, sentinels.saturating_sub(1));
         let masters = self.names.iter().enumerate().map(|(at, name)| {
@@ -100,15 +100,24 @@ impl Sentinel {
             .collect()
     }
 
-    pub(super) fn run(&self, command: SentinelCommand, argv: &[Bytes], port: Port, core: &Core) -> Reply {
+    pub(super) fn run(
+        &self,
+        command: SentinelCommand,
+        argv: &[Bytes],
+        port: Port,
+        master: Option<NodeId>,
+        core: &Core,
+    ) -> Reply {
         let name = self.names.iter().find(|name| argv.get(2).is_some_and(|asked| asked == name.as_bytes()));
-        let (me, master, count) = (core.node(), core.sentinel_master(), core.metadata().active_members());
+        let (me, count) = (core.node(), core.metadata().active_members());
         let all_but = |excluded: NodeId, role: &str| {
             let others = neighbours(core).filter(|node| *node != excluded);
-            Reply::Array(others.filter_map(|node| self.describe(node, role, None, port, core)).collect())
+            Reply::Array(
+                others.filter_map(|node| self.describe(node, role, None, port, master, core)).collect(),
+            )
         };
         let describe_master =
-            |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), port, core);
+            |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), port, master, core);
         match (command, name) {
             (SentinelCommand::MyId, _) => Reply::bulk(id_of(me, core)),
             (SentinelCommand::Masters, _) => {
@@ -145,6 +154,7 @@ impl Sentinel {
         role: &str,
         name: Option<&String>,
         asked_at: Port,
+        master: Option<NodeId>,
         core: &Core,
     ) -> Option<Reply> {
         let address = if role == "sentinel" && asked_at.is_sentinel() {
@@ -152,7 +162,7 @@ impl Sentinel {
         } else {
             self.address(node, core)
         };
-        let ([host, port], master) = (address?, core.sentinel_master());
+        let [host, port] = address?;
         let state = match name {
             Some(_) if master.is_none() => ",s_down,o_down",
             _ if !core.answers(node) => ",s_down,disconnected",

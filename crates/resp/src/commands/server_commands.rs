@@ -4,6 +4,7 @@
 use super::{backup, cluster_settings, info, members, recovery, standalone};
 use crate::connection::dispatch::misrouted;
 use crate::lock::locked;
+use crate::node_wide::needs::worker_of;
 use crate::state::context::Context;
 use bytes::Bytes;
 use observe::level_metrics::{FAILURES, LevelMetrics};
@@ -12,6 +13,7 @@ use proto::commands::{
     command_info, command_list, help,
 };
 use proto::glob;
+use proto::ids::CoreId;
 use proto::level::Level;
 use proto::reply::Reply;
 use std::collections::BTreeMap;
@@ -39,19 +41,20 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         }
         ServerCommand::ConfigSet => context.shared.set(rest),
         ServerCommand::ConfigResetStat => {
-            context.shared.figures_before = context.node().info_stats(context.now);
-            context.shared.counts_before = context.counts();
-            context.shared.command_stats = Default::default();
+            let figures = context.figures();
+            context.shared.figures_before = figures.stats;
+            context.shared.counts_before = figures.clients.counts;
+            context.shared.totals().command_stats = Default::default();
             locked(&context.shared.security.users.log).totals.clear();
             Reply::OK
         }
         ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),
         ServerCommand::Monitor => Reply::error("ERR MONITOR inside MULTI is not allowed"),
-        ServerCommand::LatencyDoctor => context.shared.latency.doctor(),
-        ServerCommand::LatencyHistogram => context.shared.command_stats.histogram(rest),
-        ServerCommand::LatencyHistory => context.shared.latency.history(&argv[2]),
-        ServerCommand::LatencyLatest => context.shared.latency.latest(),
-        ServerCommand::LatencyReset => context.shared.latency.reset(rest),
+        ServerCommand::LatencyDoctor => context.shared.totals().latency.doctor(),
+        ServerCommand::LatencyHistogram => context.shared.totals().command_stats.histogram(rest),
+        ServerCommand::LatencyHistory => context.shared.totals().latency.history(&argv[2]),
+        ServerCommand::LatencyLatest => context.shared.totals().latency.latest(),
+        ServerCommand::LatencyReset => context.shared.totals().latency.reset(rest),
         ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
         ServerCommand::SlowlogLen => context.shared.slow_log.len(),
         ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
@@ -72,13 +75,15 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::ModuleList => Reply::Array(Vec::new()),
         ServerCommand::Time => time(context.shared.host.wall_us()),
         ServerCommand::QuartetStatus => {
-            encoded(context.shared.host.status(&context.node().status(context.now), &context.shared.security))
+            encoded(context.shared.host.status(&context.figures().status, &context.shared.security))
         }
-        ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
+        ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.core_of(CoreId::FIRST))),
         ServerCommand::QuartetBackup => backup::run(argv, context),
         ServerCommand::QuartetFeed => super::migration::record_lag(argv, context),
         ServerCommand::QuartetTrace => trace(argv, context),
-        ServerCommand::QuartetSettings if argv.len() == 2 => json(&members::settings(context.node().first())),
+        ServerCommand::QuartetSettings if argv.len() == 2 => {
+            json(&members::settings(context.core_of(CoreId::FIRST)))
+        }
         ServerCommand::QuartetMember | ServerCommand::QuartetPlan | ServerCommand::QuartetSettings => {
             members::change(argv, context)
         }
@@ -90,16 +95,22 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Err(rejection) => rejection,
         },
         ServerCommand::QuartetWhere => match argv.get(2) {
-            Some(key) => json(&context.node().locate_key(key)),
+            Some(key) => json(&context.core_of(worker_of(key, context.core)).locate_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
-        ServerCommand::Sentinel(command) => {
-            context.shared.sentinel.run(command, argv, context.port, context.node().first())
-        }
+        ServerCommand::Sentinel(command) => context.shared.sentinel.run(
+            command,
+            argv,
+            context.port,
+            context.figures().sentinel_master,
+            context.core,
+        ),
         ServerCommand::QuartetActivity => {
             json(&activity(&context.shared.metrics.levels, context.shared.host.wall_ms()))
         }
-        ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
+        ServerCommand::QuartetReplica => {
+            json(&super::replica::describe(context.core_of(worker_of(&argv[2], context.core)), &argv[2]))
+        }
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),
         ServerCommand::Debug
         | ServerCommand::HotKeys

@@ -117,12 +117,10 @@ impl Queue {
 }
 
 impl Transaction {
-    /// Whether a frontend command that matches the predicate is queued.
-    pub(crate) fn has_own(&self, is_such: fn(&Row) -> bool) -> bool {
-        self.queue
-            .iter()
-            .flat_map(|queue| &queue.commands)
-            .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
+    /// The queued commands that the frontend runs before the commit.
+    pub(crate) fn own(&self) -> impl Iterator<Item = (&'static Row, &[Bytes])> {
+        let commands = self.queue.iter().flat_map(|queue| &queue.commands);
+        commands.filter_map(|it| if let Queued::Own(row, argv) = it { Some((*row, &argv[..])) } else { None })
     }
 
     /// The queued commands as the client sent them.
@@ -515,6 +513,7 @@ impl RespFrontend {
                     transforms.push((at, ReplyTransform::Replace(Reply::OK)));
                 }
                 Queued::Own(row, argv) => {
+                    self.shared.figures = None; // they lack the effects of the commands before it
                     let dispatch =
                         self.run_queued(connection, (row, &argv), confirmations, core, others, now);
                     known.push((at, connection.reply_in_exec(dispatch)));

@@ -54,7 +54,7 @@ struct Calls {
     buckets: Vec<u64>,
 }
 
-/// The statistics of one worker since its start or CONFIG RESETSTAT.
+/// The statistics of a node since its start or CONFIG RESETSTAT, or the newest of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct CommandStats {
     /// By row number.
@@ -128,8 +128,9 @@ impl CommandStats {
     /// Takes over the statistics of another worker.
     pub(crate) fn collect(&mut self, other: &mut CommandStats) {
         self.errors.collect(&mut other.errors);
-        for (row, more) in std::mem::take(&mut other.calls).into_iter().enumerate() {
-            let calls = slot(&mut self.calls, row);
+        for (row, more) in other.calls.iter_mut().enumerate().filter(|(_, it)| it.executed + it.rejected > 0)
+        {
+            let (calls, more) = (slot(&mut self.calls, row), std::mem::take(more));
             calls.executed += more.executed;
             calls.rejected += more.rejected;
             calls.failed += more.failed;

@@ -13,6 +13,7 @@ use crate::commands::pause::Pause;
 use crate::commands::scripts::ScriptCache;
 use crate::connection::Connection;
 use crate::lock::locked;
+use crate::node_wide::figures::{Board, NodeFigures, Totals, WorkerFigures};
 use crate::security::Security;
 use crate::security::users::log::MAX_LEN_SETTING;
 use crate::state::trace::Trace;
@@ -24,10 +25,11 @@ use node::core::inspect::info_stats::InfoStats;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use observe::metrics::Metrics;
+use proto::ids::CoreId;
 use proto::level::Level;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
 /// The counters of INFO, since the start.
 #[derive(Clone, Copy, Debug, Default)]
@@ -98,9 +100,13 @@ pub(crate) struct Shared {
     pub pause: Pause,
     /// SLOWLOG.
     pub slow_log: SlowLog,
-    /// LATENCY.
+    /// The figures of all workers.
+    pub board: Arc<Board>,
+    /// Their sums, while a command runs that has waited for them.
+    pub figures: Option<Arc<NodeFigures>>,
+    /// The spikes for LATENCY that are not yet in the node's totals.
     pub latency: Latency,
-    /// The statistics by command and by error.
+    /// The same for the statistics by command and by error.
     pub command_stats: CommandStats,
     /// HOTKEYS.
     pub hot_keys: HotKeys,
@@ -120,6 +126,7 @@ pub(crate) struct Common {
     pub settings: Settings,
     pub slow_log: SlowLog,
     pub buffers: Buffers,
+    pub board: Arc<Board>,
     pub started: Mono,
     pub run_id: String,
 }
@@ -134,6 +141,8 @@ impl Shared {
             settings: common.settings,
             slow_log: common.slow_log,
             buffers: common.buffers,
+            board: common.board,
+            figures: None,
             max_clients: setup.max_clients,
             started: common.started,
             run_id: common.run_id,
@@ -164,10 +173,16 @@ impl Shared {
         reply
     }
 
+    /// The node's records, including all of this worker.
+    pub(crate) fn totals(&mut self) -> MutexGuard<'_, Totals> {
+        let mut totals = self.board.totals();
+        totals.latency.collect(&mut self.latency);
+        totals.command_stats.collect(&mut self.command_stats);
+        totals
+    }
+
     /// Takes over another worker's part of the node-wide state, before a command on all workers.
     pub(crate) fn collect(&mut self, other: &mut Shared) {
-        self.latency.collect(&mut other.latency);
-        self.command_stats.collect(&mut other.command_stats);
         self.trace.collect(&mut other.trace);
         self.backups.collect(&mut other.backups);
     }
@@ -193,32 +208,40 @@ pub(crate) struct Context<'a> {
     pub core: &'a Core,
     /// The worker's connections. The entry of the calling connection is empty.
     pub connections: &'a [Option<Box<Connection>>],
-    /// The other workers, if the command needs them (`siblings`).
+    /// The other workers, if they are borrowed (`node_wide`).
     pub siblings: &'a [Sibling<'a>],
     /// Shared by all connections.
     pub shared: &'a mut Shared,
 }
 
 impl<'a> Context<'a> {
-    /// All cores.
+    /// All cores, for a command that needs all workers.
     pub(crate) fn node(&self) -> WholeNode<&'a Core> {
         let mut cores: Vec<&Core> = self.siblings.iter().map(|other| &*other.core).collect();
         cores.insert(self.core.layout().me.index(), self.core);
         WholeNode(cores)
     }
 
-    /// The shared state of every worker's frontend.
-    pub(crate) fn frontends(&self) -> impl Iterator<Item = &Shared> {
-        self.siblings.iter().map(|other| &other.frontend.shared).chain([&*self.shared])
+    /// The core of this worker or of a borrowed one.
+    pub(crate) fn core_of(&self, worker: CoreId) -> &'a Core {
+        if worker == self.core.layout().me { self.core } else { self.node().0[worker.index()] }
     }
 
-    /// The sums of their counters.
-    pub(crate) fn counts(&self) -> Counts {
-        self.frontends()
-            .fold(Counts::default(), |sum, frontend| sum.with(frontend.counts, u64::saturating_add))
+    /// The figures of the command's round. Without one, the workers at hand post theirs now.
+    pub(crate) fn figures(&self) -> Arc<NodeFigures> {
+        self.shared.figures.clone().unwrap_or_else(|| {
+            let board = &self.shared.board;
+            for Sibling { core, frontend } in self.siblings {
+                board.post(WorkerFigures::take(core, &frontend.connections, &frontend.shared, self.now));
+            }
+            let mut own = WorkerFigures::take(self.core, self.connections, self.shared, self.now);
+            own.clients.connected += 1; // the caller
+            board.post(own);
+            Arc::new(board.combine())
+        })
     }
 
-    /// All other clients of the node.
+    /// The other clients of this worker and of the borrowed ones.
     pub(crate) fn others(&self) -> impl Iterator<Item = &Connection> {
         self.siblings
             .iter()

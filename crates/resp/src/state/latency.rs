@@ -55,8 +55,12 @@ impl Latency {
         }
     }
 
-    /// Takes over the spikes of another worker.
+    /// Takes over the spikes and the threshold of a worker.
     pub(crate) fn collect(&mut self, other: &mut Latency) {
+        self.threshold = other.threshold;
+        if other.spikes.is_empty() {
+            return;
+        }
         let mut all: Vec<Spike> = self.spikes.drain(..).chain(other.spikes.drain(..)).collect();
         all.sort_by_key(|spike| spike.at_s);
         all.into_iter().for_each(|spike| self.note(spike));

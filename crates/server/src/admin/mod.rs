@@ -4,8 +4,9 @@
 //! relays commands to the others in peer frames (`proto::admin`). So a client names a member by its
 //! id and never by an address, and the node opens no connection for it.
 //!
-//! [`Admin`] does no I/O and never blocks. The driver passes it requests and messages, runs it
-//! while all workers are borrowed, and flushes the cores afterwards.
+//! [`Admin`] does no I/O and never blocks. The driver passes it requests and messages, and
+//! flushes the first worker's core afterwards. A command for this node is pending like any other,
+//! because it may need further workers.
 //!
 //! * `policy`: which commands may be relayed. `turn`: the connection to the workers.
 //! * `fan_out`: commands that cover all members.
@@ -39,6 +40,7 @@ use tokio::sync::oneshot;
 /// How long the health check waits for the status of a member.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const RELAY_TIMEOUT: Duration = Duration::from_millis(MAX_RELAY_WAIT_MS);
+const NO_STATUS: &str = "TRYAGAIN the workers of this node did not report their status in time";
 static STATUS: [Bytes; 2] = [Bytes::from_static(b"QUARTET"), Bytes::from_static(b"STATUS")];
 
 /// Where the reply to a request goes.
@@ -54,8 +56,8 @@ trait Host {
     /// Whether a member is reachable. `None` if the node is not a member.
     fn is_reachable(&self, node: NodeId) -> Option<bool>;
     fn reachable_others(&self) -> Vec<NodeId>;
-    /// Runs a command that the policy allows.
-    fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply;
+    /// Begins a command that the policy allows. Its reply goes to [`Admin::completed`].
+    fn begin(&mut self, from: NodeId, number: u64, row: &'static Row, words: &[Bytes]);
     fn send(&mut self, to: NodeId, message: AdminMessage);
     fn reply(&mut self, client: Client, reply: Reply);
 }
@@ -73,7 +75,8 @@ struct Pending {
 #[derive(Debug)]
 struct Check {
     clients: Vec<Client>,
-    survey: Survey,
+    /// `None` until this node's own status has arrived.
+    survey: Option<Survey>,
     /// When the second survey begins, while the check waits for that.
     resumes: Option<Mono>,
 }
@@ -83,6 +86,8 @@ struct Check {
 pub(crate) struct Admin {
     next_number: u64,
     inbox: Vec<(NodeId, AdminMessage)>,
+    /// The replies of commands that have run here, with the members and numbers of their requests.
+    completed: Vec<(NodeId, u64, Reply)>,
     pending: BTreeMap<u64, Pending>,
     fan_outs: FanOuts,
     check: Option<Check>,
@@ -96,6 +101,7 @@ impl Admin {
         Admin {
             next_number: first_number,
             inbox: Vec::new(),
+            completed: Vec::new(),
             pending: BTreeMap::new(),
             fan_outs: FanOuts::default(),
             check: None,
@@ -110,9 +116,15 @@ impl Admin {
         }
     }
 
+    /// Keeps the reply to a command that has run here for the next turn.
+    pub(crate) fn completed(&mut self, from: NodeId, number: u64, reply: Reply) {
+        self.completed.push((from, number, reply));
+    }
+
     /// Whether a message has arrived or a time limit has passed.
     pub(crate) fn wants_a_turn(&self, now: Mono) -> bool {
         !self.inbox.is_empty()
+            || !self.completed.is_empty()
             || self.fan_outs.is_overdue(now)
             || self.pending.values().any(|pending| now >= pending.until)
             || self.check.as_ref().is_some_and(|check| check.resumes.is_some_and(|at| now >= at))
@@ -120,13 +132,19 @@ impl Admin {
 
     fn work(&mut self, requests: Vec<(Client, Request)>, host: &mut impl Host, now: Mono) {
         for (from, message) in std::mem::take(&mut self.inbox) {
-            self.handle(from, message, host);
+            self.handle(from, message, host, now);
+        }
+        for (from, number, reply) in std::mem::take(&mut self.completed) {
+            match from == host.me() {
+                true => self.finish(number, reply, host, now),
+                false => host.send(from, AdminMessage::Reply { number, reply }),
+            }
         }
         let overdue: Vec<u64> =
             self.pending.iter().filter(|(_, p)| now >= p.until).map(|(n, _)| *n).collect();
         for number in overdue {
             let why = format!("UNREACHABLE node {} did not reply in time", self.pending[&number].to);
-            self.finish(number, Reply::error(why), host);
+            self.finish(number, Reply::error(why), host, now);
         }
         for (client, request) in requests {
             match request {
@@ -147,17 +165,16 @@ impl Admin {
         self.advance_check(host, now);
     }
 
-    fn handle(&mut self, from: NodeId, message: AdminMessage, host: &mut impl Host) {
+    fn handle(&mut self, from: NodeId, message: AdminMessage, host: &mut impl Host, now: Mono) {
         match message {
             AdminMessage::Request { number, client, words } => {
-                let reply = run_here(Caller { node: from, client: &client }, &words, host);
-                host.send(from, AdminMessage::Reply { number, reply });
+                self.begin_here(Caller { node: from, client: &client }, number, &words, host);
             }
             // The driver passes these to the frontend.
             AdminMessage::Script(_) | AdminMessage::ForgetScripts => {}
             AdminMessage::Reply { number, reply } => {
                 if self.pending.get(&number).is_some_and(|pending| pending.to == from) {
-                    self.finish(number, reply, host);
+                    self.finish(number, reply, host, now);
                 } else {
                     self.fan_outs.receive(from, number, reply);
                 }
@@ -165,10 +182,13 @@ impl Admin {
         }
     }
 
-    fn finish(&mut self, number: u64, reply: Reply, host: &mut impl Host) {
+    fn finish(&mut self, number: u64, reply: Reply, host: &mut impl Host, now: Mono) {
         match (self.pending.remove(&number), &mut self.check) {
             (Some(Pending { client: Some(client), .. }), _) => host.reply(client, reply),
-            (Some(Pending { to, .. }), Some(check)) => check.survey.add(to.0, json_in(&reply)),
+            (Some(Pending { to, .. }), _) if to == host.me() => self.begin_survey(&reply, host, now),
+            (Some(Pending { to, .. }), Some(Check { survey: Some(survey), .. })) => {
+                survey.add(to.0, json_in(&reply))
+            }
             _ => {}
         }
     }
@@ -181,15 +201,11 @@ impl Admin {
         now: Mono,
     ) {
         let caller = Caller { node: host.me(), client: &address };
-        if to == host.me() {
-            let reply = run_here(caller, &words, host);
-            return host.reply(client, reply);
-        }
         if let Err(error) = authorize(caller, to, &words).and_then(|_| check_route(to, host)) {
             return host.reply(client, error);
         }
         let relayed = self.pending.values().filter(|pending| pending.to == to && pending.client.is_some());
-        if relayed.count() >= MAX_RELAYED_COMMANDS {
+        if to != host.me() && relayed.count() >= MAX_RELAYED_COMMANDS {
             let why =
                 format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands are already waiting for node {to}");
             return host.reply(client, Reply::error(why));
@@ -200,8 +216,18 @@ impl Admin {
     fn send(&mut self, pending: Pending, client: String, words: Vec<Bytes>, host: &mut impl Host) {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
-        host.send(pending.to, AdminMessage::Request { number, client, words });
+        match pending.to == host.me() {
+            true => self.begin_here(Caller { node: pending.to, client: &client }, number, &words, host),
+            false => host.send(pending.to, AdminMessage::Request { number, client, words }),
+        }
         self.pending.insert(number, pending);
+    }
+
+    fn begin_here(&mut self, caller: Caller<'_>, number: u64, words: &[Bytes], host: &mut impl Host) {
+        match authorize(caller, host.me(), words) {
+            Ok(row) => host.begin(caller.node, number, row, words),
+            Err(error) => self.completed(caller.node, number, error),
+        }
     }
 
     /// Advances the health checks as far as possible without waiting.
@@ -210,55 +236,54 @@ impl Admin {
             match self.check.take() {
                 None if self.waiting.is_empty() => return,
                 None => {
-                    let (clients, survey) = (std::mem::take(&mut self.waiting), self.begin_survey(host, now));
-                    self.check = Some(Check { clients, survey, resumes: None });
+                    let clients = std::mem::take(&mut self.waiting);
+                    self.check = Some(Check { clients, survey: None, resumes: None });
+                    self.request_status(host.me(), now + RELAY_TIMEOUT, host);
                 }
-                Some(Check { clients, survey: earlier, resumes: Some(at) }) if now >= at => {
-                    let mut survey = self.begin_survey(host, now);
-                    survey.follow(&earlier);
-                    self.check = Some(Check { clients, survey, resumes: None });
+                Some(check @ Check { resumes: Some(at), .. }) if now >= at => {
+                    self.check = Some(Check { resumes: None, ..check });
+                    self.request_status(host.me(), now + RELAY_TIMEOUT, host);
                 }
-                Some(mut check) if check.resumes.is_some() || check.survey.needs_second() => {
+                Some(mut check) if check.survey.as_ref().is_some_and(Survey::needs_second) => {
                     check.resumes.get_or_insert(now + CATCH_UP);
                     self.check = Some(check);
                     return;
                 }
                 Some(Check { clients, survey, .. }) => {
-                    let json = serde_json::to_vec(&survey.report()).expect("the report serializes to JSON");
-                    let reply = Reply::bulk(json);
+                    let json =
+                        |it: Survey| serde_json::to_vec(&it.report()).expect("the report serializes to JSON");
+                    let reply = survey.map(json).map_or_else(|| Reply::error(NO_STATUS), Reply::bulk);
                     clients.into_iter().for_each(|client| host.reply(client, reply.clone()));
                 }
             }
         }
     }
 
-    /// Reads this node's status and requests the other members'.
-    fn begin_survey(&mut self, host: &mut impl Host, now: Mono) -> Survey {
-        let own = run_here(Caller { node: host.me(), client: "" }, &STATUS, host);
-        let mut survey = json_in(&own).and_then(Survey::new).expect("the local status is valid");
-        for to in survey.others().into_iter().map(NodeId) {
-            match check_route(to, host) {
-                Ok(()) => {
-                    let pending = Pending { to, until: now + STATUS_TIMEOUT, client: None };
-                    self.send(pending, String::new(), STATUS.to_vec(), host);
+    fn request_status(&mut self, to: NodeId, until: Mono, host: &mut impl Host) {
+        self.send(Pending { to, until, client: None }, String::new(), STATUS.to_vec(), host);
+    }
+
+    /// Takes this node's status, and requests the other members'.
+    fn begin_survey(&mut self, own: &Reply, host: &mut impl Host, now: Mono) {
+        let Some(mut check) = self.check.take() else { return };
+        let earlier = std::mem::replace(&mut check.survey, json_in(own).and_then(Survey::new).ok());
+        if let Some(survey) = &mut check.survey {
+            earlier.iter().for_each(|earlier| survey.follow(earlier));
+            for to in survey.others().into_iter().map(NodeId) {
+                match check_route(to, host) {
+                    Ok(()) => self.request_status(to, now + STATUS_TIMEOUT, host),
+                    Err(error) => survey.add(to.0, json_in(&error)),
                 }
-                Err(error) => survey.add(to.0, json_in(&error)),
             }
         }
-        survey
-    }
-}
-
-fn run_here(caller: Caller<'_>, words: &[Bytes], host: &mut impl Host) -> Reply {
-    match authorize(caller, host.me(), words) {
-        Ok(row) => host.run(row, words),
-        Err(error) => error,
+        self.check = Some(check);
     }
 }
 
 /// Whether a request can be sent to this node now.
 fn check_route(to: NodeId, host: &impl Host) -> Result<(), Reply> {
     let why = match host.is_reachable(to) {
+        _ if to == host.me() => return Ok(()),
         None => format!("the cluster has no node {to}"),
         Some(false) => format!("node {} cannot reach node {to}", host.me()),
         Some(true) => return Ok(()),

@@ -7,6 +7,7 @@ use crate::doctor::tests::Cluster;
 /// Node 1. It reaches nodes 2 and 3, but not node 4.
 struct Fake {
     ran: Vec<&'static str>,
+    running: Vec<(NodeId, u64)>,
     sent: Vec<(NodeId, AdminMessage)>,
     replies: Vec<Reply>,
 }
@@ -24,9 +25,9 @@ impl Host for Fake {
         vec![NodeId(2), NodeId(3)]
     }
 
-    fn run(&mut self, row: &'static Row, _: &[Bytes]) -> Reply {
+    fn begin(&mut self, from: NodeId, number: u64, row: &'static Row, _: &[Bytes]) {
         self.ran.push(row.name);
-        Reply::bulk(Cluster::of(3).0[0].to_string())
+        self.running.push((from, number));
     }
 
     fn send(&mut self, to: NodeId, message: AdminMessage) {
@@ -50,13 +51,14 @@ fn words(line: &str) -> Vec<Bytes> {
 
 impl Test {
     fn new() -> Test {
-        let host = Fake { ran: Vec::new(), sent: Vec::new(), replies: Vec::new() };
+        let host = Fake { ran: Vec::new(), running: Vec::new(), sent: Vec::new(), replies: Vec::new() };
         Test { admin: Admin::new(u64::MAX), host, now: Mono(0) }
     }
 
     fn ask(&mut self, request: Request) {
         let client = Client::Resp(ConnectionId(1), RequestId(1));
         self.admin.work(vec![(client, request)], &mut self.host, self.now);
+        self.wait(Duration::ZERO);
     }
 
     fn relay(&mut self, to: u64, line: &str) {
@@ -66,7 +68,10 @@ impl Test {
     /// Advances time. Like the driver, it runs `Admin` only if that has work.
     fn wait(&mut self, span: Duration) {
         self.now = self.now + span;
-        if self.admin.wants_a_turn(self.now) {
+        while self.admin.wants_a_turn(self.now) || !self.host.running.is_empty() {
+            for (from, number) in self.host.running.drain(..) {
+                self.admin.completed(from, number, Reply::bulk(Cluster::of(3).0[0].to_string()));
+            }
             self.admin.work(Vec::new(), &mut self.host, self.now);
         }
     }
@@ -217,4 +222,14 @@ fn commands_for_all_members_wait_their_turn_and_leave_out_a_silent_one() {
     test.host.replies.clear();
     test.relay(2, "HOTKEYS GET");
     test.fails_with("ERR this command cannot be relayed");
+}
+
+#[test]
+fn a_health_check_fails_without_the_status_of_its_own_node() {
+    let mut test = Test::new();
+    let client = Client::Resp(ConnectionId(1), RequestId(1));
+    test.admin.work(vec![(client, Request::Doctor)], &mut test.host, test.now);
+    test.host.running.clear();
+    test.wait(RELAY_TIMEOUT);
+    test.fails_with("TRYAGAIN the workers");
 }

@@ -1,4 +1,4 @@
-//! Connects [`Admin`] to the workers of a running node.
+//! Connects [`Admin`] to the first worker of a running node.
 
 use super::{Admin, Client, Host, Request};
 use crate::workers::Worker;
@@ -6,42 +6,42 @@ use bytes::Bytes;
 use node::io::Input;
 use proto::admin::AdminMessage;
 use proto::commands::Row;
-use proto::ids::NodeId;
+use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::reply::Reply;
 use proto::time::Now;
+use resp::Relayer;
 
-/// All workers, in order.
-struct NodeHost<'a, 'b> {
-    workers: &'a mut [&'b mut Worker],
+struct NodeHost<'a> {
+    first: &'a mut Worker,
     now: Now,
 }
 
 impl Admin {
-    /// Handles these requests and those of all Redis frontends, and any pending work.
+    /// Handles these requests of HTTP and Redis clients, and any pending work.
     pub(crate) fn turn(
         &mut self,
-        workers: &mut [&mut Worker],
+        first: &mut Worker,
         mut requests: Vec<(Client, Request)>,
+        of_resp: Vec<(ConnectionId, RequestId, Request)>,
         now: Now,
     ) {
-        let asked = workers.iter_mut().flat_map(|worker| worker.resp.admin_requests());
-        requests.extend(asked.map(|(connection, id, request)| (Client::Resp(connection, id), request)));
-        self.work(requests, &mut NodeHost { workers, now }, now.mono);
+        requests.extend(of_resp.into_iter().map(|(connection, id, it)| (Client::Resp(connection, id), it)));
+        self.work(requests, &mut NodeHost { first, now }, now.mono);
     }
 }
 
-impl Host for NodeHost<'_, '_> {
+impl Host for NodeHost<'_> {
     fn me(&self) -> NodeId {
-        self.workers[0].core.node()
+        self.first.core.node()
     }
 
     fn is_reachable(&self, node: NodeId) -> Option<bool> {
-        let core = &self.workers[0].core;
+        let core = &self.first.core;
         core.metadata().members.contains_key(&node).then(|| core.answers(node))
     }
 
     fn reachable_others(&self) -> Vec<NodeId> {
-        let core = &self.workers[0].core;
+        let core = &self.first.core;
         core.metadata()
             .members
             .keys()
@@ -50,19 +50,24 @@ impl Host for NodeHost<'_, '_> {
             .collect()
     }
 
-    fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply {
-        Worker::run_relayed(self.workers, row, words, self.now)
+    fn begin(&mut self, from: NodeId, number: u64, row: &'static Row, words: &[Bytes]) {
+        self.first.resp.begin_relayed(
+            Relayer::Admin(from, number),
+            row,
+            words,
+            &mut self.first.core,
+            self.now,
+        );
     }
 
     fn send(&mut self, to: NodeId, message: AdminMessage) {
-        self.workers[0].core.step(self.now, Input::Admin { to, message });
+        self.first.core.step(self.now, Input::Admin { to, message });
     }
 
     fn reply(&mut self, client: Client, reply: Reply) {
         match client {
             Client::Resp(connection, request) => {
-                let core = self.workers[0].resp.core_of(connection).index();
-                self.workers[core].resp.complete_admin(connection, request, reply, self.now.mono);
+                self.first.resp.complete_admin(connection, request, reply, self.now.mono);
             }
             // If the receiver is gone, the client has disconnected.
             Client::Http(answer) => drop(answer.send(reply)),

@@ -3,18 +3,16 @@
 use super::Driver;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, FaultMessage};
-use crate::workers::Worker;
 use node::stable::StableStatus;
 use proto::commands::{parse_request, resolve};
 use proto::reply::Reply;
 use proto::time::Mono;
+use resp::Relayer;
 
 impl Driver {
     /// Sends fault commands to the nodes, and their results to the clients.
     pub(super) fn faults(&mut self, now: Mono) {
-        let mut asked = self.worker.resp.fault_commands();
-        asked.append(&mut self.asked_elsewhere);
-        let asked = asked.into_iter().map(|(connection, request, words)| {
+        let asked = self.worker.resp.fault_commands().into_iter().map(|(connection, request, words)| {
             let command = FaultCommand::from_words(&words).expect("the host has validated it");
             (FaultClient::Resp(connection, request), command)
         });
@@ -61,11 +59,7 @@ impl Driver {
                         ),
                         Err(error) => error.reply(),
                     };
-                    let core = self.worker.resp.core_of(connection).index();
-                    self.with_all(|workers, _| {
-                        workers[core].resp.complete_admin(connection, request, reply, now);
-                        workers[core].flush();
-                    });
+                    self.worker.resp.complete_admin(connection, request, reply, now);
                 }
                 // If the receiver is gone, the client has hung up.
                 FaultClient::Http(answer) => drop(answer.send(ended.result)),
@@ -89,7 +83,9 @@ impl Driver {
                     Err(Reply::error(format!("ERR node {} was started without --allow-faults", self.me)))
                 }
                 Ok(row) if row.name == "quartet|replica" => {
-                    Err(self.with_all(|workers, now| Worker::run_relayed(workers, row, &words, now)))
+                    let relayer = Relayer::Playground(origin.0, origin.1);
+                    self.worker.resp.begin_relayed(relayer, row, &words, &mut self.worker.core, now);
+                    continue;
                 }
                 _ => parse_request(&words),
             };

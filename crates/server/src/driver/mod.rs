@@ -18,6 +18,7 @@
 
 pub(crate) mod discovery;
 mod faults;
+mod node_wide;
 pub(crate) mod not_ready;
 pub(crate) mod runtime;
 pub(crate) mod watchdog;
@@ -31,13 +32,11 @@ use crate::workers::{Worker, WorkerThreads};
 use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
 use mio::Token;
-use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
 use node::io::{Busy, Input, Output};
 use not_ready::Unready;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
-use resp::{FaultRequest, FirstWorker};
+use resp::FirstWorker;
 use runtime::{LINKS, RESP, Runtime, SIGNALS};
 use std::time::Duration;
 
@@ -98,8 +97,6 @@ pub(crate) struct Driver {
     pending_faults: PendingFaults,
     playground: Playground,
     first: FirstWorker,
-    /// New fault commands from clients of other workers.
-    asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
@@ -135,7 +132,6 @@ impl Driver {
             held_faults: HeldFaults::new(),
             pending_faults: PendingFaults::new(me),
             playground: Playground::new(crate::os::random::number()),
-            asked_elsewhere: Vec::new(),
             admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
         }
@@ -163,7 +159,7 @@ impl Driver {
             self.read(now)?;
             self.drain()?;
             self.first.settle_users(&self.worker.core, now.mono);
-            self.run_node_commands()?;
+            self.run_node_commands(now)?;
             if self.worker.mailbox.is_any_full() {
                 // A thread lends its worker only after emptying its queue, so this waits for that.
                 self.with_all(|_, _| ());
@@ -178,7 +174,7 @@ impl Driver {
                 ready();
             }
             if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
-                self.with_all(|workers, now| not_ready::log_reasons(&whole(workers).status(now)));
+                self.runtime.calls.log_unready();
             }
             self.worker.watched.end_turn();
             if self.is_over(now) {
@@ -191,7 +187,7 @@ impl Driver {
                 return Ok(());
             }
         }
-        let Driver { mut runtime, lanes, worker, others, .. } = self;
+        let Driver { mut runtime, lanes, worker, mut others, .. } = self;
         drop(others.borrow(&worker));
         drop(worker); // this frees descriptors, and a disk thread may wait for one
         if finish(lanes, &mut runtime) {
@@ -323,6 +319,7 @@ impl Driver {
             self.worker.core.step(now, Input::Tick);
             self.first.announce_master(&mut self.worker.core, now);
         }
+        self.worker.serve_statistics(now);
         Ok(())
     }
 
@@ -351,6 +348,7 @@ impl Driver {
                 Output::Answer { connection, outcome, achieved, .. } => {
                     self.runtime.calls.complete(
                         &mut self.worker.core,
+                        self.worker.resp.http_tally(),
                         connection,
                         (outcome, achieved),
                         clock.now(),
@@ -376,48 +374,6 @@ impl Driver {
             }
         }
         Ok(())
-    }
-
-    /// Runs `action` on all workers while their threads wait.
-    fn with_all<R>(&mut self, action: impl FnOnce(&mut [&mut Worker], Now) -> R) -> R {
-        let mut lent = self.others.borrow(&self.worker);
-        let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
-        let result = action(&mut workers, self.runtime.clock.now());
-        self.others.give_back(lent);
-        result
-    }
-
-    /// Runs the commands and HTTP calls that need the whole node.
-    fn run_node_commands(&mut self) -> Result<(), ServerError> {
-        let is_wanted = self.worker.is_wanted || self.admin.wants_a_turn(self.runtime.clock.mono());
-        if !(is_wanted || self.worker.resp.needs_all_workers() || self.runtime.calls.needs_all_workers()) {
-            return Ok(());
-        }
-        let mut lent = self.others.borrow(&self.worker);
-        self.exchange_mail(&mut lent)?;
-        let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
-        let now = self.runtime.clock.now();
-        self.runtime.calls.add_to_metrics();
-        Worker::run_parked(&mut workers, now);
-        self.admin.turn(&mut workers, self.runtime.calls.admin_requests(), now);
-        self.runtime.calls.report(&whole(&workers), now);
-        // A command's effects reach every worker before its client continues.
-        self.exchange_mail(&mut lent)?;
-        self.exchange_mail(&mut lent)?;
-        self.asked_elsewhere.extend(lent.iter_mut().flat_map(|worker| worker.resp.fault_commands()));
-        self.worker.is_wanted = false;
-        self.others.give_back(lent);
-        Ok(())
-    }
-
-    /// Lets each worker receive and send messages, the first worker last.
-    fn exchange_mail(&mut self, lent: &mut [Worker]) -> Result<(), ServerError> {
-        for worker in lent {
-            worker.receive_messages(self.runtime.clock.now());
-            worker.drain();
-        }
-        self.worker.receive_messages(self.runtime.clock.now());
-        self.drain()
     }
 
     /// Keeps replying to initial members that have not completed bootstrap.
@@ -520,10 +476,6 @@ impl Driver {
             }
         }
     }
-}
-
-fn whole<'a>(workers: &'a [&mut Worker]) -> WholeNode<&'a Core> {
-    WholeNode(workers.iter().map(|worker| &*worker.core).collect())
 }
 
 /// Waits for the disk threads to finish their jobs. Returns false after a signal or a timeout, in

@@ -5,6 +5,10 @@
 //! (`node::core::network::busy`). A worker that sleeps in a system call gets no notices, and fails
 //! over at once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and
 //! `/healthz` fails.
+//!
+//! On an overloaded machine, a worker that only waits for a CPU is busy too. It is *slow* once it
+//! has spent `SLOW_CPU_TICKS` without producing outputs, or is stuck. Statistics wait for any other
+//! worker, so their content does not depend on the scheduler.
 
 use crate::links::BusyNotices;
 use proto::ids::CoreId;
@@ -19,6 +23,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Checks are counted and not timed, so that a suspended process does not wake up as stuck.
 const CHECKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / POLL_INTERVAL.as_millis() as u64;
+/// In hundredths of a second, from the first check that finds a worker busy.
+const SLOW_CPU_TICKS: u64 = 3;
 
 /// What the watchdog and one worker share. It has a cache line of its own.
 #[derive(Debug, Default)]
@@ -26,10 +32,20 @@ const CHECKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / POLL_INTERVAL.as_millis() as u64;
 struct Slot {
     /// Rises at the start and at the end of each turn, so it is odd during one.
     turn: AtomicU64,
+    /// How often its core has been flushed.
+    flushes: AtomicU64,
+    /// One more than the `progress` at which it was last found slow.
+    slow_before: AtomicU64,
     /// How often the worker was found busy.
     notices: AtomicU64,
     /// The thread's `stat` file below `/proc`.
     stat: OnceLock<PathBuf>,
+}
+
+impl Slot {
+    fn progress(&self) -> u64 {
+        self.turn.load(Ordering::Relaxed) + self.flushes.load(Ordering::Relaxed)
+    }
 }
 
 /// The state of all workers of a node.
@@ -59,7 +75,7 @@ impl Watchdog {
     fn check(&self, samples: &mut [Sample], mut is_computing: impl FnMut(&Slot, &mut u64) -> bool) -> bool {
         let (mut is_busy, mut is_stuck) = (false, false);
         for (core, (slot, seen)) in self.slots.iter().zip(samples).enumerate() {
-            let turn = slot.turn.load(Ordering::Relaxed);
+            let (progress, turn) = (slot.progress(), slot.turn.load(Ordering::Relaxed));
             if turn != seen.turn || turn.is_multiple_of(2) {
                 (seen.turn, seen.checks) = (turn, 0);
                 continue;
@@ -78,6 +94,11 @@ impl Watchdog {
                 slot.notices.fetch_add(1, Ordering::Relaxed);
                 self.notices.fetch_add(1, Ordering::Release);
             }
+            if std::mem::replace(&mut seen.progress, progress) != progress {
+                seen.slow_at_ticks = seen.cpu_ticks + SLOW_CPU_TICKS;
+            } else if seen.cpu_ticks >= seen.slow_at_ticks || seen.checks >= CHECKS_UNTIL_STUCK {
+                slot.slow_before.store(progress + 1, Ordering::Relaxed);
+            }
         }
         self.is_stuck.store(is_stuck, Ordering::Relaxed);
         is_busy && !is_stuck
@@ -91,6 +112,9 @@ struct Sample {
     /// Checks that have found it still in that turn.
     checks: u64,
     cpu_ticks: u64,
+    /// Its progress in that turn, and the CPU time at which it is slow without more.
+    progress: u64,
+    slow_at_ticks: u64,
 }
 
 fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
@@ -108,7 +132,8 @@ fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
 /// thread counts as computing.
 fn is_computing(slot: &Slot, cpu_ticks: &mut u64) -> bool {
     let stat = slot.stat.get().and_then(|path| std::fs::read_to_string(path).ok());
-    let Some((is_runnable, ticks)) = stat.as_deref().and_then(parse_stat) else { return true };
+    let (is_runnable, ticks) =
+        stat.as_deref().and_then(parse_stat).unwrap_or((true, *cpu_ticks + SLOW_CPU_TICKS));
     let before = std::mem::replace(cpu_ticks, ticks);
     is_runnable || ticks != before
 }
@@ -160,6 +185,18 @@ impl Watched {
         self.slot().turn.store(2 * self.turns, Ordering::Relaxed);
     }
 
+    /// The core has been flushed. A slow command thereby ends before any client has its reply.
+    pub(crate) fn flushed(&self) {
+        let flushes = &self.slot().flushes;
+        flushes.store(flushes.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+    }
+
+    /// Whether a worker of this node is known to be running a slow command now.
+    pub(crate) fn is_slow(&self, worker: CoreId) -> bool {
+        let slot = &self.watchdog.slots[worker.index()];
+        slot.progress() < slot.slow_before.load(Ordering::Relaxed)
+    }
+
     /// The cores of this node that were found busy since the last call.
     pub(crate) fn take_busy_cores(&mut self) -> Vec<CoreId> {
         let sum = self.watchdog.notices.load(Ordering::Acquire);
@@ -196,6 +233,25 @@ mod tests {
         assert!(!check(true) && watchdog.is_stuck());
         second.end_turn();
         assert!(!check(true) && !watchdog.is_stuck());
+    }
+
+    #[test]
+    fn a_worker_is_slow_by_its_cpu_time_and_only_until_its_flush_ends() {
+        let (watchdog, mut samples) = (Arc::new(Watchdog::default()), [Sample::default()]);
+        let mut worker = Watched::new(watchdog.clone(), CoreId(0));
+        worker.begin_turn();
+        let mut is_slow_after = |spent: u64| {
+            watchdog.check(&mut samples, |_, ticks| {
+                *ticks += spent;
+                true
+            });
+            worker.is_slow(CoreId(0))
+        };
+        assert!(!is_slow_after(500) && !is_slow_after(500), "the time of earlier turns");
+        assert!((0..100).all(|_| !is_slow_after(0)), "it waits for a CPU");
+        assert!(is_slow_after(SLOW_CPU_TICKS));
+        worker.flushed();
+        assert!(!worker.is_slow(CoreId(0)) && !is_slow_after(1));
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub(crate) enum ThreadMessage {
     Client(Box<AcceptedClient>),
     /// From the first thread: lend it this worker. To the first thread: borrow all workers.
     Lend,
+    /// To the first thread: a worker is about to be lent.
+    Wake,
 }
 
 struct Address {
@@ -65,7 +67,7 @@ impl Mailbox {
             ThreadMessage::Mail(mail) => mail.weight_bytes(),
             ThreadMessage::Note(note) => note.weight_bytes(),
             ThreadMessage::Client(_) => size_of::<AcceptedClient>(),
-            ThreadMessage::Lend => 0,
+            ThreadMessage::Lend | ThreadMessage::Wake => 0,
         };
         let can_wait = matches!(&thread_message, ThreadMessage::Mail(mail) if !mail.is_urgent());
         address.bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -2,11 +2,12 @@
 //!
 //! Each thread owns a `Worker`: one core and its Redis clients. The first thread runs the `driver`.
 //! The others run the short loop in this file, which has no links and no disk. Threads exchange
-//! messages (`mailbox`) and share no state except counters.
+//! messages (`mailbox`) and share no state except statistics.
 //!
-//! Some commands, such as the status or CLIENT LIST, need the whole node. For these the first
-//! thread *borrows* all workers between two turns. Only that thread borrows, so threads cannot
-//! deadlock.
+//! A few rare commands, such as CLIENT KILL, change the whole node. For these the first thread
+//! *borrows* all workers between two turns. Only that thread borrows, so threads cannot deadlock.
+//! It does not wait for a slow command, because it has the links and the WAL. That worker lends
+//! itself when it is done, so a series of slow commands cannot starve the borrower.
 //!
 //! Between turns, a worker keeps the memory of the process near that of its data (`compactor`,
 //! `backup_files`).
@@ -24,8 +25,10 @@ use crate::os::poller::Poller;
 use mailbox::{Mailbox, ThreadMessage};
 use mio::{Events, Poll, Token, Waker};
 use node::core::Core;
+use observe::metrics::Metrics;
 use proto::ids::CoreId;
 use resp::{Port, RespFrontend};
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -36,6 +39,8 @@ use std::time::Duration;
 const PANICKED: i32 = 101;
 /// How long a thread sleeps between turns while any mailbox is full.
 const PAUSE_WHILE_FULL: Duration = Duration::from_millis(1);
+/// How often a borrower checks whether the worker that it waits for has turned out to be slow.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// As much as a main thread usually has, so that every core can run the same scripts.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
@@ -48,6 +53,9 @@ struct Loan {
 /// All worker threads except the first.
 pub(crate) struct WorkerThreads {
     loans: Vec<Loan>,
+    /// The workers that were asked to lend themselves, and those of them that have arrived.
+    asked: BTreeMap<CoreId, Option<Worker>>,
+    metrics: Arc<Metrics>,
 }
 
 impl WorkerThreads {
@@ -87,19 +95,53 @@ impl WorkerThreads {
                     }
                 })?;
         }
-        Ok((first, WorkerThreads { loans }))
+        Ok((first, WorkerThreads { loans, asked: BTreeMap::new(), metrics: runtime.metrics.clone() }))
     }
 
     /// Waits until each thread has finished its turn, and takes its worker. A thread whose worker
     /// is not returned exits when `self` is dropped.
-    pub(crate) fn borrow(&self, first: &Worker) -> Vec<Worker> {
-        first.core.layout().siblings().for_each(|core| first.mailbox.send(core, ThreadMessage::Lend));
-        self.loans.iter().map(|loan| loan.take.recv().expect("the threads end together")).collect()
+    pub(crate) fn borrow(&mut self, first: &Worker) -> Vec<Worker> {
+        self.borrow_unless(first, |_| false).expect("it waits for every worker")
+    }
+
+    /// The same, unless a worker is running a slow command. The caller must then try again in each
+    /// turn.
+    pub(crate) fn try_borrow(&mut self, first: &Worker) -> Option<Vec<Worker>> {
+        self.borrow_unless(first, |core| first.watched.is_slow(core))
+    }
+
+    fn borrow_unless(&mut self, first: &Worker, is_slow: impl Fn(CoreId) -> bool) -> Option<Vec<Worker>> {
+        let all = || first.core.layout().siblings();
+        let is_any_slow = all().any(&is_slow);
+        let mut new: Vec<CoreId> = all().filter(|core| !is_any_slow || is_slow(*core)).collect();
+        new.retain(|core| !self.asked.contains_key(core));
+        for core in &new {
+            self.asked.insert(*core, None);
+            first.mailbox.send(*core, ThreadMessage::Lend);
+        }
+        if is_any_slow {
+            return None;
+        }
+        for (core, lent) in &mut self.asked {
+            while lent.is_none() && !is_slow(*core) {
+                *lent = self.loans[core.index() - 1].take.recv_timeout(SLOW_POLL_INTERVAL).ok();
+            }
+        }
+        if self.asked.values().all(Option::is_some) {
+            self.metrics.worker_pauses.inc();
+            return std::mem::take(&mut self.asked).into_values().collect();
+        }
+        // Workers that were slow before stay paused. Otherwise two could take turns forever.
+        let prompt = self.asked.extract_if(.., |core, lent| lent.is_some() && new.contains(core));
+        let prompt = prompt.filter_map(|(_, worker)| worker).collect();
+        self.give_back(prompt);
+        None
     }
 
     /// Returns the workers, which resumes their threads.
     pub(crate) fn give_back(&self, workers: Vec<Worker>) {
-        for (loan, worker) in self.loans.iter().zip(workers) {
+        for worker in workers {
+            let loan = &self.loans[worker.core.layout().me.index() - 1];
             loan.give.send(worker).expect("the threads end together");
         }
     }
@@ -127,10 +169,12 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
             false => worker.read_clients(now, &mut scratch),
         }
         worker.receive_messages(now);
+        worker.serve_statistics(now);
         worker.drain();
         worker.flush();
         worker.watched.end_turn();
         if std::mem::take(&mut worker.is_wanted) {
+            worker.mailbox.send(CoreId::FIRST, ThreadMessage::Wake);
             loan.give.send(worker).ok()?;
             worker = loan.take.recv().ok()?;
         }

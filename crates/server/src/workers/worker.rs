@@ -7,11 +7,8 @@ use crate::driver::runtime::Runtime;
 use crate::driver::watchdog::Watched;
 use crate::frontends::redis::ClientSockets;
 use crate::os::clock::Clock;
-use bytes::Bytes;
 use node::core::Core;
 use node::io::{Busy, Input, Output};
-use proto::commands::Row;
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use resp::{RespFrontend, Sibling};
 use std::mem::ManuallyDrop;
@@ -79,6 +76,7 @@ impl Worker {
                 ThreadMessage::Note(note) => self.resp.receive_message(note, &mut self.core, now),
                 ThreadMessage::Client(client) => self.sockets.open(*client, &mut self.resp, now.mono),
                 ThreadMessage::Lend => self.is_wanted = true,
+                ThreadMessage::Wake => {}
             }
         }
     }
@@ -97,18 +95,21 @@ impl Worker {
         self.resp.turn(&mut self.core, now, scratch);
     }
 
-    fn siblings<'a>(workers: &'a mut [&mut Worker]) -> Vec<Sibling<'a>> {
-        workers.iter_mut().map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect()
+    /// Runs the commands that have the figures of the other workers, or asks for those.
+    pub(crate) fn serve_statistics(&mut self, now: Now) {
+        self.resp.serve_statistics(&mut self.core, now, |worker| self.watched.is_slow(worker));
     }
 
-    /// Runs these workers' parked commands, which need the whole node.
-    pub(crate) fn run_parked(workers: &mut [&mut Worker], now: Now) {
-        resp::run_parked(&mut Worker::siblings(workers), now);
-    }
-
-    /// Runs a command that another node has relayed, on the first of these workers.
-    pub(crate) fn run_relayed(workers: &mut [&mut Worker], row: &Row, argv: &[Bytes], now: Now) -> Reply {
-        resp::run_relayed(&mut Worker::siblings(workers), row, argv, now)
+    /// Runs the commands that need all workers. This is the first, and has borrowed the `others`.
+    pub(crate) fn run_parked(&mut self, others: &mut [Worker]) {
+        let now = self.clock.now();
+        let workers = [self].into_iter().chain(&mut *others);
+        let mut all: Vec<_> =
+            workers.map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
+        resp::run_parked(&mut all, now);
+        // The effects are in every mailbox before a client continues. The workers take no new
+        // messages here, because one of those could be a slow command.
+        others.iter_mut().for_each(Worker::drain);
     }
 
     /// Flushes the core of a worker other than the first, and delivers its outputs.
@@ -129,7 +130,9 @@ impl Worker {
 
     pub(crate) fn flush_core(&mut self, now: Now) -> Vec<Output> {
         self.report_busy_cores(now);
-        self.resp.flush_core(&mut self.core, now)
+        let outputs = self.resp.flush_core(&mut self.core, now);
+        self.watched.flushed();
+        outputs
     }
 
     /// Delivers an output to a client or a sibling, or returns it if it is for the driver.

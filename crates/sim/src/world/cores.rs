@@ -199,9 +199,12 @@ impl Cores {
         if at == 0 && self.threads[0].flushes > 0 {
             self.admit_clients(read_at);
         }
+        let is_slow = |thread: &Thread| thread.long_turn.as_ref().is_some_and(LongTurn::is_noticed);
+        let slow: Vec<usize> = (0..self.threads.len()).filter(|at| is_slow(&self.threads[*at])).collect();
         let (thread, core) = (&mut self.threads[at], &mut self.node.0[at]);
         thread.due = None;
         thread.frontend.read_clients(core, read_at);
+        thread.frontend.resp.serve_statistics(core, read_at, |worker| slow.contains(&worker.index()));
         let flushed = thread.frontend.resp.flush_core(core, now);
         thread.flushes += 1;
         core.sample_invariants(thread.flushes);
@@ -261,6 +264,10 @@ impl Cores {
         // The driver schedules the second clock reading for a lease, because a pause can precede
         // it.
         let flushes_again = resp.finish_delivery(core, || now) && !core.needs_lease_recheck();
+        for (connection, request, _) in resp.admin_requests() {
+            let error = Reply::error("ERR a simulated node does not relay administrative commands");
+            resp.complete_admin(connection, request, error, now.mono);
+        }
         let messages = resp.take_messages();
         if !flushes_again {
             resp.flush(core, now);
@@ -286,13 +293,7 @@ impl Cores {
             .map(|(core, frontend)| Sibling { core, frontend })
             .collect();
         resp::run_parked(&mut workers, now);
-        for thread in &mut self.threads {
-            for (connection, request, _) in thread.frontend.resp.admin_requests() {
-                let error = Reply::error("ERR a simulated node does not relay administrative commands");
-                thread.frontend.resp.complete_admin(connection, request, error, now.mono);
-            }
-            thread.due = Some(now.mono);
-        }
+        self.threads.iter_mut().for_each(|thread| thread.due = Some(now.mono));
     }
 
     /// The frontend and the core of the first worker.

@@ -77,12 +77,19 @@ pub(super) struct LongTurn {
     next_notice: Mono,
     /// From then on the worker counts as stuck, and the watchdog is silent.
     stuck_at: Mono,
+    is_noticed: bool,
 }
 
 impl LongTurn {
     pub(super) fn new(outputs: Vec<Output>, now: Mono, span: Duration) -> LongTurn {
         let stuck_at = now + Duration::from_millis(MAX_BUSY_MS);
-        LongTurn { outputs, ends: now + span, next_notice: now + 2 * NOTICE_INTERVAL, stuck_at }
+        LongTurn {
+            outputs,
+            ends: now + span,
+            next_notice: now + 2 * NOTICE_INTERVAL,
+            stuck_at,
+            is_noticed: false,
+        }
     }
 
     pub(super) fn next_deadline(&self) -> Mono {
@@ -94,8 +101,13 @@ impl LongTurn {
         if now < self.next_notice {
             return false;
         }
-        self.next_notice = now + NOTICE_INTERVAL;
+        (self.next_notice, self.is_noticed) = (now + NOTICE_INTERVAL, true);
         now < self.stuck_at
+    }
+
+    /// Whether the watchdog has found it.
+    pub(super) fn is_noticed(&self) -> bool {
+        self.is_noticed
     }
 
     pub(super) fn has_ended(&self, now: Mono) -> bool {

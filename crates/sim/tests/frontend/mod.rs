@@ -4,6 +4,7 @@
 mod connections;
 mod exchanges;
 mod statistics;
+mod workers;
 
 use node::planted::Planted;
 use proto::ids::ConnectionId;

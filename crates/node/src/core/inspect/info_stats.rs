@@ -6,15 +6,13 @@
 
 use super::watch_stats::WatchStats;
 use crate::core::Core;
-use crate::core::inspect::whole_node::WholeNode;
 use crate::resources::batch_stats::BatchStats;
 use proto::database::Database;
 use proto::outcome::Lookups;
 use proto::time::Now;
-use std::borrow::Borrow;
 use std::time::Duration;
 
-/// The statistics of one node. Counters start at zero when the process starts.
+/// The statistics of one worker or node. Counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InfoStats {
     /// Keys that this node's clients looked up. Old values that writes return (GETDEL, GETEX, SET
@@ -69,76 +67,102 @@ pub struct InfoStats {
     pub messages_sent: u64,
     /// Messages that this node has received from others.
     pub messages_received: u64,
+    /// Bytes of snapshots that it has received.
+    pub snapshot_bytes_received: u64,
 }
 
-impl<C: Borrow<Core>> WholeNode<C> {
-    /// The current statistics.
-    pub fn info_stats(&self, now: Now) -> InfoStats {
-        let mut expired_keys = self.cores().map(|core| core.earlier_expired_keys).sum();
-        let (mut expiring_keys, mut sum_ms) = (0, 0);
-        let groups = || self.cores().flat_map(|core| core.groups.values());
-        for group in groups() {
-            expired_keys += group.expired_keys;
-            if let Some(shard) = group.machine.as_shard() {
-                let (count, sum) = shard.state.expiries();
-                expiring_keys += count as u64;
-                sum_ms += sum;
-            }
-        }
+impl Core {
+    /// This worker's part of the statistics.
+    pub(super) fn info_stats(&self, now: Now) -> InfoStats {
+        let (groups, coordinator) = (|| self.groups.values(), &self.coordinator);
         let shards = || groups().filter_map(|group| group.machine.as_shard());
-        let mut numbered_keys = [(0, 0); 16];
-        for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
-            for shard in shards() {
+        let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
+        for shard in shards() {
+            let (count, sum) = shard.state.expiries();
+            expiring_keys += count as u64;
+            sum_ms += sum;
+            for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
                 *keys += shard.state.len_in(database);
                 *expiring += shard.state.expiring_in(database);
             }
         }
-        let mean_ms = sum_ms.checked_div(u128::from(expiring_keys)).unwrap_or(0);
-        let mut lookups = Lookups::default();
-        self.cores().for_each(|core| lookups.join(core.coordinator.lookups));
-        let earlier_superseded: u64 = self.cores().map(|core| core.earlier_superseded_writes).sum();
-        let oldest = self.cores().filter_map(|core| core.tentative.oldest_since()).min();
         InfoStats {
-            superseded_writes: earlier_superseded
+            superseded_writes: self.earlier_superseded_writes
                 + groups().map(|group| group.superseded_writes).sum::<u64>(),
-            step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
-            oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
-            delayed_replies: self.cores().map(|core| core.tentative.delayed_replies() as u64).sum(),
-            ordered_keys: self
-                .cores()
-                .map(|core| core.coordinator.precedence.ordered_keys() as u64)
+            step_downs: coordinator.step_downs,
+            oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
+            delayed_replies: self.tentative.delayed_replies() as u64,
+            ordered_keys: coordinator.precedence.ordered_keys() as u64,
+            passed_weak_writes: coordinator.precedence.passed(),
+            log_memory_bytes: self.tail_bytes() as u64,
+            lazy_free_bytes: self.remains.bytes(),
+            replay_work: self.snapshots.replay_work(&self.groups),
+            outgoing_snapshots: self.transfers.outgoing_count() as u64,
+            independent_reply_spans: shards()
+                .map(|shard| shard.independent_replies.len() as u64)
                 .max()
                 .unwrap_or(0),
-            passed_weak_writes: self.cores().map(|core| core.coordinator.precedence.passed()).sum(),
-            log_memory_bytes: self.cores().map(|core| core.tail_bytes() as u64).sum(),
-            lazy_free_bytes: self.cores().map(|core| core.remains.bytes()).sum(),
-            replay_work: self.cores().map(|core| core.snapshots.replay_work(&core.groups)).sum(),
-            outgoing_snapshots: self.cores().map(|core| core.transfers.outgoing_count() as u64).sum(),
-            independent_reply_spans: groups()
-                .filter_map(|group| Some(group.machine.as_shard()?.independent_replies.len() as u64))
-                .max()
-                .unwrap_or(0),
-            lookups,
-            batches: self.cores().map(Core::batch_stats).fold(BatchStats::default(), BatchStats::with),
-            watches: self.cores().fold(WatchStats::default(), WatchStats::with),
-            expired_keys,
-            evicted_keys: self.cores().map(|core| core.memory.evicted_keys).sum(),
-            dropped_replies: self.cores().map(|core| core.memory.dropped_replies).sum(),
+            lookups: coordinator.lookups,
+            batches: self.batch_stats(),
+            watches: WatchStats::of(self),
+            expired_keys: self.earlier_expired_keys + groups().map(|group| group.expired_keys).sum::<u64>(),
+            evicted_keys: self.memory.evicted_keys,
+            dropped_replies: self.memory.dropped_replies,
             expiring_keys,
-            mean_ttl_ms: u64::try_from(mean_ms).unwrap_or(u64::MAX).saturating_sub(now.wall_ms),
-            waiting_clients: self
-                .cores()
-                .map(|core| {
-                    core.coordinator.waits.count()
-                        + core.coordinator.blocked.count()
-                        + core.coordinator.watching.count()
-                })
-                .sum(),
-            subscriptions: self.first().subscriptions.counts(),
+            mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
+            waiting_clients: coordinator.waits.count()
+                + coordinator.blocked.count()
+                + coordinator.watching.count(),
+            subscriptions: self.subscriptions.counts(),
             numbered_keys,
-            linked_nodes: self.first().mesh.linked().len(),
-            messages_sent: self.cores().map(|core| core.outbox.sent).sum(),
-            messages_received: self.cores().map(|core| core.mesh.received).sum(),
+            linked_nodes: self.mesh.linked().len(),
+            messages_sent: self.outbox.sent,
+            messages_received: self.mesh.received,
+            snapshot_bytes_received: self.snapshot_bytes_received(),
+        }
+    }
+}
+
+fn mean(sum: u128, count: u64) -> u64 {
+    u64::try_from(sum.checked_div(count.into()).unwrap_or(0)).unwrap_or(u64::MAX)
+}
+
+impl InfoStats {
+    /// Adds the part of a further worker. Only the first knows the subscriptions and the links.
+    pub(super) fn with(mut self, other: InfoStats) -> InfoStats {
+        let ttls_ms = |stats: &InfoStats| u128::from(stats.mean_ttl_ms) * u128::from(stats.expiring_keys);
+        let expiring_keys = self.expiring_keys + other.expiring_keys;
+        self.lookups.join(other.lookups);
+        for (sum, (keys, expiring)) in self.numbered_keys.iter_mut().zip(other.numbered_keys) {
+            *sum = (sum.0 + keys, sum.1 + expiring);
+        }
+        InfoStats {
+            lookups: self.lookups,
+            numbered_keys: self.numbered_keys,
+            subscriptions: self.subscriptions,
+            linked_nodes: self.linked_nodes,
+            watches: self.watches.with(other.watches),
+            batches: self.batches.with(other.batches),
+            expiring_keys,
+            mean_ttl_ms: mean(ttls_ms(&self) + ttls_ms(&other), expiring_keys),
+            oldest_unresolved: self.oldest_unresolved.max(other.oldest_unresolved),
+            ordered_keys: self.ordered_keys.max(other.ordered_keys),
+            independent_reply_spans: self.independent_reply_spans.max(other.independent_reply_spans),
+            expired_keys: self.expired_keys + other.expired_keys,
+            evicted_keys: self.evicted_keys + other.evicted_keys,
+            dropped_replies: self.dropped_replies + other.dropped_replies,
+            superseded_writes: self.superseded_writes + other.superseded_writes,
+            step_downs: self.step_downs + other.step_downs,
+            delayed_replies: self.delayed_replies + other.delayed_replies,
+            passed_weak_writes: self.passed_weak_writes + other.passed_weak_writes,
+            log_memory_bytes: self.log_memory_bytes + other.log_memory_bytes,
+            lazy_free_bytes: self.lazy_free_bytes + other.lazy_free_bytes,
+            replay_work: self.replay_work + other.replay_work,
+            outgoing_snapshots: self.outgoing_snapshots + other.outgoing_snapshots,
+            waiting_clients: self.waiting_clients + other.waiting_clients,
+            messages_sent: self.messages_sent + other.messages_sent,
+            messages_received: self.messages_received + other.messages_received,
+            snapshot_bytes_received: self.snapshot_bytes_received + other.snapshot_bytes_received,
         }
     }
 }

@@ -2,7 +2,6 @@
 //! replicas.
 
 use crate::core::Core;
-use crate::core::inspect::whole_node::WholeNode;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::overlay::Held;
 use crate::state_machine::arbitration::{KeyView, Supply};
@@ -15,7 +14,6 @@ use proto::ops::Read;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dot;
-use std::borrow::Borrow;
 
 /// One key in this node's replica.
 pub struct ReplicaKey<'a> {
@@ -54,17 +52,16 @@ impl ReplicaKey<'_> {
     }
 }
 
-impl<C: Borrow<Core>> WholeNode<C> {
-    /// A key, by its stored name. `None` if this node has no replica of its shard.
+impl Core {
+    /// A key, by its stored name. `None` if this worker has no replica of its shard.
     pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
-        let id = self.first().routing.shard_of(slot_of(key)).group();
-        let core = self.of(id);
-        let group = core.groups.get(&id)?;
+        let id = self.routing.shard_of(slot_of(key)).group();
+        let group = self.groups.get(&id)?;
         let machine = group.machine.as_shard()?;
-        let shard = core.tentative.shard(id);
+        let shard = self.tentative.shard(id);
         let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
         let unresolved = held.unwrap_or_default();
-        let now_ms = core.clock.peek(core.now.wall_ms).max(machine.state.last()).wall_ms();
+        let now_ms = self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms();
         let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
         Some(ReplicaKey {
             applied: group.view().applied,

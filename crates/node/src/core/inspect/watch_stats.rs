@@ -20,17 +20,29 @@ pub struct WatchStats {
 }
 
 impl WatchStats {
-    /// Adds a worker.
-    pub(super) fn with(mut self, core: &Core) -> WatchStats {
-        for history in core.groups.values().filter_map(|group| group.machine.history()) {
-            self.history_bytes += history.bytes();
-            self.backlog_bytes += history.backlog_bytes();
-            self.scopes += history.scope_count() as u64;
-        }
+    /// The part of one worker.
+    pub(super) fn of(core: &Core) -> WatchStats {
+        let histories = || core.groups.values().filter_map(|group| group.machine.history());
         let usage = core.coordinator.watching.usage();
-        self.pulls += usage.pulls as u64;
-        self.buffer_bytes += usage.buffer_bytes as u64;
-        self.waiting += usage.waiting as u64;
-        self
+        WatchStats {
+            history_bytes: histories().map(|history| history.bytes()).sum(),
+            backlog_bytes: histories().map(|history| history.backlog_bytes()).sum(),
+            scopes: histories().map(|history| history.scope_count() as u64).sum(),
+            pulls: usage.pulls as u64,
+            buffer_bytes: usage.buffer_bytes as u64,
+            waiting: usage.waiting as u64,
+        }
+    }
+
+    /// The sum of both.
+    pub(super) fn with(self, other: WatchStats) -> WatchStats {
+        WatchStats {
+            history_bytes: self.history_bytes + other.history_bytes,
+            backlog_bytes: self.backlog_bytes + other.backlog_bytes,
+            scopes: self.scopes + other.scopes,
+            pulls: self.pulls + other.pulls,
+            buffer_bytes: self.buffer_bytes + other.buffer_bytes,
+            waiting: self.waiting + other.waiting,
+        }
     }
 }

@@ -4,9 +4,13 @@
 
 use crate::consensus::View;
 use crate::core::Core;
+use crate::core::inspect::figures::CoreFigures;
+use crate::core::inspect::info_stats::InfoStats;
+use crate::core::inspect::replica::ReplicaKey;
 use crate::core::inspect::report::Probe;
 use crate::group::point_in_time::PointInTimeSnapshot;
 use crate::resources::status::{KeyLocation, Status};
+use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;
@@ -79,6 +83,11 @@ impl<C: Borrow<Core>> WholeNode<C> {
         self.of(self.first().routing.shard_of(slot_of(key)).group()).locate_key(key)
     }
 
+    /// A key in the local replica, by its stored name.
+    pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
+        self.cores().find_map(|core| core.replica_key(key))
+    }
+
     /// The point-in-time snapshot of a shard at this time.
     pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
         self.first().routing.placement(shard)?;
@@ -87,37 +96,12 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
-        let mut all = self.first().status(now);
-        all.taking_over = self.cores().map(|core| core.replica_changes.takeover.missing_votes()).sum();
-        all.catching_up = self.cores().map(|core| core.replica_changes.catch_up.awaited()).sum();
-        for core in self.cores().skip(1) {
-            all.ready &= core.are_replicas_ready();
-            all.rebuilding += core.rebuilding.len();
-            all.data_bytes += core.allocated_bytes() + core.unresolved_bytes();
-            all.weight_bytes += core.data_bytes();
-            all.unresolved_bytes += core.unresolved_bytes();
-            all.bookkeeping = all.bookkeeping.join(core.bookkeeping());
-            all.keys += core.keys();
-            all.requests_under_way += core.coordinator.in_progress();
-            all.undecided += core.held_operations();
-            all.hints += core.held_hints();
-            all.transfers.extend(core.transfers.in_progress(now.mono));
-            for (id, link) in
-                all.nodes.iter_mut().filter_map(|node| Some((node.id, node.round_trip.as_mut()?)))
-            {
-                let (window_bytes, in_flight_bytes) = core.outbox.window_usage(id);
-                link.window_bytes += window_bytes as u64;
-                link.in_flight_bytes += in_flight_bytes as u64;
-            }
-            let shards = all.shards.iter_mut().zip(&core.routing.map().shards);
-            for (shard, placement) in shards.filter(|(_, placement)| core.layout.has(placement.shard.group()))
-            {
-                *shard = core.shard_status(placement);
-            }
-        }
-        for node in &mut all.nodes {
-            node.leads = all.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
-        }
-        all
+        let figures: Vec<CoreFigures> = self.cores().map(|core| core.figures(now)).collect();
+        CoreFigures::combine(&figures).0
+    }
+
+    /// The current statistics.
+    pub fn info_stats(&self, now: Now) -> InfoStats {
+        self.cores().map(|core| core.info_stats(now)).reduce(InfoStats::with).unwrap_or_default()
     }
 }

@@ -97,18 +97,22 @@ impl Feed for Core {
 
 /// For each stored key, the clients that have cached it or are reading it.
 #[derive(Debug, Default)]
-struct Readers(BTreeMap<Bytes, BTreeSet<ConnectionId>>);
+struct Readers {
+    by_key: BTreeMap<Bytes, BTreeSet<ConnectionId>>,
+    /// The sum of their numbers.
+    entries: usize,
+}
 
 impl Readers {
     fn add(&mut self, key: &Bytes, id: ConnectionId) {
-        self.0.entry(key.clone()).or_default().insert(id);
+        self.entries += usize::from(self.by_key.entry(key.clone()).or_default().insert(id));
     }
 
     fn remove(&mut self, key: &Bytes, id: ConnectionId) {
-        if let Some(ids) = self.0.get_mut(key) {
-            ids.remove(&id);
+        if let Some(ids) = self.by_key.get_mut(key) {
+            self.entries -= usize::from(ids.remove(&id));
             if ids.is_empty() {
-                self.0.remove(key);
+                self.by_key.remove(key);
             }
         }
     }
@@ -265,7 +269,7 @@ impl ClientCaches {
                 continue;
             }
             self.clients.values_mut().for_each(|client| client.broadcast(key, *at, *cause));
-            for id in self.readers.0.get(key).cloned().unwrap_or_default() {
+            for id in self.readers.by_key.get(key).cloned().unwrap_or_default() {
                 let client = self.clients.get_mut(&id).expect("it has read the key");
                 client.changed(key, *at, *cause, &mut self.readers);
             }
@@ -283,9 +287,10 @@ impl ClientCaches {
 
     /// Invalidates keys until no more than `most` are left.
     pub(crate) fn shrink(&mut self, most: usize) {
-        while self.readers.0.len() > most
-            && let Some((key, ids)) = self.readers.0.pop_first()
+        while self.readers.by_key.len() > most
+            && let Some((key, ids)) = self.readers.by_key.pop_first()
         {
+            self.readers.entries -= ids.len();
             for id in ids {
                 self.clients.get_mut(&id).expect("it has read the key").evict(&key);
             }
@@ -296,7 +301,6 @@ impl ClientCaches {
     pub(crate) fn counts(&self) -> [usize; 4] {
         let prefixes = self.clients.values().filter_map(|client| client.mode.prefixes.as_ref());
         let prefixes: BTreeSet<&Bytes> = prefixes.flatten().collect();
-        let entries = self.readers.0.values().map(BTreeSet::len).sum();
-        [self.clients.len(), self.readers.0.len(), entries, prefixes.len()]
+        [self.clients.len(), self.readers.by_key.len(), self.readers.entries, prefixes.len()]
     }
 }

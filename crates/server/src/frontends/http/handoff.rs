@@ -7,7 +7,6 @@ use crate::host::ProcessHost;
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
@@ -23,7 +22,8 @@ use resp::security::Security;
 use resp::security::{LOCKED, UsersPhase};
 use resp::support::cluster_changes::{self, Accepted, Rejected};
 use resp::support::{class_of, cluster_name, members};
-use resp::{ExchangeRequest, ExchangeResult, RespFrontend, Responder, foreign_connection};
+use resp::{ExchangeRequest, ExchangeResult, NodeFigures, RespFrontend, Responder, foreign_connection};
+use std::cell::LazyCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -44,6 +44,7 @@ enum Call {
     Ready { scope: Scope, responder: oneshot::Sender<Result<&'static str, String>> },
     Metrics { responder: oneshot::Sender<String> },
     Members { responder: oneshot::Sender<Option<String>> },
+    LogUnready,
     Settings { responder: oneshot::Sender<String> },
     Order { words: Vec<Bytes>, responder: oneshot::Sender<Result<Accepted, Rejected>> },
     Fault { command: FaultCommand, responder: oneshot::Sender<Result<Report, FaultError>> },
@@ -114,11 +115,11 @@ pub(crate) struct Calls {
     calls: Receiver<(Call, UsersAtLogin)>,
     security: Arc<Security>,
     in_flight: HashMap<ConnectionId, InFlight>,
-    /// Calls that need the replicas of all workers.
+    /// Calls that need the figures of all workers: those of the current round, and of the next.
+    reporting: Vec<Call>,
     reports: Vec<Call>,
     request_count: u64,
     metrics: Arc<Metrics>,
-    tally: Tally,
     fault_commands: Vec<(FaultClient, FaultCommand)>,
     admin_requests: Vec<(admin::Client, admin::Request)>,
     playground_requests: Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)>,
@@ -148,11 +149,11 @@ pub(crate) fn channel(
         calls: receiver,
         security,
         in_flight: HashMap::new(),
+        reporting: Vec::new(),
         reports: Vec::new(),
         request_count: 0,
         metrics: metrics.clone(),
         playground_requests: Vec::new(),
-        tally: Tally::default(),
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
         host,
@@ -321,7 +322,9 @@ impl Calls {
                 } else {
                     Err(crate::driver::not_ready::reason(core))
                 })),
-                Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
+                Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } | Call::LogUnready => {
+                    self.reports.push(call)
+                }
                 Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),
                 Call::Order { words, responder } => {
                     let checked = cluster_changes::check(&words, core.metadata(), &core.situation());
@@ -372,34 +375,41 @@ impl Calls {
         std::mem::take(&mut self.playground_requests)
     }
 
-    /// Adds this frontend's tally to the metrics.
-    pub(crate) fn add_to_metrics(&mut self) {
-        self.metrics.add("http", &std::mem::take(&mut self.tally));
-    }
-
     /// Fails every readiness probe from now on.
     pub(crate) fn report_stopping(&mut self) {
         self.is_stopping = true;
     }
 
-    /// Whether calls wait for [`Calls::report`] or [`Calls::admin_requests`].
-    pub(crate) fn needs_all_workers(&self) -> bool {
-        !self.reports.is_empty() || !self.admin_requests.is_empty()
+    /// Logs why the node is not ready, once its status is known.
+    pub(crate) fn log_unready(&mut self) {
+        self.reports.push(Call::LogUnready);
     }
 
-    /// Replies to the calls about the whole node.
-    pub(crate) fn report(&mut self, node: &WholeNode<&Core>, now: Now) {
-        for call in std::mem::take(&mut self.reports) {
+    /// Replies to the calls about the whole node whose figures have arrived, and requests the next.
+    #[inline]
+    pub(crate) fn report(&mut self, core: &Core, resp: &mut RespFrontend) {
+        if let Some(figures) = resp.take_figures() {
+            self.report_with(core, &figures);
+        }
+        if self.reporting.is_empty() && !self.reports.is_empty() {
+            self.reporting = std::mem::take(&mut self.reports);
+            resp.request_figures();
+        }
+    }
+
+    fn report_with(&mut self, core: &Core, figures: &NodeFigures) {
+        let (calls, status) = (std::mem::take(&mut self.reporting), &figures.status);
+        let json =
+            LazyCell::new(|| serde_json::to_string(&self.host.full_status(status, &self.security)).ok());
+        let members = LazyCell::new(|| members::overview(core, status).to_string());
+        let metrics = LazyCell::new(|| self.text(figures));
+        for call in calls {
             match call {
-                Call::Status { responder } => {
-                    let status = node.status(now);
-                    let status = self.host.full_status(&status, &self.security);
-                    drop(responder.send(serde_json::to_string(&status).ok()));
-                }
-                Call::Metrics { responder } => drop(responder.send(self.text(node, now))),
-                Call::Members { responder } => {
-                    drop(responder.send(Some(members::overview(node, now).to_string())))
-                }
+                Call::Status { responder } => drop(responder.send(json.clone())),
+                Call::Metrics { responder } => drop(responder.send(metrics.clone())),
+                Call::Members { responder } => drop(responder.send(Some(members.clone()))),
+                Call::LogUnready if status.ready => {}
+                Call::LogUnready => crate::driver::not_ready::log_reasons(status),
                 _ => unreachable!("`turn` handles the other calls"),
             }
         }
@@ -426,6 +436,7 @@ impl Calls {
             | Call::Settings { .. }
             | Call::MemberIds { .. }
             | Call::Identity { .. }
+            | Call::LogUnready
             | Call::RunOn { .. } => {}
             Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
             Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
@@ -440,6 +451,7 @@ impl Calls {
     pub(crate) fn complete(
         &mut self,
         core: &mut Core,
+        tally: &mut Tally,
         connection: ConnectionId,
         (outcome, achieved): Completion,
         now: Now,
@@ -450,15 +462,15 @@ impl Calls {
             Outcome::Done { .. } => OutcomeClass::Ok,
             Outcome::Failed(failure) => class_of(failure.kind),
         };
-        self.tally.count(call.name, class, now.mono - call.started);
+        tally.count(call.name, class, now.mono - call.started);
         match &outcome {
             Outcome::Done { .. } => {
-                self.tally.answered(achieved.level);
+                tally.answered(achieved.level);
                 if !call.blocks {
-                    self.tally.served(achieved.level, now.mono - call.started);
+                    tally.served(achieved.level, now.mono - call.started);
                 }
             }
-            Outcome::Failed(failure) => self.tally.failed(call.level, failure.kind),
+            Outcome::Failed(failure) => tally.failed(call.level, failure.kind),
         }
         drop(call.responder.send((outcome, achieved)));
         core.step(now, Input::ConnectionClosed { connection });
@@ -480,21 +492,18 @@ impl Calls {
     }
 
     /// Updates the metrics that come from the node's status, and encodes all metrics.
-    fn text(&mut self, node: &WholeNode<&Core>, now: Now) -> String {
-        let status = node.status(now);
-        self.metrics.node.update(&status, &node.info_stats(now));
+    fn text(&self, NodeFigures { status, stats, .. }: &NodeFigures) -> String {
+        self.metrics.node.update(status, stats);
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {
             self.metrics.group(group.group.0, group.term.0, group.lag);
         }
         self.metrics.state_bytes.set(i64::try_from(status.data_bytes).unwrap_or(i64::MAX));
         let received = &self.metrics.snapshot_bytes_in;
-        received.inc_by(
-            node.cores().map(Core::snapshot_bytes_received).sum::<u64>().saturating_sub(received.get()),
-        );
+        received.inc_by(stats.snapshot_bytes_received.saturating_sub(received.get()));
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
-        crate::doctor::update_metrics(&self.host.full_status(&status, &self.security), &self.metrics);
+        crate::doctor::update_metrics(&self.host.full_status(status, &self.security), &self.metrics);
         self.metrics.text()
     }
 }
