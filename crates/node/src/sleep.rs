@@ -7,7 +7,9 @@
 //!
 //! A sleeping group still handles every message and request at once. That *stirs* it, and the next
 //! tick checks whether it is still idle. While all groups sleep, the worker *rests*: it makes its
-//! periodic passes over them only in occasional *sweeps*.
+//! periodic passes over them only in occasional *sweeps*. Unless it is its node's first worker, it
+//! also *dozes*: it takes only the ticks at which it repeats its offers, together with its
+//! siblings. Offers wake no thread within a node, so those of all workers share a packet.
 //!
 //! Invariant: a follower that wakes counts no more ticks than have passed since its leader's last
 //! Raft message. So sleep can only delay an election, and leases hold.
@@ -16,8 +18,12 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::consensus::View;
 use crate::resources::outbox::Outbox;
 use crate::small_map::SmallMap;
-use proto::ids::{CoordinatorId, GroupId};
+use proto::frame::{Frame, FrameCores, HEADER_BYTES};
+use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::peer::Message;
+use proto::time::Mono;
+use std::sync::LazyLock;
+use std::time::Duration;
 
 /// The ticks between two sweeps.
 pub(crate) const SWEEP_TICKS: u64 = 20;
@@ -27,6 +33,21 @@ pub(crate) const SWEEP_TICKS: u64 = 20;
 pub(crate) struct Offers {
     pub(crate) leads: GroupSet,
     pub(crate) follows: GroupSet,
+}
+
+/// Whether a frame has nothing but offers, by its number of messages and the tag of the first.
+pub(crate) fn has_only_offers(frame: &[u8]) -> bool {
+    static SAMPLE: LazyLock<bytes::Bytes> = LazyLock::new(|| frame_of(vec![no_offers()]));
+    frame.get(HEADER_BYTES..HEADER_BYTES + 2) == SAMPLE.get(HEADER_BYTES..HEADER_BYTES + 2)
+}
+
+fn no_offers() -> Message {
+    Message::Idle { leads: Default::default(), follows: Default::default() }
+}
+
+fn frame_of(messages: Vec<Message>) -> bytes::Bytes {
+    let (source, destination, cores) = (NodeId(0), NodeId(0), FrameCores::default());
+    Frame { version: 0, source, destination, cores, hops_left: 0, first_sent_ms: 0, messages }.encode()
 }
 
 /// What the last check has found in a group.
@@ -92,6 +113,19 @@ impl Sleep {
     /// Whether this tick is one of every `period`.
     pub(crate) fn is_every(&self, period: u64) -> bool {
         self.now.is_multiple_of(period)
+    }
+
+    /// Skips the ticks before the next offers, which are sent every `period` ticks. Returns the
+    /// time of that tick.
+    ///
+    /// The invariant forbids an early one. So the moments at which all workers meet are a little
+    /// further apart than the ticks, and a worker that was late regains them step by step.
+    pub(crate) fn doze(&mut self, period: u64, tick: Duration, now: Mono) -> Mono {
+        let ticks = (period - self.now % period).min(SWEEP_TICKS - self.now % SWEEP_TICKS);
+        self.now += ticks - 1;
+        let earliest = now + ticks as u32 * tick;
+        let shared = Mono(earliest.0.next_multiple_of((period as u32 * tick + tick / 8).as_nanos() as u64));
+        if shared - earliest <= tick { shared } else { earliest }
     }
 
     /// Begins a tick. Returns those of the `local` groups that must be checked.
@@ -200,6 +234,35 @@ impl Sleep {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dozing_workers_meet_and_never_count_a_tick_early() {
+        let tick = Duration::from_millis(25);
+        for start_ms in 0..60 {
+            let (mut sleep, mut now) =
+                (Sleep { now: start_ms, ..Sleep::default() }, Mono(start_ms * 1_000_000));
+            for _ in 0..20 {
+                let (counted, woke) = (sleep.now, now + Duration::from_millis(1));
+                now = sleep.doze(2, tick, woke);
+                sleep.begin_tick(&GroupSet::default());
+                assert!(
+                    sleep.is_every(2)
+                        && ((sleep.now - counted) as u32 * tick..=3 * tick).contains(&(now - woke))
+                );
+            }
+            assert_eq!(now.0 % 53_125_000, 0, "from {start_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_frame_with_any_other_message_is_urgent() {
+        let some: GroupSet = [GroupId(900)].into_iter().collect();
+        let (offers, ping) =
+            (Message::Idle { leads: some.to_bits(), follows: some.to_bits() }, Message::Ping { sent_ns: 0 });
+        let frames = [vec![offers.clone()], vec![offers, ping.clone()], vec![ping], vec![]].map(frame_of);
+        assert!(frames[0][HEADER_BYTES + 1] < 0x80, "the tag has one byte");
+        assert_eq!(frames.map(|frame| has_only_offers(&frame)), [true, false, false, false]);
+    }
 
     #[test]
     fn a_follower_counts_its_silence_from_the_later_of_the_last_offer_and_the_last_message() {

@@ -222,12 +222,10 @@ impl Config {
         self.shards.unwrap_or(32)
     }
 
-    /// The number of workers. The default is the number of usable CPUs minus one, which is left to
-    /// the disk threads and the kernel. It is at most the number of shards, because further workers
-    /// would be mostly idle.
+    /// The number of workers.
     pub fn wanted_cores(&self, shards: u32) -> u8 {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        self.cores.unwrap_or((cpus - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)
+        self.cores.unwrap_or(default_cores(cpus, shards))
     }
 
     /// Validates the settings. The error explains how to fix them.
@@ -407,9 +405,27 @@ fn check_host(option: &str, host: &str) -> Result<(), ServerError> {
     }
 }
 
+/// The most workers that a node starts by default. Each costs CPU time and memory at rest, and with
+/// this many the first is already the busiest.
+pub const MAX_DEFAULT_CORES: usize = 8;
+
+/// One CPU is left to the disk threads and the kernel. Workers beyond the number of shards would be
+/// mostly idle.
+fn default_cores(cpus: usize, shards: u32) -> u8 {
+    (cpus - 1).min(shards as usize).clamp(1, MAX_DEFAULT_CORES) as u8
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_option_gives_more_than_eight_workers() {
+        let defaults =
+            [(1, 32), (4, 32), (64, 32), (64, 2)].map(|(cpus, shards)| default_cores(cpus, shards));
+        assert_eq!(defaults, [1, 3, 8, 2]);
+        assert_eq!(Config { cores: Some(32), ..Config::new("data".into()) }.wanted_cores(32), 32);
+    }
 
     fn error_of(change: impl Fn(&mut Config)) -> String {
         let mut config = Config::new("data".into());

@@ -107,7 +107,7 @@ pub(crate) struct Start {
     #[arg(long, value_name = "N")]
     pub(crate) shards: Option<u32>,
     /// Number of worker threads, each with its own shards and clients; can change between restarts
-    /// [default: CPUs minus one, at most one per shard]
+    /// [default: CPUs minus one, at most 8 and one per shard]
     #[arg(long, value_name = "N", env = "QUARTET_CORES")]
     pub(crate) cores: Option<u8>,
     /// Failure domain of this node, such as a machine, rack or building; a shard's replicas are

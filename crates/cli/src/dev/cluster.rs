@@ -8,9 +8,9 @@ use super::availability;
 use super::layout;
 use super::plan::{NodePlan, Plan};
 use crate::connect::view::View;
-use proto::limits::MAX_CORES;
 use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
+use server::config::MAX_DEFAULT_CORES;
 use std::fmt;
 use std::fs::OpenOptions;
 use std::io::{Read, Seek, SeekFrom};
@@ -169,7 +169,7 @@ impl Cluster {
         command.args(["--exit-with-parent", &std::process::id().to_string()]);
         // The nodes share this machine's CPUs with each other and with their clients.
         let share = (std::thread::available_parallelism().map_or(1, usize::from) / (self.plan.nodes + 1))
-            .clamp(1, MAX_CORES.into());
+            .clamp(1, MAX_DEFAULT_CORES);
         command.env("QUARTET_CORES", std::env::var("QUARTET_CORES").unwrap_or_else(|_| share.to_string()));
         command.envs(self.plan.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);

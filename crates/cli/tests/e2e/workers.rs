@@ -254,7 +254,7 @@ fn killed_nodes_restart_with_other_numbers_of_workers() {
     let mut nodes = [spawn(0, "1"), spawn(1, "2"), spawn(2, "3")];
     grown.until(0, "a cluster", |status| has_voters(status, 3));
     let load = Mixed::start(&[0, 1, 2].map(|node| grown.address(node, 0)), None);
-    for (node, cores) in [(0, "8"), (2, "1"), (1, "3"), (0, "2")] {
+    for (node, cores) in [(0, "31"), (2, "1"), (0, "8"), (1, "3"), (0, "2")] {
         load.wait_for_ops(300);
         nodes[usize::from(node)] = None;
         nodes[usize::from(node)] = spawn(node, cores);

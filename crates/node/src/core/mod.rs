@@ -203,6 +203,7 @@ pub struct Core {
     news_at_tick: (Timestamp, LogIndex),
     /// When an announcement must visit the groups although the worker rests.
     next_review: Mono,
+    sent_view: network::node_view::SentView,
     slow_peers: Detector,
     slow_nodes: Tally,
     leadership: Leadership,

@@ -86,8 +86,14 @@ impl Core {
         }
         self.advance_point_in_time();
         self.stop_if_done();
-        if self.layout.is_first() {
-            self.broadcast_view();
+        if self.layout.is_first() && !self.layout.is_alone() {
+            self.update_view();
+        } else if !self.layout.is_first() && self.sleep.rests() {
+            self.next_tick = self.sleep.doze(self.config.pace.heartbeat_ticks as u64, self.config.tick, now);
+            // Its part in an announcement needs no turn of its own.
+            if now < self.next_announce {
+                self.next_announce = self.next_announce.max(self.next_tick);
+            }
         }
     }
 

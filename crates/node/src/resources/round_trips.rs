@@ -9,8 +9,7 @@
 //! Frames to one peer arrive in order. So an echo also shows that everything sent before that
 //! announcement has left the link: it has arrived, or it is lost.
 //!
-//! The first worker measures, and sends a copy to its siblings at each tick. Safety never depends
-//! on these values.
+//! The first worker measures, and sends copies to its siblings. Safety never depends on them.
 
 use super::resend_timer::MAX_BACKOFF;
 use crate::small_map::SmallMap;

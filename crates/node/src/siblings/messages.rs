@@ -12,6 +12,7 @@ use crate::resources::peers::Peers;
 use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::sleep::has_only_offers;
 use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
@@ -52,7 +53,14 @@ pub(crate) struct Precedents {
 impl WorkerBatch {
     /// Whether the receiver must be woken. Otherwise the batch can wait for its next turn.
     pub fn is_urgent(&self) -> bool {
-        !self.worker_messages.is_empty()
+        self.worker_messages.iter().any(|worker_message| match worker_message {
+            WorkerMessage::View(view) => view.is_urgent,
+            WorkerMessage::Output(Output::Send { frame, .. }) => !has_only_offers(frame),
+            WorkerMessage::Input(input) if let Input::Frame { bytes, .. } = &**input => {
+                !has_only_offers(bytes)
+            }
+            _ => true,
+        })
     }
 
     /// About how much memory it holds that no other limit covers, for `MAX_CORE_QUEUE_BYTES`.
@@ -184,6 +192,8 @@ pub(crate) enum RouteChange {
 /// Copies of the state that only the first worker maintains.
 #[derive(Debug)]
 pub(crate) struct NodeView {
+    /// Whether the receiver must act on it now.
+    pub(crate) is_urgent: bool,
     pub(crate) time: ClusterTime,
     pub(crate) peers: Peers,
     pub(crate) slow_nodes: Tally,

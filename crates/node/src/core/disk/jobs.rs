@@ -52,6 +52,7 @@ impl Core {
     }
 
     pub(in crate::core) fn disk_done(&mut self, job: JobId, result: JobResult) {
+        self.sent_view.outdate();
         let is_batch = matches!(self.jobs.get(&job), Some(Purpose::Batch(_)));
         if let Err(error) = &result
             && error.full

@@ -214,6 +214,7 @@ impl Core {
             layout,
             cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
             handovers: Handovers::default(),
+            sent_view: Default::default(),
             next_tick: now.mono,
             next_announce: now.mono,
             announce_soon: true,

@@ -33,6 +33,7 @@ impl Core {
             self.send_link_states(&fresh);
             self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
             self.find_slow_nodes();
+            self.sent_view.outdate();
         }
         self.require_revocation(false);
         let mut eligible = self.peers.eligible();

@@ -5,6 +5,7 @@
 //! * `batch_messages`: messages between the sequencer and the shards. `early_messages` keeps
 //!   them for a new leader.
 //! * `worker_messages`: dispatch of messages from the node's other workers.
+//! * `node_view`: the state that the first worker copies to the others.
 //! * `announce`: periodic announcements to all peers.
 //! * `relay`: link states, and relaying of frames around broken links.
 //! * `bulk`: backlogs and snapshots, which yield to other messages.
@@ -19,6 +20,7 @@ pub(super) mod busy;
 pub(super) mod early_messages;
 mod forwarded_writes;
 mod key_ownership;
+pub(super) mod node_view;
 mod peer_messages;
 mod pulls;
 mod relay;

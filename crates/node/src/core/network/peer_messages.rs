@@ -439,6 +439,10 @@ impl Core {
         }
         self.outbox.set_stopping(from, announce.stopping);
         self.peers.announced(from, announce);
+        // At rest, the view that follows this node's own announcement is soon enough.
+        if !self.sleep.rests() {
+            self.sent_view.outdate();
+        }
     }
 
     /// Routes a read to the component that can meet its `demand`.

@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
-use crate::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};
+use crate::siblings::messages::{Report, WorkerBatch, WorkerMessage};
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
 
@@ -133,31 +133,6 @@ impl Core {
                 false => self.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
             }
         }
-    }
-
-    /// Sends the first worker's node-wide state to the others: once per tick, and immediately if
-    /// they must act on it.
-    pub(in crate::core) fn broadcast_view(&mut self) {
-        for core in self.layout.siblings() {
-            let view = NodeView {
-                time: self.time.clone(),
-                peers: self.peers.clone(),
-                slow_nodes: self.slow_nodes.clone(),
-                routes: self.outbox.routes().clone(),
-                disk_health: self.disk_health.clone(),
-                log: self.log.stats_for(Layout { me: core, ..self.layout }),
-            };
-            self.outbox.post(core, WorkerMessage::View(Box::new(view)));
-        }
-    }
-
-    fn take_view(&mut self, now: Now, view: NodeView) {
-        let NodeView { time, peers, slow_nodes, routes, disk_health, log } = view;
-        (self.time, self.peers, self.slow_nodes, self.disk_health) = (time, peers, slow_nodes, disk_health);
-        self.require_revocation(false);
-        self.outbox.set_routes(routes);
-        self.log.set_stats(log);
-        self.set_now(now);
     }
 
     /// Delays frames during a release (`tentative::shared_origin`), but only briefly, because they
