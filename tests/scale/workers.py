@@ -59,16 +59,21 @@ def monitoring_during_a_slow_script() -> None:
         worker, slow_key = keys.popitem()
         script = clients.pop(worker)
         monitor, operator, lister, *_ = clients.values()
-        before = worker_seconds(node, worker)
         script.send([words("EVAL", SLOW_SCRIPT, 1, slow_key)])
-        wait_for("the script", lambda: worker_seconds(node, worker) > before + 0.1)
+
+        def is_running() -> bool:
+            """A missing reply alone would not show it: that of a script that has ended takes a moment."""
+            before = worker_seconds(node, worker)
+            wait_for("the script", lambda: has_reply(script) or worker_seconds(node, worker) > before + 0.2)
+            return not has_reply(script)
 
         def others_proceed(after: str) -> None:
             for key in keys.values():
                 remote.require("INCR", key)
             remote.require("PUBLISH", "news", "hello")
-            require(keys and not has_reply(script), f"after {after}, writes of {len(keys)} other workers and PUBLISH precede the script's reply")
+            require(keys and is_running(), f"after {after}, writes of {len(keys)} other workers and PUBLISH complete during the script")
 
+        require(is_running(), "a script occupies one worker")
         monitor.send([words(*line.split()) for line in ROUTINE])
         others_proceed("INFO was sent")
         require(not any(monitor.read().is_error for _ in ROUTINE), f"{len(ROUTINE)} routine commands succeed")
