@@ -142,6 +142,7 @@ marks! {
     WeakAwaitsOperations: "a weak request waited for operations that others hold",
     UnlistedLacksNothing: "a session depended on an origin that the shard does not list, and lacked nothing",
     WeakOriginNotListed: "an origin took no write, because the shard does not list it",
+    ReleasePassedUnsyncedWrite: "a busy worker had an unsynced write below a number that was released",
     WeakAwaitsClocks: "a weak write with a TTL waited for the other nodes' clock readings",
     WeakAwaitsExpiry: "a causal read waited for an expiry",
     WeakWriteAskedAgain: "a rejected weak write was retried",

@@ -259,6 +259,12 @@ planted! {
     WatermarkOfOneCore,
     /// A worker keeps using numbers below one that a sibling has used.
     NumbersNotLeftOut,
+    /// An idle worker numbers a write without asking the first worker.
+    IdleWorkerNumbersWrites,
+    /// A write times out while its worker waits for numbers from the first worker.
+    WriteExpiresWithoutNumbers,
+    /// The node's watermark leaves out a worker that runs a slow command.
+    WatermarkPassesBusyWorker,
     /// A watch reports a change before the safe times of all its shards have reached it.
     WatchSkipsSlowShard,
     /// The changes of a batch carry the time of each shard's entry instead of the commit time.

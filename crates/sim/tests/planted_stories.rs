@@ -153,6 +153,9 @@ caught! {
     DurableWhenHandedOver by a_write_is_not_acknowledged_before_the_first_core_has_synced_it: "cores";
     WatermarkOfWholeBacklog by a_part_of_a_backlog_blocks_no_reader: "returns";
     WatermarkOfOneCore by a_watermark_waits_for_the_writes_of_every_core: "cores";
+    IdleWorkerNumbersWrites by an_idle_worker_asks_for_numbers_before_it_accepts_a_write: "cores";
+    WatermarkPassesBusyWorker by a_watermark_waits_for_the_write_of_a_busy_worker: "cores";
+    WriteExpiresWithoutNumbers by writes_that_wait_for_numbers_outlast_a_busy_first_worker: "cores";
     NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
 }
 

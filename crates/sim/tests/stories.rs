@@ -62,10 +62,15 @@ stories! {
         a_sessions_later_write_has_a_later_version_on_every_shard
     }
     cores {
+        a_busy_worker_delays_no_weak_write_of_its_siblings
         a_core_skips_the_numbers_that_another_core_has_passed
+        a_crash_during_a_slow_command_reuses_no_number
         a_restarted_node_is_ready_only_when_every_core_has_caught_up
+        a_watermark_waits_for_the_write_of_a_busy_worker
         a_watermark_waits_for_the_writes_of_every_core
         a_write_is_not_acknowledged_before_the_first_core_has_synced_it
+        an_idle_worker_asks_for_numbers_before_it_accepts_a_write
+        writes_that_wait_for_numbers_outlast_a_busy_first_worker
     }
     disks {
         a_damaged_snapshot_is_rejected_and_never_served

@@ -17,7 +17,7 @@ use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
 use crate::subscriptions::Requester;
-use crate::tentative::{Extensions, OriginShare, Prefix};
+use crate::tentative::{Extensions, OriginMessage, Prefix};
 use metadata::state::MetadataState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
@@ -124,6 +124,8 @@ pub(crate) enum WorkerMessage {
     HintsResolved(GroupId, Dot),
     /// The sender's weak writes may wait longer at this shard.
     Extended(GroupId, Extensions),
+    /// About the numbers of the node's tentative writes.
+    Origin(OriginMessage),
     /// About the node's cut.
     Stable(StableMessage),
     /// A backup needs a point-in-time snapshot at this time.
@@ -146,8 +148,6 @@ pub(crate) enum WorkerMessage {
     Records { records: Vec<Record>, awaited: GroupSet, answers: usize, is_urgent: bool },
     /// To the first worker: the sender's part of an announcement.
     Report(Report),
-    /// To the first worker: the progress of the sender's own tentative writes.
-    Share(OriginShare),
     /// To the next worker: a pending watermark that lacks its writes.
     Prefix(Prefix),
     /// To the first worker: a client of the sender subscribes or unsubscribes.
@@ -159,10 +159,6 @@ pub(crate) enum WorkerMessage {
     SubscriberCounts(NodeId, CountReport),
     /// From the first worker: this many more `Records` messages are durable.
     Durable(usize),
-    /// From the first worker: a tentative write with this number is durable on some worker.
-    Numbered(u64),
-    /// From the first worker: all tentative writes up to this number are durable.
-    Release(u64),
     /// From the first worker: a new watermark of any origin.
     Watermark(Watermark),
     /// From the first worker: its view of the node and its peers.

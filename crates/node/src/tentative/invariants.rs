@@ -19,7 +19,7 @@ impl Tentative {
             self.pending_replies.iter().is_sorted_by_key(|it| it.at),
             "replies are not in the journal's order"
         );
-        assert!(self.shared.unreleased.iter().is_sorted(), "unreleased writes are out of order");
+        self.check_shared_origin();
         self.streams.check_invariants();
         self.to_complete.check_invariants();
     }

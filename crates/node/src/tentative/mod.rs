@@ -18,6 +18,7 @@
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for origins that are absent or behind, and `prefixes` for the
 //!   parts of a backlog.
+//! * `shared_origin` and `shares` let a node's workers number their writes as one origin.
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor`, `hint_floors` and `hint_promises` collect the promises that let a shard forget
@@ -33,7 +34,7 @@
 //! Invariants:
 //! * A write is durable here before a reader or another node sees it, and before its client gets
 //!   the reply.
-//! * This origin's numbers increase, are never reused and are sent in order.
+//! * This origin's numbers are never reused. Those of a worker increase and are sent in order.
 
 mod accept;
 mod at_cut;
@@ -67,6 +68,7 @@ mod replicate;
 mod request_queue;
 mod retransmit;
 mod shared_origin;
+mod shares;
 mod stable_views;
 mod streams;
 mod unresolved;
@@ -89,7 +91,7 @@ pub(crate) use lost_state::skip_released_numbers;
 pub(crate) use prefixes::Prefix;
 pub(crate) use replicate::WriteBatch;
 pub(crate) use request_queue::Extensions;
-pub(crate) use shared_origin::OriginShare;
+pub(crate) use shared_origin::OriginMessage;
 
 use crate::by_group::GroupMap;
 use crate::planted::Planted;
@@ -153,7 +155,7 @@ pub struct Tentative {
     owes_numbers: bool,
     /// The newest number that this origin has used.
     newest: u64,
-    /// The newest of its numbers that is durable, with all earlier ones (`shared_origin`).
+    /// This worker's writes are durable and complete up to this number (`shared_origin`).
     durable: u64,
     journal: Journal,
     shards: GroupMap<Shard>,
@@ -330,7 +332,7 @@ impl Tentative {
     pub(crate) fn join(cores: &mut [Tentative], layout: Layout) {
         let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
         let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
-        cores[0].shared.shares.extend(layout.siblings().map(|core| (core, OriginShare::default())));
+        cores[0].shared.shares = shares::Shares::new(layout);
         for (core, me) in cores.iter_mut().zip(0..) {
             core.layout = Layout { me: CoreId(me), ..layout };
             (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);

@@ -78,6 +78,11 @@ impl OwnWatermark {
         self.saw(at);
     }
 
+    /// Whether any accepted write is unresolved.
+    pub(super) fn has_unresolved(&self) -> bool {
+        !self.unresolved.is_empty()
+    }
+
     /// The shards with durable writes that are unresolved.
     pub(super) fn unresolved(&self) -> Vec<(GroupId, u64)> {
         self.shards.iter().map(|(id, number)| (*id, *number)).collect()
@@ -105,7 +110,7 @@ impl Tentative {
     /// all workers.
     pub(super) fn progress(&self) -> (u64, u64) {
         let own = (self.durable, self.own.resolved(self.durable));
-        self.shared.shares.values().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
+        self.shared.shares.active().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
     }
 
     fn watermark(&self, number: u64) -> Watermark {

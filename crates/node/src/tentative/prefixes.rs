@@ -48,10 +48,11 @@ impl Tentative {
         self.extend_prefix(ctx, Prefix { peer, sender: self.layout.me, pending });
     }
 
-    /// Adds this worker's writes, and passes the result on. Its number was released, so no worker
-    /// accepts another write up to it (`shared_origin`).
+    /// Adds this worker's writes, and passes the result on.
     pub(crate) fn extend_prefix(&self, ctx: &mut TentativeContext<'_>, mut prefix: Prefix) {
         let PendingWatermark { watermark, unresolved } = &mut prefix.pending;
+        // The release of that number may not have waited for this worker (`shared_origin`).
+        watermark.number = watermark.number.min(self.newest);
         watermark.at = watermark.at.max(self.own.latest());
         for (id, shard) in self.shards.iter() {
             let newest = shard.holdings.numbered(self.origin, ..=watermark.number).next_back();

@@ -10,6 +10,7 @@ use super::protocol_14::LockWait;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, is_wait_query, not_taken};
 use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
@@ -68,6 +69,10 @@ pub struct Waiting {
 }
 
 impl WaitingRequest {
+    fn is_write(&self) -> bool {
+        matches!(self.request.what, Weak::Write { .. })
+    }
+
     /// How long it has waited, without the time of slow commands.
     fn waited(&self, now: Mono) -> Duration {
         now - (self.arrived + self.excused)
@@ -97,6 +102,11 @@ impl Waiting {
         self.requests.is_empty()
     }
 
+    /// Whether a write waits.
+    pub(super) fn has_writes(&self) -> bool {
+        self.requests.iter().any(WaitingRequest::is_write)
+    }
+
     /// Whether it is time to try the requests with writes withheld, in a shard with this many
     /// unresolved writes. If so, the next pause begins.
     fn poll_withholding(&mut self, now: Mono, writes: usize) -> bool {
@@ -109,8 +119,9 @@ impl Waiting {
     }
 
     /// Takes the requests whose deadline has passed.
-    fn take_overdue(&mut self, now: Mono) -> Vec<WeakRequest> {
-        let overdue = self.requests.extract_if(.., |waiting| now >= waiting.request.deadline);
+    fn take_overdue(&mut self, now: Mono, keeps_writes: bool) -> Vec<WeakRequest> {
+        let overdue =
+            self.requests.extract_if(.., |it| now >= it.request.deadline && !(keeps_writes && it.is_write()));
         overdue.map(|waiting| waiting.request).collect()
     }
 
@@ -140,6 +151,9 @@ impl Tentative {
             None => RejectReason::NotLeader { leader: NodeId(0) },
             Some(shard) if shard.waiting.requests.len() >= MAX_WAITING_TENTATIVE => RejectReason::Busy,
             Some(shard) => {
+                if matches!(request.what, Weak::Write { .. }) {
+                    self.shared.request_numbers(ctx);
+                }
                 shard.waiting.requests.push(WaitingRequest {
                     request,
                     arrived: ctx.now.mono,
@@ -189,6 +203,11 @@ impl Tentative {
         let (mut holds_writes, mut holds_causal_writes) = (false, false);
         for mut waiting in requests {
             waiting.awaits_result = false;
+            let is_write = waiting.is_write();
+            if is_write && !self.shared.has_numbers() {
+                still.push(waiting);
+                continue;
+            }
             if now >= waiting.request.deadline {
                 waiting.was_skipped = true;
                 still.push(waiting);
@@ -200,7 +219,6 @@ impl Tentative {
             holds_writes |= ctx.memory.delays_weak_writes()
                 && matches!(&waiting.request.what, Weak::Write { action, .. } if action.growth_bytes().is_some());
             // Pipelined writes must keep their order.
-            let is_write = matches!(waiting.request.what, Weak::Write { .. });
             if is_write && (holds_writes || holds_causal_writes && waiting.request.session.is_some()) {
                 still.push(waiting);
                 continue;
@@ -273,6 +291,18 @@ impl Tentative {
         }
     }
 
+    /// Continues with the writes that have waited for numbers. Each gets an attempt, because the
+    /// first worker may have been too busy both to grant them and to extend its clients' deadlines.
+    pub(super) fn resume_writes(&mut self, ctx: &mut TentativeContext<'_>) {
+        for (id, shard) in self.shards.iter_mut() {
+            for WaitingRequest { request, .. } in shard.waiting.requests.iter_mut().filter(|it| it.is_write())
+            {
+                request.deadline = request.deadline.max(ctx.now.mono + ctx.config.tick);
+                ctx.dirty.insert(*id);
+            }
+        }
+    }
+
     /// Extends the deadlines of the waiting writes of one of this node's coordinators.
     pub(crate) fn extend_deadlines(&mut self, id: GroupId, from: CoordinatorId, extensions: &Extensions) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
@@ -303,7 +333,9 @@ impl Tentative {
     pub(super) fn drop_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let now = ctx.now.mono;
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        for request in shard.waiting.take_overdue(now) {
+        let keeps_writes =
+            !self.shared.has_numbers() && !ctx.config.planted.is(Planted::WriteExpiresWithoutNumbers);
+        for request in shard.waiting.take_overdue(now, keeps_writes) {
             if matches!(request.what, Weak::Write { .. }) {
                 let outcome = Outcome::Failed(crate::coordinator::in_flight::behind());
                 let session = request.session.unwrap_or_default();

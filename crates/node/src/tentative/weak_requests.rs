@@ -80,7 +80,7 @@ pub(super) enum MissingDependency {
     /// The node's cut hides something that the request should see, until it covers this. The
     /// request waits only briefly.
     Cut(Session),
-    /// Another worker has not yet released a write of this origin.
+    /// This worker has not yet processed the release of a write of this origin.
     Release,
     /// This node has just started and does not have the cluster time yet.
     Clocks,

@@ -107,6 +107,8 @@ aims! {
     Origins: "origins", 3, worlds::origins;
     /// Several cores in each node.
     Cores: "cores", 3, worlds::cores;
+    /// Weak writes on nodes whose workers are often busy for a few hundred milliseconds.
+    BusyWorkers: "busy-workers", 2, worlds::busy_workers;
     /// Weak writes of keys with short expiries, partitions that outlast them, and small budgets.
     Offline: "offline", 3, worlds::offline;
     /// A node that returns with such writes, often on a slow link, and fails again at once.

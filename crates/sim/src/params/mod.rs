@@ -131,6 +131,8 @@ pub struct Params {
     pub nodes: usize,
     /// The maximum number of cores in a node. The actual number is drawn at each start.
     pub max_cores: u8,
+    /// Whether any turn of a worker other than the first can be slow during the safety phase.
+    pub stalls_workers: bool,
     /// Shards.
     pub shards: u32,
     /// Replicas of each shard.
@@ -249,6 +251,7 @@ impl Params {
         Params {
             seed,
             nodes: 3,
+            stalls_workers: false,
             max_cores: *draw.pick(&[1, 1, 1, 1, 1, 1, 2, 3]),
             shards: draw.between(1, 2) as u32,
             replicas: 3,

@@ -27,6 +27,7 @@ impl Params {
             seed: 11,
             nodes,
             max_cores: 1,
+            stalls_workers: false,
             shards,
             replicas: nodes.min(3),
             bootstraps_by_messages: false,

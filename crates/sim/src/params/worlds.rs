@@ -235,6 +235,11 @@ pub(super) fn cores(params: &mut Params, random: &mut Random) {
     (params.max_cores, params.shards) = (*random.pick(&[2, 4]), 3);
 }
 
+pub(super) fn busy_workers(params: &mut Params, random: &mut Random) {
+    cores(params, random);
+    params.stalls_workers = true;
+}
+
 pub(super) fn offline(params: &mut Params, random: &mut Random) {
     params.use_weak_levels(random);
     (params.offline, params.workload.clients) = (Some(OfflineParams::draw(random)), 0);

@@ -43,6 +43,8 @@ pub struct Cores {
     random: Random,
     /// Whether no core runs much later than its input arrives.
     pub is_prompt: bool,
+    /// Whether random turns of the other workers than the first are slow.
+    pub(super) stalls: bool,
     /// Whether the first core gets all inputs, and every flush runs all cores in their order.
     is_exact: bool,
     /// Whether the watchdog has a notice for the peers.
@@ -86,6 +88,7 @@ impl Cores {
             host,
             random,
             is_prompt: false,
+            stalls: false,
             is_exact: false,
             has_busy_notice: false,
         }
@@ -212,9 +215,12 @@ impl Cores {
             self.first.await_users(core, now.mono);
         }
         let applied = core.take_applied();
-        let span =
+        let mut span =
             self.host.take_spent() + time_for(applied.iter().flat_map(|entry| &entry.keys).map(|it| &it.key));
         thread.applied.extend(applied);
+        if self.stalls && at > 0 && self.random.chance(1, 200) {
+            span += Duration::from_millis(self.random.between(100, 400));
+        }
         match span.is_zero() {
             true => self.end_turn(at, flushed, now, outputs),
             false => thread.long_turn = Some(LongTurn::new(flushed, now.mono, span)),

@@ -176,6 +176,7 @@ impl World {
         let clocks_now = machine.clock_before_pause.take().unwrap_or(drained_at);
         let Some(Process { program: Program::Core(core), inbox, .. }) = &mut machine.process else { return };
         let inputs = std::mem::take(inbox);
+        core.stalls = self.params.stalls_workers && now.0 < self.params.safety_ns;
         if machine.reports_space {
             core.step(clocks_now, Input::DiskSpace { free_bytes: machine.disk.free_bytes() });
         }

@@ -3,13 +3,14 @@
 //! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
 //! not sent to that node again meanwhile, and the time does not count against default deadlines.
-//! Neither does the time in which the sequencer transfers a large value.
+//! Neither does the time in which the sequencer transfers a large value. The weak writes of a busy
+//! worker's siblings stop waiting for it.
 //!
 //! A large frame on a slow link holds up heartbeats too. Both ends then count each other as alive,
 //! but extend no deadline. The receiver learns of it from its driver. The sender sees that its peer
 //! echoes an old announcement, although it still receives bytes.
 //!
-//! Invariant: a report only delays elections and timeouts. It grants no lease and proves no read.
+//! Invariant: a report changes only how long something waits. It grants no lease and proves no read.
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
@@ -81,6 +82,9 @@ impl Core {
                     // The first worker has the links, so this one receives no heartbeats either.
                     let peers: Vec<NodeId> = self.outbox.reachable().collect();
                     peers.into_iter().for_each(|node| self.hold_elections(node));
+                }
+                if core != CoreId::FIRST && self.layout.is_first() {
+                    self.with_tentative(|tentative, ctx| tentative.sibling_is_busy(ctx, core));
                 }
                 if now - self.busy.last_flush > REPORT_SPAN {
                     self.time.ignore_echoes_before(now);

@@ -91,8 +91,8 @@ impl Core {
                 WorkerMessage::Prefix(prefix) => {
                     self.with_tentative(|tentative, ctx| tentative.extend_prefix(ctx, prefix))
                 }
-                WorkerMessage::Share(share) => {
-                    self.with_tentative(|tentative, ctx| tentative.take_share(ctx, from, share))
+                WorkerMessage::Origin(message) => {
+                    self.with_tentative(|tentative, ctx| tentative.origin_message(ctx, from, message))
                 }
                 WorkerMessage::Subscribe(connection, subscription, is_on) => {
                     self.set_subscription((from, connection), subscription, is_on);
@@ -100,10 +100,6 @@ impl Core {
                 WorkerMessage::SubscriberCounts(node, report) => self.subscriber_counts.update(node, report),
                 WorkerMessage::Broadcast(order, requester) => self.broadcast_to_subscribers(order, requester),
                 WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
-                WorkerMessage::Numbered(number) => self.tentative.numbered(self.config.planted, number),
-                WorkerMessage::Release(number) => {
-                    self.with_tentative(|tentative, ctx| tentative.release(ctx, number))
-                }
                 WorkerMessage::View(view) => self.take_view(now, *view),
                 WorkerMessage::Metadata(index, state, is_late) => {
                     self.install_metadata(index, *state, is_late)
