@@ -1,8 +1,10 @@
 //! The number of subscribers of each channel and pattern on all nodes.
 //!
-//! A script or transaction cannot wait for a broadcast, so its PUBLISH and PUBSUB use these counts,
-//! of which every worker has a copy. Any PUBLISH uses them for other regions. They never decide
-//! where a message goes.
+//! A script or transaction cannot wait for a broadcast, so its PUBLISH and PUBSUB use these counts.
+//! Any PUBLISH uses them for other regions. They never decide where a message goes.
+//!
+//! The table is a persistent map. The first worker changes it, and its siblings share its versions
+//! (`siblings::shared_counts`). So a change copies one path of the tree, however many workers run.
 //!
 //! A node reports changed counts at once, in numbered messages, and sends empty reports as
 //! heartbeats while it has subscribers. A receiver that finds a gap asks for all counts again, and
@@ -11,6 +13,7 @@
 use crate::small_map::SmallMap;
 use crate::subscriptions::{counts_reply, matches, of_channel};
 use bytes::Bytes;
+use imbl::OrdMap;
 use proto::ids::{Incarnation, NodeId};
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
@@ -25,17 +28,22 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A report takes no further count once it has this size.
 const REPORT_BYTES: usize = 64 * 1024;
 
-type Counts = BTreeMap<Subscription, u32>;
+type Counts = OrdMap<Subscription, u32>;
 
-/// One worker's copy of the counts.
-#[derive(Debug, Default)]
-pub struct SubscriberCounts(SmallMap<NodeId, Counts>);
+/// One version of the counts. A clone shares its memory.
+#[derive(Clone, Debug, Default)]
+pub struct SubscriberCounts {
+    nodes: SmallMap<NodeId, Counts>,
+    changes: u64,
+}
 
 impl SubscriberCounts {
     /// Stores a node's report.
     pub(crate) fn update(&mut self, node: NodeId, report: CountReport) {
-        let known = self.0.entry(node).or_default();
+        let known = self.nodes.entry(node).or_default();
+        self.changes += report.counts.len() as u64;
         if report.replaces_all {
+            self.changes += known.len() as u64;
             known.clear();
         }
         for (subscription, count) in report.counts {
@@ -46,17 +54,22 @@ impl SubscriberCounts {
         }
     }
 
+    /// How many counts were set or removed up to this version.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
     /// The reply that a broadcast of this request would get.
     pub fn reply(&self, request: &ToSubscribers) -> Reply {
         match request {
             ToSubscribers::Publish(message) => {
-                Reply::Int(self.0.keys().map(|node| self.receivers_at(*node, message)).sum())
+                Reply::Int(self.nodes.keys().map(|node| self.receivers_at(*node, message)).sum())
             }
             ToSubscribers::Count { channels, is_sharded } => {
                 counts_reply(channels, channels.iter().map(|name| Reply::Int(self.count(name, *is_sharded))))
             }
             ToSubscribers::Channels { pattern, is_sharded } => {
-                let names: BTreeSet<&Bytes> = (self.0.values().flat_map(Counts::keys))
+                let names: BTreeSet<&Bytes> = (self.nodes.values().flat_map(Counts::keys))
                     .filter(|subscription| **subscription == of_channel(subscription.name(), *is_sharded))
                     .map(Subscription::name)
                     .filter(|name| pattern.as_ref().is_none_or(|pattern| matches(pattern, name)))
@@ -69,7 +82,7 @@ impl SubscriberCounts {
 
     /// How many clients of a node would receive a message.
     pub(crate) fn receivers_at(&self, node: NodeId, message: &Publication) -> i64 {
-        let Some(counts) = self.0.get(&node) else { return 0 };
+        let Some(counts) = self.nodes.get(&node) else { return 0 };
         let of_name =
             counts.get(&of_channel(&message.channel, message.is_sharded)).copied().map_or(0, i64::from);
         let matching =
@@ -82,17 +95,17 @@ impl SubscriberCounts {
         match request {
             ToSubscribers::Publish(_) | ToSubscribers::Patterns => self.patterns().count(),
             ToSubscribers::Count { channels, .. } => channels.len(),
-            ToSubscribers::Channels { .. } => self.0.values().map(Counts::len).sum(),
+            ToSubscribers::Channels { .. } => self.nodes.values().map(Counts::len).sum(),
         }
     }
 
     fn count(&self, channel: &Bytes, is_sharded: bool) -> i64 {
         let subscription = of_channel(channel, is_sharded);
-        self.0.values().filter_map(|counts| counts.get(&subscription)).copied().map(i64::from).sum()
+        self.nodes.values().filter_map(|counts| counts.get(&subscription)).copied().map(i64::from).sum()
     }
 
     fn patterns(&self) -> impl Iterator<Item = (&Bytes, i64)> {
-        self.0.values().flat_map(patterns_in)
+        self.nodes.values().flat_map(patterns_in)
     }
 }
 
@@ -154,7 +167,7 @@ impl CountExchange {
     ) -> Vec<(NodeId, u64, CountReport)> {
         self.next_heartbeat = now + HEARTBEAT_INTERVAL;
         let (changed, mut reports) = (std::mem::take(&mut self.unsent), Vec::new());
-        let Some(all) = counts.0.get(&me).filter(|all| !all.is_empty() || !changed.is_empty()) else {
+        let Some(all) = counts.nodes.get(&me).filter(|all| !all.is_empty() || !changed.is_empty()) else {
             return reports;
         };
         for node in nodes {

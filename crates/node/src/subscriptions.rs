@@ -119,11 +119,10 @@ impl Subscriptions {
                 Reply::Array(channels.iter().map(count).collect())
             }
             ToSubscribers::Patterns => {
-                let patterns = self.subscribers.keys().filter_map(|subscription| match subscription {
-                    Subscription::Pattern(pattern) => Some(Reply::Bulk(pattern.clone())),
-                    _ => None,
-                });
-                Reply::Array(patterns.collect())
+                let patterns = Subscription::Pattern(Bytes::new())..Subscription::ShardChannel(Bytes::new());
+                Reply::Array(
+                    self.subscribers.range(patterns).map(|(it, _)| Reply::Bulk(it.name().clone())).collect(),
+                )
             }
         }
     }

@@ -94,6 +94,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
+use crate::siblings::shared_counts::SharedCounts;
 use crate::sleep::Sleep;
 use crate::slowness::{Detector, Tally};
 use crate::stable::StableReads;
@@ -193,6 +194,7 @@ pub struct Core {
     scripts: Option<Box<dyn Interpreter>>,
     subscriptions: Subscriptions,
     subscriber_counts: SubscriberCounts,
+    shared_counts: SharedCounts,
     count_exchange: CountExchange,
     changed: ChangedKeys,
     watch_sources: Sources,

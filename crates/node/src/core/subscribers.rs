@@ -31,10 +31,8 @@ impl Core {
         if self.layout.is_first() {
             let count = self.subscriptions.count(&subscription);
             self.count_exchange.changed(subscription.clone(), count);
-            self.update_counts(
-                self.me,
-                CountReport { replaces_all: false, counts: vec![(subscription, count)] },
-            );
+            self.subscriber_counts
+                .update(self.me, CountReport { replaces_all: false, counts: vec![(subscription, count)] });
         }
     }
 
@@ -43,9 +41,25 @@ impl Core {
         &self.subscriber_counts
     }
 
-    fn update_counts(&mut self, node: NodeId, report: CountReport) {
-        self.outbox.post_to_all(|| WorkerMessage::SubscriberCounts(node, report.clone()));
-        self.subscriber_counts.update(node, report);
+    /// At the first worker, sends the counts to the siblings that lack their changes.
+    fn share_counts(&mut self) {
+        for sibling in self.shared_counts.recipients(self.layout, self.subscriber_counts.changes()) {
+            self.outbox.post(sibling, WorkerMessage::SubscriberCounts(self.subscriber_counts.clone()));
+        }
+    }
+
+    /// Stores the counts from the first worker.
+    pub(super) fn take_counts(&mut self, counts: SubscriberCounts) {
+        if self.shared_counts.receive(counts.changes()) {
+            self.outbox.post(CoreId::FIRST, WorkerMessage::CountsReceived(counts.changes()));
+        }
+        self.subscriber_counts = counts;
+    }
+
+    /// Handles a sibling's confirmation, which may make room for a newer version.
+    pub(super) fn counts_received(&mut self, sibling: CoreId, version: u64) {
+        self.shared_counts.confirm(sibling, version);
+        self.share_counts();
     }
 
     /// Sends this node's counts if they are due, and drops those that have timed out.
@@ -55,8 +69,9 @@ impl Core {
             return;
         }
         while let Some(node) = self.count_exchange.take_expired(now) {
-            self.update_counts(node, CountReport { replaces_all: true, counts: Vec::new() });
+            self.subscriber_counts.update(node, CountReport { replaces_all: true, counts: Vec::new() });
         }
+        self.share_counts();
         let others = self.metadata.members.keys().copied().filter(|node| *node != self.me);
         for (to, number, report) in
             self.count_exchange.reports((self.me, &self.subscriber_counts), others, now)
@@ -146,7 +161,8 @@ impl Core {
             SubscribersStep::Counts(report) => {
                 let now = self.now.mono;
                 if let Some(report) = self.count_exchange.accept(from, (incarnation, number), report, now) {
-                    self.update_counts(from, report);
+                    self.subscriber_counts.update(from, report);
+                    self.share_counts();
                 }
                 if self.count_exchange.take_request(from, now) {
                     let step = SubscribersStep::CountsWanted;

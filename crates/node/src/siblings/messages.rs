@@ -16,6 +16,7 @@ use crate::sleep::has_only_offers;
 use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
+use crate::subscriber_counts::SubscriberCounts;
 use crate::subscriptions::Requester;
 use crate::tentative::{Extensions, OriginMessage, Prefix};
 use metadata::state::MetadataState;
@@ -25,7 +26,7 @@ use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId,
 use proto::ops::Read;
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
+use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
 use proto::time::Mono;
 use std::sync::Arc;
@@ -152,11 +153,13 @@ pub(crate) enum WorkerMessage {
     Prefix(Prefix),
     /// To the first worker: a client of the sender subscribes or unsubscribes.
     Subscribe(ConnectionId, Subscription, bool),
+    /// To the first worker: the sender has this version of the numbers of subscribers.
+    CountsReceived(u64),
     /// To the first worker: a Pub/Sub request for all nodes.
     Broadcast(ToSubscribers, Option<Requester>),
 
-    /// From the first worker: a node's numbers of subscribers have changed.
-    SubscriberCounts(NodeId, CountReport),
+    /// From the first worker: a newer version of the numbers of subscribers.
+    SubscriberCounts(SubscriberCounts),
     /// From the first worker: this many more `Records` messages are durable.
     Durable(usize),
     /// From the first worker: a new watermark of any origin.

@@ -2,14 +2,15 @@
 //!
 //! Each worker has its own core, shards, clients and coordinator. The *first worker* also owns the
 //! node-wide resources: the links, the WAL, the cluster metadata and cluster time. Workers share no
-//! state. They exchange `messages`, which arrive in order and are never lost, because all workers
-//! stop together.
+//! mutable state. They exchange `messages`, which arrive in order and are never lost, because all
+//! workers stop together.
 //!
 //! This file assigns groups and messages to workers. See also `core/network/worker_messages.rs`
 //! (dispatch), `shared_log` (the shared WAL) and `tentative::shared_origin` (the shared origin).
 
 pub(crate) mod direct_read;
 pub mod messages;
+pub(crate) mod shared_counts;
 
 use proto::blocking::WaitingStep;
 use proto::ids::{CoreId, GroupId};

@@ -5,6 +5,7 @@
 //! replies could not be distinguished from messages.
 
 use super::node_scope;
+use crate::connection::subscriptions::Kind;
 use crate::connection::{Connection, Queue};
 use crate::{RespFrontend, index_of};
 use bytes::Bytes;
@@ -34,7 +35,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<Vec<Reply>, Reply> {
-        let (kind, is_on): (fn(Bytes) -> Subscription, bool) = match command {
+        let (kind, is_on): (Kind, bool) = match command {
             SubscriptionCommand::Subscribe => (Subscription::Channel, true),
             SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
             SubscriptionCommand::PSubscribe => (Subscription::Pattern, true),
@@ -46,11 +47,7 @@ impl RespFrontend {
         let mut named: Vec<Subscription> =
             argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
         if named.is_empty() {
-            let all = connection.session().subscriptions.iter();
-            let is_kind = |subscription: &&Subscription| {
-                std::mem::discriminant(*subscription) == std::mem::discriminant(&kind(Bytes::new()))
-            };
-            named = all.filter(is_kind).cloned().collect();
+            named.extend(connection.session().subscriptions.of_kind(kind).iter().cloned());
         }
         if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
             return Err(Reply::error(format!(
@@ -59,10 +56,7 @@ impl RespFrontend {
         }
         let mut replies = Vec::new();
         for subscription in named {
-            let own = &mut connection.session_mut().subscriptions;
-            let has_changed =
-                if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
-            if has_changed {
+            if connection.session_mut().subscriptions.set(&subscription, is_on) {
                 let id = connection.id();
                 let subscription = subscription.clone();
                 core.step(now, Input::Subscribe { connection: id, subscription, is_on });
@@ -175,7 +169,7 @@ impl RespFrontend {
 
 /// Ends all subscriptions of a client, without confirmations.
 pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now: Now) {
-    for subscription in std::mem::take(&mut connection.session_mut().subscriptions) {
+    for subscription in std::mem::take(&mut connection.session_mut().subscriptions).iter().cloned() {
         core.step(now, Input::Subscribe { connection: connection.id(), subscription, is_on: false });
     }
 }
@@ -193,13 +187,13 @@ pub(super) fn subscription_of(message: &Reply) -> Option<Subscription> {
 
 /// `[kind, channel, subscriptions]`
 fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
-    let is_shard = |subscription: &Subscription| matches!(subscription, Subscription::ShardChannel(_));
     let counts_shards = matches!(
         row.family,
         Family::Subscription(SubscriptionCommand::SSubscribe | SubscriptionCommand::SUnsubscribe)
     );
-    let own = connection.session().subscriptions.iter();
-    let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
+    let own = &connection.session().subscriptions;
+    let shard_channels = own.of_kind(Subscription::ShardChannel).len();
+    let count = if counts_shards { shard_channels } else { own.len() - shard_channels };
     Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
 }
 

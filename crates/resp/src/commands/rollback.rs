@@ -10,6 +10,7 @@
 use super::pubsub::subscription_of;
 use super::rdb_transfer::SyncOptions;
 use crate::connection::rejected::Rejections;
+use crate::connection::subscriptions::ClientSubscriptions;
 use crate::connection::{Connection, ReplyMode, Session};
 use crate::security::users::Account;
 use crate::state::client_cache::Mode;
@@ -102,7 +103,7 @@ pub(crate) struct Checkpoint {
     settings: Settings,
     account: Option<Arc<Account>>,
     /// `None` if no subscription command is queued.
-    subscriptions: Option<BTreeSet<Subscription>>,
+    subscriptions: Option<ClientSubscriptions>,
     /// `None` if no CLIENT TRACKING is queued, `Some(None)` if tracking was off.
     tracking: Option<Option<Mode>>,
 }
@@ -193,7 +194,8 @@ impl RespFrontend {
         session.users_generation = 0;
         let mut changed = BTreeSet::new();
         if let Some(before) = subscriptions {
-            changed = &before ^ &session.subscriptions;
+            let after = &session.subscriptions;
+            changed.extend(before.without(after).chain(after.without(&before)).cloned());
             session.subscriptions = before;
         }
         match tracking {

@@ -16,9 +16,6 @@ impl Connection {
     pub(crate) fn describe(&self, now: Mono) -> String {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let session = &self.session;
-        let count = |is_kind: fn(&Subscription) -> bool| {
-            session.subscriptions.iter().filter(|subscription| is_kind(subscription)).count()
-        };
         let local = self.local_address();
         let resp = if session.version == Version::Resp3 { 3 } else { 2 };
         format!(
@@ -30,9 +27,9 @@ impl Connection {
             (now - self.last_command).as_secs(),
             self.flags(),
             session.database.number(),
-            count(|subscription| matches!(subscription, Subscription::Channel(_))),
-            count(|subscription| matches!(subscription, Subscription::Pattern(_))),
-            count(|subscription| matches!(subscription, Subscription::ShardChannel(_))),
+            session.subscriptions.of_kind(Subscription::Channel).len(),
+            session.subscriptions.of_kind(Subscription::Pattern).len(),
+            session.subscriptions.of_kind(Subscription::ShardChannel).len(),
             session.transaction.waiting().map_or(-1, |count| count as i64),
             session.transaction.watched(),
             self.input.unparsed_bytes(),

@@ -27,6 +27,7 @@ pub(super) mod replies;
 pub(super) mod reply_buffer;
 mod session;
 mod stream;
+pub(super) mod subscriptions;
 pub(super) mod timeouts;
 pub(super) mod transport;
 mod waiting;

@@ -1,6 +1,7 @@
 //! The state that a client's commands set for its later ones.
 
 use super::rejected::Rejections;
+use super::subscriptions::ClientSubscriptions;
 use crate::commands::rdb_transfer::SyncOptions;
 use crate::commands::transactions::Transaction;
 use crate::security::users::Account;
@@ -8,8 +9,6 @@ use bytes::Bytes;
 use proto::commands::consistency::Consistency;
 use proto::database::Database;
 use proto::resp::Version;
-use proto::subscribers::Subscription;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The mode set by CLIENT REPLY.
@@ -52,7 +51,7 @@ pub(crate) struct Session {
     /// MULTI and WATCH.
     pub transaction: Transaction,
     /// Pub/Sub subscriptions.
-    pub subscriptions: BTreeSet<Subscription>,
+    pub subscriptions: ClientSubscriptions,
     /// MONITOR.
     pub is_monitor: bool,
     /// QUARTET MIGRATION ATTACH.

@@ -51,6 +51,7 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
+use crate::siblings::shared_counts::SharedCounts;
 use crate::sleep::Sleep;
 use crate::slowness::{Detector, Tally};
 use crate::small_map::SmallMap;
@@ -188,6 +189,7 @@ impl Core {
             scripts: None,
             subscriptions: Subscriptions::default(),
             subscriber_counts: SubscriberCounts::default(),
+            shared_counts: SharedCounts::default(),
             count_exchange: CountExchange::default(),
             changed: ChangedKeys::default(),
             mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),

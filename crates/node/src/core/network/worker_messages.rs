@@ -97,7 +97,8 @@ impl Core {
                 WorkerMessage::Subscribe(connection, subscription, is_on) => {
                     self.set_subscription((from, connection), subscription, is_on);
                 }
-                WorkerMessage::SubscriberCounts(node, report) => self.subscriber_counts.update(node, report),
+                WorkerMessage::SubscriberCounts(counts) => self.take_counts(counts),
+                WorkerMessage::CountsReceived(version) => self.counts_received(from, version),
                 WorkerMessage::Broadcast(order, requester) => self.broadcast_to_subscribers(order, requester),
                 WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
                 WorkerMessage::View(view) => self.take_view(now, *view),
