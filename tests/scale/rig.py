@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 import tempfile
 import threading
@@ -40,6 +41,15 @@ def resident_bytes(node: Node, is_peak: bool = False) -> int:
 
 def cpu_seconds(node: Node) -> float:
     return sum(int(it.read_text().split()[0]) for it in Path(f"/proc/{node.process.pid}/task").glob("*/schedstat")) / 1e9
+
+
+@contextmanager
+def frozen(node: Node) -> Iterator[None]:
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
 
 
 def names(count: int, prefix: str = "key") -> list[str]:

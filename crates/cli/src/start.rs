@@ -116,6 +116,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.region.clone_from(&arguments.region);
     config.simulated_distances.clone_from(&arguments.simulate_distance);
     config.memory_limit_bytes = arguments.memory_limit;
+    config.max_clients = arguments.max_clients;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;
     config.expects_causal = arguments.expect_causal;

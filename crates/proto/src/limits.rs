@@ -176,9 +176,11 @@ pub const MAX_SHARED_SCRIPT_BYTES: usize = 256 * 1024;
 /// Libraries in one FUNCTION RESTORE. The node runs the top-level code of each.
 pub const MAX_RESTORED_LIBRARIES: usize = 256;
 
-/// Client connections of one node. HTTP gets an additional tenth, so that it stays available when
-/// Redis clients have used up the rest.
-pub const MAX_CONNECTIONS: usize = 10_000;
+/// Client connections of one node, unless `--max-clients` is given. HTTP gets an additional tenth,
+/// so that it stays available when Redis clients have used up the rest.
+pub const DEFAULT_MAX_CLIENTS: usize = 10_000;
+/// The highest `--max-clients`.
+pub const MAX_CONNECTIONS: usize = 1_000_000;
 /// Requests to `/redis` in progress at one node. Further ones get 503.
 pub const MAX_HTTP_EXCHANGES: usize = 4_096;
 /// Their unwritten responses. Beyond this, a large one is replaced by an error.

@@ -130,7 +130,7 @@ use support::Throttle;
 
 /// The low bits of a connection ID are its index in `connections`; the high bits count all
 /// connections ever accepted.
-const INDEX_BITS: u32 = 14;
+const INDEX_BITS: u32 = 20;
 const _: () =
     assert!(MAX_CONNECTIONS + MAX_LINGERING + proto::limits::MAX_HTTP_EXCHANGES < (1 << INDEX_BITS) - 1);
 /// How long a stopping node still replies to new commands, with `STOPPING`.

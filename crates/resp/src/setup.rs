@@ -10,7 +10,7 @@ use crate::{Buffers, ClientPorts, Host, RespFrontend, Sentinel};
 use core::net::SocketAddr;
 use node::core::Core;
 use observe::metrics::Metrics;
-use proto::limits::{DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS};
+use proto::limits::{DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET};
 use proto::script::Interpreter;
 use proto::time::Mono;
 use scripts::LuaScripts;
@@ -55,7 +55,7 @@ impl NodeSetup {
             host,
             metrics,
             open: Arc::default(),
-            max_clients: MAX_CONNECTIONS,
+            max_clients: DEFAULT_MAX_CLIENTS,
             bind: (listening.ip().to_string(), listening.port()),
             listening,
             has_password: false,

@@ -4,7 +4,7 @@ use crate::error::ServerError;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
-    DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
+    DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
     MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
 use resp::ClientPorts;
@@ -90,6 +90,8 @@ pub struct Config {
     pub simulated_distances: Vec<(u64, u64)>,
     /// Above this limit, writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
+    /// The clients that may be connected at once, if the limit of open files allows that.
+    pub max_clients: usize,
     /// The work units of a script, until `CONFIG SET script-budget` changes them.
     pub script_budget: u64,
     /// Whether this node accepts fault injection (`QUARTET FAULT`).
@@ -165,6 +167,7 @@ impl Config {
             region: None,
             simulated_distances: Vec::new(),
             memory_limit_bytes: None,
+            max_clients: DEFAULT_MAX_CLIENTS,
             script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,
             expects_causal: false,
@@ -305,6 +308,9 @@ impl Config {
         }
         if let Some(cores) = self.cores.filter(|cores| !(1..=MAX_CORES).contains(cores)) {
             return reject(format!("--cores {cores}: must be between 1 and {MAX_CORES}"));
+        }
+        if !(1..=MAX_CONNECTIONS).contains(&self.max_clients) {
+            return reject(format!("--max-clients {}: must be between 1 and {MAX_CONNECTIONS}", self.max_clients));
         }
         if !(MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(&self.script_budget) {
             return reject(format!(

@@ -122,6 +122,9 @@ pub(crate) struct Start {
     /// no limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,
+    /// Maximum number of connected clients; a low limit of open files reduces it
+    #[arg(long, value_name = "N", default_value_t = proto::limits::DEFAULT_MAX_CLIENTS)]
+    pub(crate) max_clients: usize,
     /// Maximum work of one script, in units of one Lua instruction
     #[arg(long, value_name = "UNITS", default_value_t = proto::limits::DEFAULT_SCRIPT_BUDGET)]
     pub(crate) script_budget: u64,

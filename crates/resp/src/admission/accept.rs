@@ -56,7 +56,7 @@ impl RespFrontend {
         if let Some(others) = self.throttle.admit(now) {
             let most = self.shared.max_clients;
             tracing::warn!(
-                "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
+                "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached; see --max-clients"
             );
         }
     }

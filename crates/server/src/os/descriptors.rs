@@ -6,7 +6,7 @@
 
 use crate::disk::MAX_OPEN_FILES;
 use crate::links::Links;
-use proto::limits::{MAX_CONNECTIONS, MAX_OVERFLOW_CONNECTIONS};
+use proto::limits::MAX_OVERFLOW_CONNECTIONS;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Ports, clocks, pipes, name lookups, `/proc`.
@@ -18,9 +18,9 @@ const PER_EXTRA_WORKER: usize = 3;
 const RESERVED: usize =
     Links::TOKENS + 2 * MAX_OPEN_FILES + resp::MAX_LINGERING + MAX_OVERFLOW_CONNECTIONS + MISC_DESCRIPTORS;
 
-/// Raises the limit as far as this process may, and returns how many clients may be connected at
-/// once.
-pub(crate) fn raise_limit(cores: u8) -> usize {
+/// Raises the limit as far as this process may, and returns how many of the wanted clients may be
+/// connected at once.
+pub(crate) fn raise_limit(wanted: usize, cores: u8) -> usize {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
         // On Linux this is the call `prlimit64`, which the service's filter lets through.
@@ -30,10 +30,10 @@ pub(crate) fn raise_limit(cores: u8) -> usize {
         }
     }
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let max_clients = max_clients_within(limit, cores);
-    if max_clients < MAX_CONNECTIONS {
+    let max_clients = max_clients_within(limit, cores).min(wanted);
+    if max_clients < wanted {
         tracing::warn!(
-            "the file descriptor limit is {limit}, so at most {max_clients} clients can connect instead of {MAX_CONNECTIONS}; raise the hard limit (`ulimit -Hn`, LimitNOFILE=)"
+            "the file descriptor limit is {limit}, so at most {max_clients} clients can connect instead of {wanted}; raise the hard limit (`ulimit -Hn`, LimitNOFILE=)"
         );
     }
     max_clients
@@ -43,7 +43,7 @@ pub(crate) fn raise_limit(cores: u8) -> usize {
 fn max_clients_within(limit: u64, cores: u8) -> usize {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let own = RESERVED + PER_EXTRA_WORKER * usize::from(cores.saturating_sub(1));
-    ((limit - own.min(limit / 2)) / 11 * 10).min(MAX_CONNECTIONS)
+    (limit - own.min(limit / 2)) / 11 * 10
 }
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn the_node_reserves_its_descriptors_up_to_half_of_the_limit() {
-        assert_eq!(max_clients_within(u64::MAX, 1), MAX_CONNECTIONS);
+        assert!(max_clients_within(u64::MAX, 1) > proto::limits::MAX_CONNECTIONS);
         let max_clients = max_clients_within(4096, 1);
         assert!(max_clients + max_clients / 10 + RESERVED <= 4096 && max_clients > 2_900, "{max_clients}");
         assert_eq!(max_clients_within(4096, 12), max_clients - 30);

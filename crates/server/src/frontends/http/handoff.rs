@@ -14,7 +14,7 @@ use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ClusterId, ConnectionId, GroupId, NodeId, RequestId};
 use proto::level::Level;
-use proto::limits::{MAX_CONNECTIONS, MAX_NODES};
+use proto::limits::{DEFAULT_MAX_CLIENTS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -31,7 +31,9 @@ use tokio::sync::oneshot;
 
 /// Calls that wait for the loop. A connection has one, one for each member, or a few for the
 /// details of a listing.
-const MAX_CALLS: usize = MAX_CONNECTIONS + MAX_NODES;
+fn max_calls(max_clients: usize) -> usize {
+    max_clients.max(DEFAULT_MAX_CLIENTS) + MAX_NODES
+}
 
 /// How a request ended, and what it achieved.
 pub(crate) type Completion = (Outcome, Achieved);
@@ -143,8 +145,9 @@ pub(crate) fn channel(
     metrics: Arc<Metrics>,
     host: Arc<ProcessHost>,
     security: Arc<Security>,
+    max_clients: usize,
 ) -> (Handoff, Calls) {
-    let (sender, receiver) = sync_channel(MAX_CALLS);
+    let (sender, receiver) = sync_channel(max_calls(max_clients));
     let calls = Calls {
         calls: receiver,
         security,

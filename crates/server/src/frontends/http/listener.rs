@@ -70,7 +70,7 @@ impl HttpThread {
                             (listener, handshakes),
                             app,
                             streams,
-                            max_clients / LIMIT_DIVISOR,
+                            max_clients.div_ceil(LIMIT_DIVISOR),
                             metrics,
                             stopping,
                         )

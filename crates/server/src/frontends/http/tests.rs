@@ -39,7 +39,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let config = Config { password: password.map(Into::into), ..Config::new("data".into()) };
     let (host, security) =
         crate::host::ProcessHost::start(&config, false, &metrics).expect("it reads no file");
-    let (handoff, mut calls) = channel(waker, metrics.clone(), host, security.clone());
+    let (handoff, mut calls) = channel(waker, metrics.clone(), host, security.clone(), 0);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let at = listener.local_addr().expect("bound");
     let conflicts = ConflictQueue::new(&config.data, metrics.clone());

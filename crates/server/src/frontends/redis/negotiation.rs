@@ -4,16 +4,12 @@ use crate::config::TlsMode;
 use crate::security::tls::handshakes::{Handshakes, Negotiated};
 use mio::Waker;
 use mio::net::TcpStream;
-use proto::limits::MAX_CONNECTIONS;
 use resp::security::ClientCertificate;
 use resp::{MAX_LINGERING, Peer, Port};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tls::Socket;
-
-/// The frontend has at most this many connections, including those that it rejects.
-const MAX_IN_PROGRESS: usize = MAX_CONNECTIONS + MAX_LINGERING;
 
 /// A client whose next bytes are RESP.
 #[derive(Debug)]
@@ -50,6 +46,8 @@ impl NewClient {
 pub(crate) struct Negotiator {
     thread: Option<Thread>,
     in_progress: usize,
+    /// The frontend has at most this many connections, including those that it rejects.
+    limit: usize,
 }
 
 #[derive(Debug)]
@@ -63,12 +61,13 @@ struct Thread {
 
 impl Negotiator {
     /// `waker` wakes the loop that calls [`Negotiator::finished`].
-    pub(crate) fn new(handshakes: Option<Arc<Handshakes>>, waker: &Arc<Waker>) -> Negotiator {
+    pub(crate) fn new(handshakes: Option<Arc<Handshakes>>, max_clients: usize, waker: &Arc<Waker>) -> Negotiator {
+        let limit = max_clients + MAX_LINGERING;
         let thread = handshakes.map(|handshakes| {
-            let (sender, results) = sync_channel(MAX_IN_PROGRESS);
+            let (sender, results) = sync_channel(limit);
             Thread { handshakes, waker: waker.clone(), sender, results }
         });
-        Negotiator { thread, in_progress: 0 }
+        Negotiator { thread, in_progress: 0, limit }
     }
 
     /// The connections that the thread holds.
@@ -81,7 +80,7 @@ impl Negotiator {
         let Some(Thread { handshakes, waker, sender, .. }) = &self.thread else {
             return Some(NewClient::plain(stream, remote, port));
         };
-        if self.in_progress < MAX_IN_PROGRESS {
+        if self.in_progress < self.limit {
             self.in_progress += 1;
             let (own, waker, sender) = (handshakes.clone(), waker.clone(), sender.clone());
             handshakes.runtime.spawn(async move {
