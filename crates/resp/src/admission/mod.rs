@@ -57,6 +57,8 @@ use std::time::Duration;
 
 /// Commands that one connection starts before the next is served.
 pub(crate) const COMMANDS_PER_VISIT: usize = 16;
+/// The reads of a departed client that count as one command, because they are only parsed.
+const SKIPS_PER_COMMAND: usize = 32;
 /// Commands that all pipelining connections start in one turn of the event loop.
 pub(crate) const COMMANDS_PER_TURN: usize = 128;
 /// The same for connections that had nothing in flight.

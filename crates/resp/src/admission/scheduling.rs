@@ -12,7 +12,7 @@
 //! Invariant: a connection with a complete command that has not started is in one of the queues, or
 //! will be once its own replies have made room.
 
-use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, read_ahead_bytes};
+use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, read_ahead_bytes};
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
 use crate::{ConnectionRef, RespFrontend};
@@ -117,10 +117,17 @@ impl RespFrontend {
         if let (Some(_), Some(transport)) = (connection.lingering_since(), &mut self.transports[at]) {
             return connection.discard_input(&mut **transport, turn.scratch);
         }
-        let (mut read, mut quota) = (0, COMMANDS_PER_VISIT.min(turn.left));
+        let (mut read, mut skipped, mut quota) = (0, 0, COMMANDS_PER_VISIT.min(turn.left));
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
+                    Ok(true) if connection.is_head_pointless() => {
+                        connection.take_head();
+                        skipped += 1;
+                        if skipped == SKIPS_PER_COMMAND {
+                            (skipped, quota, turn.left) = (0, quota - 1, turn.left - 1);
+                        }
+                    }
                     Ok(true)
                         if self
                             .admission

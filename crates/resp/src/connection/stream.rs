@@ -3,6 +3,7 @@
 use super::transport::Transport;
 use super::{Connection, ConnectionEnd, READ_PER_TURN_BYTES};
 use crate::Readiness;
+use proto::commands::{inner_command, resolve};
 use proto::time::Mono;
 use std::io::ErrorKind;
 
@@ -25,7 +26,8 @@ pub(super) enum ClientSide {
     Urgent,
     /// It will send nothing more. Earlier commands may still be unread.
     HalfClosed,
-    /// It can receive no replies either. Its commands still run, up to the first that would block.
+    /// It can receive no replies either. Its commands still run, up to the first that would block,
+    /// except for those that only read.
     Gone,
 }
 
@@ -70,6 +72,28 @@ impl Connection {
     /// Whether the client will send nothing more.
     pub(crate) fn is_disconnected(&self) -> bool {
         self.client >= ClientSide::HalfClosed
+    }
+
+    /// Whether the next command would only produce a reply that nobody can receive.
+    #[inline]
+    pub(crate) fn is_head_pointless(&self) -> bool {
+        self.client == ClientSide::Gone && self.head_only_reads()
+    }
+
+    /// In a transaction, even a read can abort the writes. One that blocks discards later commands,
+    /// and `TOUCH` is sent for its effect on eviction.
+    #[cold]
+    fn head_only_reads(&self) -> bool {
+        let transaction = &self.session.transaction;
+        let row = self.head().and_then(|head| match resolve(&head.argv).ok()? {
+            row if row.name == "with" => resolve(inner_command(&head.argv)?).ok(),
+            row => Some(row),
+        });
+        !transaction.is_open()
+            && transaction.deferred.is_none()
+            && row.is_some_and(|row| {
+                row.flags.contains(&"readonly") && !row.flags.contains(&"blocking") && row.name != "touch"
+            })
     }
 
     /// Whether no more commands start.

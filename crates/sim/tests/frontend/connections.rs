@@ -45,6 +45,22 @@ fn a_disconnect_at_any_byte_applies_the_complete_commands_and_no_part_of_a_trans
 }
 
 #[test]
+fn the_reads_of_a_departed_client_are_skipped_and_its_writes_are_not() {
+    let mut node = Node::start();
+    let (client, observer) = (node.connect(), node.connect());
+    let reads = "GET k; GET@eventual k; WITH k sequential DO GET k; ".repeat(1_000);
+    let writes = "MSET a 1 DO HGET x y; MULTI; GET k; INCR b; EXEC; XREAD BLOCK 0 STREAMS s $; INCR c";
+    node.send(&client, &format!("{reads}{writes}"));
+    node.signal(&client, reset);
+    node.pass(1_000);
+    assert!(client.is_dropped());
+    let stats = node.call(&observer, "INFO stats");
+    let misses = stats.split(' ').find_map(|line| line.strip_prefix("keyspace_misses:")).unwrap();
+    assert!(misses.parse::<u32>().unwrap() < 100, "{misses} reads ran");
+    assert_eq!(node.call(&observer, "MGET a b c"), "*3 $1 1 $1 1 $-1");
+}
+
+#[test]
 fn a_client_that_has_half_closed_gets_all_replies() {
     let mut node = Node::start();
     let client = node.connect();
