@@ -1,5 +1,6 @@
 //! Cross-shard commands that need all their keys in one place.
 
+use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use proto::commands::parse_request;
@@ -60,6 +61,22 @@ fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type() {
             ("RENAME s t", gone),
         ],
     );
+}
+
+#[test]
+fn a_timeout_advises_a_hash_tag_only_if_a_value_had_to_change_shards() {
+    let mut cluster = started();
+    answers(&mut cluster, &[("SET a v", Reply::OK)]);
+    cluster.part(&[0]);
+    let lines = ["RENAME a b", "RENAME c {c}new", "MSET a 1 b 2"];
+    let requests = [0, 1, 2].map(|at| {
+        let request = parse_request(&words(lines[at])).unwrap().request;
+        cluster.send_by(0, ConnectionId(100 + at as u64), request)
+    });
+    for (line, request) in lines.into_iter().zip(requests) {
+        let Outcome::Failed(failure) = cluster.outcome_of(0, request, line) else { panic!("{line} succeeded") };
+        assert_eq!(failure.client_message().contains("{hash tag}"), line == lines[0], "{line}: {failure:?}");
+    }
 }
 
 #[test]

@@ -46,6 +46,19 @@ pub(in crate::coordinator) fn request_in(operations: &[(GroupId, Operation)]) ->
     }
 }
 
+/// The error for a write that was sent, and has no reply at its deadline. A program may have been
+/// copying a value that is too large for any deadline, so that a retry would fail too.
+pub(in crate::coordinator) fn timed_out(action: &EntryAction) -> Failure {
+    const ADVICE: &str = "if it passes a large value between shards, give its keys the same {hash tag}";
+    let failure = Failure::unknown();
+    match action {
+        EntryAction::Sequence { request, .. } if matches!(**request, CrossShardRequest::Program(_)) => {
+            Failure::new(failure.kind, format!("{}; {ADVICE}", failure.client_message()))
+        }
+        _ => failure,
+    }
+}
+
 /// The plan of a program.
 fn of_program(program: Program) -> Plan {
     plan_of(Gather::Single, CrossShardRequest::Program(program))

@@ -23,6 +23,7 @@ mod withdrawals;
 pub(crate) use withdrawals::script_withdrawn;
 
 use crate::coordinator::open_returns::OpenReturns;
+use crate::coordinator::transactions::cross_shard::timed_out;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -421,8 +422,9 @@ impl WriteChannel {
             self.abandon_entry(at);
             return Some(no_quorum());
         }
+        let failure = timed_out(&self.pending[at].action);
         self.abandon_entry(at);
-        Some(Failure::unknown())
+        Some(failure)
     }
 
     /// The waiting part of a pending number, unless its client has gone or its script is withdrawn.
