@@ -67,7 +67,7 @@ fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type() {
 fn a_timeout_advises_a_hash_tag_only_if_a_value_had_to_change_shards() {
     let mut cluster = started();
     answers(&mut cluster, &[("SET a v", Reply::OK)]);
-    cluster.part(&[0]);
+    cluster.apart = vec![0];
     let lines = ["RENAME a b", "RENAME c {c}new", "MSET a 1 b 2"];
     let requests = [0, 1, 2].map(|at| {
         let request = parse_request(&words(lines[at])).unwrap().request;

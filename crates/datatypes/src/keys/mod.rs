@@ -126,7 +126,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::Keys { pattern } => scan::keys(state, Database::MAIN, pattern),
         KeyRead::Scan { cursor, count, pattern, type_filter } => {
             let step = scan::Step { cursor: *cursor, count: *count, pattern, type_filter };
-            scan::scan(state, Database::MAIN, &step)
+            scan::scan(state, None, &step)
         }
         KeyRead::RandomKey { seed } => scan::random_key(state, *seed),
         KeyRead::Versions { keys } => {

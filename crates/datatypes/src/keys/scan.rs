@@ -28,7 +28,7 @@ pub(super) fn database(state: &ShardState, database: Database, read: &KeySpaceRe
         KeySpaceRead::Keys { pattern } => keys(state, database, pattern),
         KeySpaceRead::Scan { cursor, count, pattern, type_filter } => {
             let mut reply =
-                scan(state, database, &Step { cursor: *cursor, count: *count, pattern, type_filter });
+                scan(state, Some(database), &Step { cursor: *cursor, count: *count, pattern, type_filter });
             if let Reply::Array(parts) = &mut reply {
                 parts.truncate(2); // the count is for a scan over several shards
             }
@@ -55,13 +55,19 @@ pub(super) struct Step<'a> {
 /// A step may end inside its shard and have found fewer keys than COUNT: their names were long, or
 /// keys had expired. It then reports COUNT all the same. So the coordinator ends the call here. The
 /// cursor of a further shard would skip the rest of this one.
-pub(super) fn scan(state: &ShardState, database: Database, step: &Step<'_>) -> Reply {
+///
+/// `whole` is a database that this state has in full. Otherwise the step is one shard's part of a
+/// scan of database 0, which is never logged.
+pub(super) fn scan(state: &ShardState, whole: Option<Database>, step: &Step<'_>) -> Reply {
     let Step { cursor, count, pattern, type_filter } = *step;
     let Some(cursor) = Cursor::from_number(cursor) else { return Reply::error("ERR invalid cursor") };
     let pattern = pattern.as_deref().map(Pattern::new);
     let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
     let count = count.max(1) as usize;
-    let (found, next) = state.scan(database, cursor, count, max_bytes);
+    let (found, next) = match whole {
+        Some(database) => state.scan(database, cursor, count, max_bytes),
+        None => state.scan_in(Some(Database::MAIN), cursor, count, max_bytes),
+    };
     let ends_inside = next.is_some_and(|next| state.slots().any(|slot| slot == next.slot()));
     let looked = if ends_inside { found.len().max(count) } else { found.len() };
     let has_type = |item: &ItemRef<'_>| {
@@ -91,7 +97,7 @@ pub(super) fn random_key(state: &ShardState, seed: u64) -> Reply {
 }
 
 pub(super) fn keys_in_slot(state: &ShardState, slot: Slot, count: u32) -> Reply {
-    let keys = state.iter_slot(slot).filter(|(key, _)| Database::of(key) == Database::MAIN);
+    let keys = state.iter_slot(slot, Database::MAIN);
     Reply::Array(keys.take(count as usize).map(|(key, _)| bulk(key)).collect())
 }
 
@@ -109,7 +115,7 @@ mod tests {
         let (pattern, type_filter) = (&pattern.map(Bytes::copy_from_slice), &None);
         loop {
             let step = Step { cursor, count, pattern, type_filter };
-            let Reply::Array(parts) = scan(state, Database::MAIN, &step) else { panic!("no step") };
+            let Reply::Array(parts) = scan(state, None, &step) else { panic!("no step") };
             let [Reply::Bulk(next), Reply::Array(found), Reply::Int(looked)] = &parts[..] else {
                 panic!("no step: {parts:?}")
             };

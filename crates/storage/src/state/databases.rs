@@ -42,8 +42,12 @@ impl ShardState {
 
     /// The keys of a database in this shard, with their items.
     pub fn iter_database(&self, database: Database) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
-        self.slots_of(database)
-            .flat_map(|slot| self.iter_slot(slot))
-            .filter(move |(key, _)| Database::of(key) == database)
+        self.slots_of(database).flat_map(move |slot| self.iter_slot(slot, database))
+    }
+
+    /// Those in one slot.
+    pub fn iter_slot(&self, slot: Slot, database: Database) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        let candidates = self.slot(slot).candidates_from(Some(database), 0);
+        candidates.filter(move |(key, item)| Database::of(key) == database && !self.is_overdue(*item))
     }
 }

@@ -3,7 +3,6 @@
 use super::slot::position_of;
 use super::{Cursor, ItemRef, ShardState, cursor};
 use proto::database::Database;
-use proto::ids::Slot;
 
 impl ShardState {
     /// Every key with its item, in the order of slots and positions.
@@ -11,17 +10,13 @@ impl ShardState {
         self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(*item))
     }
 
-    /// Every key of one slot with its item.
-    pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
-        self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(*item))
-    }
-
     /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
     /// at its first slot. Examines about `count` items of that database, and stops early once the
     /// keys total `max_bytes`. Items in the same place are returned together.
     ///
     /// Returns the items and the next cursor, which may point into the next shard, or is `None`
-    /// after the last slot of the key space.
+    /// after the last slot of the key space. Transactions call this, so all releases must agree:
+    /// the keys of other databases count toward `max_bytes`.
     pub fn scan(
         &self,
         database: Database,
@@ -29,12 +24,24 @@ impl ShardState {
         count: usize,
         max_bytes: usize,
     ) -> (Vec<(&[u8], ItemRef<'_>)>, Option<Cursor>) {
-        self.scan_in(Some(database), from, count, max_bytes)
+        self.scan_among(None, Some(database), from, count, max_bytes)
     }
 
-    /// Like [`ShardState::scan`]. `None` stands for all databases.
+    /// Like [`ShardState::scan`], but it avoids other databases, so replicas may end a step at
+    /// different keys. `None` stands for all databases.
     pub fn scan_in(
         &self,
+        only: Option<Database>,
+        from: Cursor,
+        count: usize,
+        max_bytes: usize,
+    ) -> (Vec<(&[u8], ItemRef<'_>)>, Option<Cursor>) {
+        self.scan_among(only, only, from, count, max_bytes)
+    }
+
+    fn scan_among(
+        &self,
+        candidates: Option<Database>,
         only: Option<Database>,
         from: Cursor,
         count: usize,
@@ -46,7 +53,7 @@ impl ShardState {
         let slots = || self.slots_of(database);
         for slot in slots().filter(|&slot| slot >= from.slot() && !self.slot(slot).is_empty()) {
             let start = if slot == from.slot() { from.position() } else { 0 };
-            let mut items = self.slot(slot).items_from(start).peekable();
+            let mut items = self.slot(slot).candidates_from(candidates, start).peekable();
             while let Some((key, item)) = items.next() {
                 let is_its = only.is_none() || Database::of(key) == database;
                 looked_at += usize::from(is_its);

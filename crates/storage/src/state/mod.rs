@@ -53,6 +53,7 @@ mod list;
 mod list_leaf;
 mod listing;
 mod logged_items;
+mod main_keys;
 #[cfg(test)]
 mod models;
 mod overdue;

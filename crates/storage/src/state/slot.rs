@@ -5,11 +5,13 @@
 
 use super::allocation::Sizes;
 use super::compaction::{Effort, Place};
+use super::either::Either;
 use super::item::{Item, ItemRef};
 use super::item_pages::{self, Held, ItemPages};
+use super::main_keys::MainKeys;
 use super::page_tree::Pages;
 use super::value::Value;
-use super::weight;
+use super::{keys_at, weight};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
@@ -61,6 +63,7 @@ pub struct SlotState {
     items: ItemPages,
     totals: Totals,
     newest_deletion: Timestamp,
+    main_keys: Option<Box<MainKeys>>,
 }
 
 impl SlotState {
@@ -144,7 +147,26 @@ impl SlotState {
         let (handle, result) = old.unzip();
         self.totals.add(key, *item);
         self.items.store(position, key, handle, *item);
+        if result.is_none() && self.totals.tagged > 0 {
+            self.index_new_key(position, key);
+        }
         result
+    }
+
+    #[inline(never)]
+    fn index_new_key(&mut self, position: u64, key: &[u8]) {
+        let (main, other) = (self.len() - self.tagged_len(), self.tagged_len());
+        match &mut self.main_keys {
+            Some(index) if index.is_full() => self.main_keys = None,
+            Some(index) if Database::of(key) == Database::MAIN => index.insert(position),
+            None if MainKeys::is_due(main, other) => self.main_keys = Some(Box::new(self.find_main_keys())),
+            _ => {}
+        }
+    }
+
+    fn find_main_keys(&self) -> MainKeys {
+        let keys = self.iter().map(|(key, _)| key).filter(|key| Database::of(key) == Database::MAIN);
+        MainKeys::of(keys.take(self.len() - self.tagged_len()).map(position_of))
     }
 
     /// Changes an item in place; `None` if there is none. The cost of the bookkeeping does not
@@ -186,6 +208,11 @@ impl SlotState {
         let old = old.to_item();
         self.totals.subtract(key, old.view());
         self.items.remove(handle);
+        match &mut self.main_keys {
+            Some(_) if self.totals.tagged == 0 => self.main_keys = None,
+            Some(index) if Database::of(key) == Database::MAIN => index.remove(position_of(key)),
+            _ => {}
+        }
         Some(old)
     }
 
@@ -202,6 +229,18 @@ impl SlotState {
     /// The same without the positions, which must be computed.
     pub(super) fn items_from(&self, position: u64) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
         self.items.iter_from(if position == 0 { 0 } else { self.items.count_below(position) })
+    }
+
+    /// The same, but it may leave out items that are not in this database.
+    pub(super) fn candidates_from(
+        &self,
+        database: Option<Database>,
+        position: u64,
+    ) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        match self.main_keys.as_ref().filter(|_| database == Some(Database::MAIN)) {
+            Some(index) => Either::Packed(index.iter_from(position).flat_map(|at| keys_at(self, at))),
+            None => Either::Unpacked(self.items_from(position)),
+        }
     }
 
     /// See [`ItemPages::relocate`].
@@ -249,6 +288,8 @@ impl SlotState {
         let mut totals = Totals::default();
         self.iter().for_each(|(key, item)| totals.add(key, item));
         assert_eq!(self.totals, totals, "a slot's digest or counts are not those of its items");
+        let is_exact = self.main_keys.as_deref().is_none_or(|index| *index == self.find_main_keys());
+        assert!(is_exact, "a slot's index differs from its keys of database 0");
     }
 }
 
