@@ -8,6 +8,7 @@
 //! client layer gives each task its own pool, pipelines, retries, levels and value sizes.
 //! `document` is no actor: it records the requests of one key for `checkers::contract`.
 
+pub(crate) mod archive;
 mod audit;
 mod bank;
 mod cache;
@@ -61,6 +62,8 @@ pub enum Actor {
     Courier,
     /// Causal sessions that read the backlog of a returning node, and then write strongly.
     Audit,
+    /// Large files, most of them in database 1.
+    Archive,
 }
 
 /// The actors of a world.
@@ -179,6 +182,7 @@ impl World {
                 Actor::Editor => editor::launch,
                 Actor::Courier => courier::launch,
                 Actor::Audit => audit::launch,
+                Actor::Archive => archive::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

@@ -30,6 +30,7 @@ pub mod excuses;
 mod fates;
 pub(crate) mod lifetimes;
 mod linearizability;
+mod memory_limits;
 mod one_cluster;
 mod one_leader;
 mod precedence;

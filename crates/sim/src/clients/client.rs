@@ -5,7 +5,7 @@
 //! repeated with its request ID must get its first reply again.
 
 use super::call::Call;
-use super::replies::{PADDING, elements, error_kind, text};
+use super::replies::{elements, error_kind, padded, text};
 use super::sockets::SocketId;
 use super::style::Style;
 use super::tasks::{Action, Handle};
@@ -155,11 +155,7 @@ impl Client {
 
     /// A value of any size, which `replies::text` reads as this text.
     pub fn value(&mut self, text: &str) -> Bytes {
-        let mut value = text.as_bytes().to_vec();
-        if self.random.chance(1, 8) {
-            value.resize(value.len().max(self.style.large_value_bytes), PADDING);
-        }
-        value.into()
+        padded(text, if self.random.chance(1, 8) { self.style.large_value_bytes } else { 0 })
     }
 
     /// The messages and invalidations that have arrived up to its last reply.

@@ -1,10 +1,17 @@
 //! Reads replies as a client library does, so that RESP2 and RESP3 look the same.
 
+use bytes::Bytes;
 use proto::error::ErrorKind;
 use proto::reply::Reply;
 
-/// The byte with which `Client::value` fills a value up.
-pub(super) const PADDING: u8 = b'~';
+const PADDING: u8 = b'~';
+
+/// A value of at least this size, which [`text`] reads as this text.
+pub fn padded(text: &str, bytes: usize) -> Bytes {
+    let mut value = text.as_bytes().to_vec();
+    value.resize(value.len().max(bytes), PADDING);
+    value.into()
+}
 
 /// A string without its padding, a status or a number. Anything else is `None`.
 pub fn text(reply: &Reply) -> Option<String> {

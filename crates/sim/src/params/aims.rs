@@ -10,7 +10,7 @@
 //! Invariant: the aim is drawn from a separate random stream, so a seed has the same world whether
 //! it draws its aim or is given that aim.
 
-use crate::params::{Params, actor_worlds, offline_worlds, worlds};
+use crate::params::{Params, actor_worlds, offline_worlds, uneven_worlds, worlds};
 use crate::world::random::Random;
 use std::fmt;
 
@@ -145,6 +145,10 @@ aims! {
     Wan: "wan", 1, worlds::wan;
     /// Regions that vote and sites that do not, on such links.
     Regions: "regions", 1, worlds::regions;
+    /// One of many other kinds, on five unequal nodes with most of the data in database 1.
+    Uneven: "uneven", 8, uneven_worlds::uneven;
+    /// The same nodes, with more data than the smaller ones can hold.
+    Filling: "filling", 2, uneven_worlds::filling;
     /// Up to seven nodes and eight shards, with many kinds of client and fault, and every phase.
     Large: "large", 7, worlds::large;
     /// The same with a minute of sparser and longer faults.

@@ -14,6 +14,7 @@ pub mod aims;
 mod offline_worlds;
 pub mod overrides;
 pub(crate) mod scripted;
+mod uneven_worlds;
 mod worlds;
 
 use crate::actors::ActorParams;
@@ -171,6 +172,8 @@ pub struct Params {
     pub fast_paths: FastPaths,
     /// The memory limit in bytes, if the run has one.
     pub memory_limit_bytes: Option<u64>,
+    /// Whether that is only the lowest of the nodes' limits.
+    pub has_unequal_limits: bool,
     /// Whether clients enable eviction for some keys, if there is a memory limit.
     pub has_cache: bool,
     /// Replica moves.
@@ -282,6 +285,7 @@ impl Params {
             lease: draw.chance(1, 3),
             fast_paths: draw_fast_paths(&mut draw),
             memory_limit_bytes: None,
+            has_unequal_limits: false,
             has_cache: false,
             moves: MoveParams { is_on: false, replace_after_ns: 300 * SECOND },
             members: MemberParams::default(),
@@ -410,6 +414,9 @@ impl fmt::Display for Params {
         )?;
         if let Some(limit) = self.memory_limit_bytes {
             write!(f, ", memory limit {} KiB", limit / 1_024)?;
+            if self.has_unequal_limits {
+                write!(f, " or more")?;
+            }
             if self.has_cache {
                 write!(f, " with eviction")?;
             }

@@ -54,6 +54,7 @@ impl Params {
             lease: true,
             fast_paths: FastPaths::default(),
             memory_limit_bytes: None,
+            has_unequal_limits: false,
             has_cache: false,
             moves: MoveParams { is_on: true, replace_after_ns: 300 * SECOND },
             members: MemberParams::default(),

@@ -260,7 +260,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     let is_undisturbed = is_timed && world.params.shards > 1 && check_waiting_times(world);
     world.await_bookkeeping();
     if world.failure.is_none()
-        && let Err(failure) = world.check_contents()
+        && let Err(failure) = world.check_contents().and_then(|()| world.check_memory_limits())
     {
         world.fail(failure);
     }

@@ -33,7 +33,7 @@ impl World {
             bootstrap::member(options.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, params.seed ^ (node as u64) << 32);
         config.cores = params.max_cores;
-        config.memory_limit_bytes = options.memory_limit_bytes.or(params.memory_limit_bytes);
+        config.memory_limit_bytes = options.memory_limit_bytes.or(params.memory_limit_of(node));
         let region = params.network.regions.map(|layout| layout.region_of(node).to_owned());
         config.region = options.region.clone().or(region);
         config.lease = params.lease;
@@ -76,7 +76,7 @@ fn stress(config: &mut Config, params: &Params, random: &mut Random) {
     if params.seed % 5 == 3 {
         config.idle_ticks = 0;
     }
-    config.reports_usage = false;
+    config.reports_usage = params.has_unequal_limits;
     config.region_settle = Duration::from_secs(5);
     config.segment_sizes.largest_bytes = 4 * params.segment_bytes;
     config.startup_entry_bytes = params.segment_bytes as usize / 16;
