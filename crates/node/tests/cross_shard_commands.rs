@@ -74,7 +74,9 @@ fn a_timeout_advises_a_hash_tag_only_if_a_value_had_to_change_shards() {
         cluster.send_by(0, ConnectionId(100 + at as u64), request)
     });
     for (line, request) in lines.into_iter().zip(requests) {
-        let Outcome::Failed(failure) = cluster.outcome_of(0, request, line) else { panic!("{line} succeeded") };
+        let Outcome::Failed(failure) = cluster.outcome_of(0, request, line) else {
+            panic!("{line} succeeded")
+        };
         assert_eq!(failure.client_message().contains("{hash tag}"), line == lines[0], "{line}: {failure:?}");
     }
 }

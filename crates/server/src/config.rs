@@ -4,8 +4,8 @@ use crate::error::ServerError;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
-    DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
-    MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
+    DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES,
+    MAX_REPLICAS, MAX_SCRIPT_BUDGET, MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
 use resp::ClientPorts;
 pub use resp::security::ClientAuth;
@@ -310,7 +310,10 @@ impl Config {
             return reject(format!("--cores {cores}: must be between 1 and {MAX_CORES}"));
         }
         if !(1..=MAX_CONNECTIONS).contains(&self.max_clients) {
-            return reject(format!("--max-clients {}: must be between 1 and {MAX_CONNECTIONS}", self.max_clients));
+            return reject(format!(
+                "--max-clients {}: must be between 1 and {MAX_CONNECTIONS}",
+                self.max_clients
+            ));
         }
         if !(MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(&self.script_budget) {
             return reject(format!(

@@ -12,7 +12,9 @@
 //! Invariant: a connection with a complete command that has not started is in one of the queues, or
 //! will be once its own replies have made room.
 
-use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, read_ahead_bytes};
+use super::{
+    COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, read_ahead_bytes,
+};
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
 use crate::{ConnectionRef, RespFrontend};

@@ -84,7 +84,8 @@ pub(crate) struct Runtime {
 impl Runtime {
     /// Binds every port and starts the HTTP thread.
     pub(crate) fn new(config: &Config) -> Result<Runtime, ServerError> {
-        let max_clients = descriptors::raise_limit(config.max_clients, config.wanted_cores(proto::limits::MAX_SHARDS));
+        let max_clients =
+            descriptors::raise_limit(config.max_clients, config.wanted_cores(proto::limits::MAX_SHARDS));
         let resp_std = bind(config, config.resp_port, "--resp-port")?;
         let http_std = bind(config, config.http_port, "--http-port")?;
         let peer_std = bind(config, config.peer_port, "--peer-port")?;
@@ -137,7 +138,8 @@ impl Runtime {
             let peers = mio_listener(peer_std)?;
             let faults = Faults::new(config.allow_faults);
             let links = Links::new(peers, link_security, poll.registry(), LINKS, &waker, &metrics, faults)?;
-            let (handoff, calls) = channel(waker.clone(), metrics.clone(), host.clone(), security.clone(), max_clients);
+            let (handoff, calls) =
+                channel(waker.clone(), metrics.clone(), host.clone(), security.clone(), max_clients);
             let rdb_jobs = RdbJobs::new(config.data.clone(), handoff.clone().into_relay(), metrics.clone());
             host.rdb_jobs.get_or_init(|| rdb_jobs);
             let watchdog = Watchdog::start(links.busy_notices())?;

@@ -59,6 +59,8 @@ async fn store(mut client: Client, count: usize) {
     let found = client.read_settled(files.iter().map(|(key, _)| Call::new(format!("GET {key}")))).await;
     for ((key, versions), content) in files.iter().zip(found.iter().map(text)) {
         let is_possible = content == versions.acknowledged || versions.unknown.contains(&content);
-        client.check(is_possible, "a file has its last content", || format!("{key} is {content:?}, not {versions:?}"));
+        client.check(is_possible, "a file has its last content", || {
+            format!("{key} is {content:?}, not {versions:?}")
+        });
     }
 }

@@ -16,7 +16,9 @@ impl World {
             return Ok(());
         }
         for (node, machine) in self.machines.iter().enumerate() {
-            let Some((cores, limit)) = machine.core().zip(self.params.memory_limit_of(node)) else { continue };
+            let Some((cores, limit)) = machine.core().zip(self.params.memory_limit_of(node)) else {
+                continue;
+            };
             let shards = cores.views().filter_map(|(group, ..)| cores.of(group).shard_machine(group));
             let bytes: u64 = shards.map(|shard| shard.state.allocated_bytes()).sum();
             if bytes > limit + limit / 4 + IN_FLIGHT_BYTES {

@@ -279,7 +279,11 @@ fn observe(state: &ShardState, names: &[String]) -> Vec<String> {
     for name in names {
         let (key, slot) = (name.as_bytes(), slot_of(name.as_bytes()));
         observe.push(format!("{name} {:?} {} {}", state.get(key), state.version_of(key), state.len_of(slot)));
-        observe.push(format!("{} {}", state.newest_deletion(slot), state.iter_slot(slot, Database::MAIN).count()));
+        observe.push(format!(
+            "{} {}",
+            state.newest_deletion(slot),
+            state.iter_slot(slot, Database::MAIN).count()
+        ));
     }
     observe
 }

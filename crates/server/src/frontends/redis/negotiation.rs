@@ -61,7 +61,11 @@ struct Thread {
 
 impl Negotiator {
     /// `waker` wakes the loop that calls [`Negotiator::finished`].
-    pub(crate) fn new(handshakes: Option<Arc<Handshakes>>, max_clients: usize, waker: &Arc<Waker>) -> Negotiator {
+    pub(crate) fn new(
+        handshakes: Option<Arc<Handshakes>>,
+        max_clients: usize,
+        waker: &Arc<Waker>,
+    ) -> Negotiator {
         let limit = max_clients + MAX_LINGERING;
         let thread = handshakes.map(|handshakes| {
             let (sender, results) = sync_channel(limit);
