@@ -158,5 +158,6 @@ kinds! {
         SummariesWanted "summaries-wanted" = Message::SummariesWanted { .. },
         Summaries "summaries" = Message::Summaries { .. },
         Heard "heard" = Message::Heard { .. },
+        Memory "memory" = Message::Memory(_),
     }
 }

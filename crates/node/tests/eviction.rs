@@ -196,3 +196,18 @@ fn the_access_table_counts_toward_the_limit_while_it_has_keys() {
     cluster.call(0, "FLUSHALL");
     cluster.until("nothing is counted", |cluster| used(cluster) == 0);
 }
+
+#[test]
+fn counts_age_in_a_shard_that_is_no_longer_used() {
+    let mut cluster = Cluster::stopped(1, 2);
+    cluster.configure = |config| config.cores = 2;
+    cluster.start(0);
+    let mut cluster = cluster.upgraded();
+    configure(&mut cluster, &[(POLICY, "allkeys-lfu")]);
+    assert_ne!(cluster.group_of("a"), cluster.group_of("b"));
+    for (key, uses) in [("a", 40), ("b", 700)] {
+        (0..uses).for_each(|_| drop(cluster.call(0, &format!("INCR {key}"))));
+    }
+    cluster.pass(100);
+    assert_eq!(cluster.call(0, "OBJECT FREQ a"), Reply::Int(20));
+}

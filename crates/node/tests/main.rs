@@ -60,6 +60,7 @@ mod stored_tables;
 mod stream_reads;
 mod three_nodes;
 mod transactions;
+mod unequal_limits;
 mod unreachable_origins;
 mod versions;
 mod waits;

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 33] = [
+const GAUGES: [Reading; 34] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -81,6 +81,11 @@ const GAUGES: [Reading; 33] = [
     ("migrating", "1 while the cluster is the target of a migration, else 0", |status, _| {
         u64::from(status.migration.is_migrating())
     }),
+    (
+        "paused_learners",
+        "Learners that accept no entries, because this node's shards exceed its memory limit",
+        |status, _| status.paused_learners,
+    ),
     ("can_evict", "1 if this node can stay below its memory limit by evicting keys, else 0", |status, _| {
         u64::from(status.can_evict)
     }),

@@ -222,6 +222,11 @@ stories! {
         the_unreplicated_writes_of_a_force_removed_node_are_abandoned
         a_write_that_only_a_removed_replica_held_is_still_resolved
     }
+    memory {
+        a_full_learner_pauses_until_its_shards_fit
+        a_full_voter_stops_growth_only_while_it_is_reachable
+        workers_evict_only_the_least_used_keys_of_their_node
+    }
     protocol_14 {
         a_deletion_holds_after_its_tombstone_was_dropped
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log

@@ -21,7 +21,7 @@ use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_MIGRATION_DIFFERENCES, MAX_VALUE_BYTES};
 use proto::ops::Step;
 use quartet_client::{Bytes, Reply};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::state::ShardState;
 
@@ -49,10 +49,9 @@ struct Report {
     more_problems: u64,
     advice: BTreeSet<String>,
     keys: u64,
-    /// The cluster's memory for the keys that were read in full.
-    measured_bytes: u64,
-    /// The source's memory for the others.
-    other_bytes: u64,
+    /// For each database: the cluster's memory for the keys that were read in full, and the
+    /// source's memory for the others.
+    database_bytes: BTreeMap<u64, (u64, u64)>,
     /// The memory for a sample of those, on the source and in the cluster.
     sample_bytes: (u64, u64),
 }
@@ -87,8 +86,11 @@ pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
     }
     drop(progress);
     let ratio = report.sample_bytes.1.max(1) as f64 / report.sample_bytes.0.max(1) as f64;
-    let bytes = report.measured_bytes + (report.other_bytes as f64 * ratio) as u64;
-    report.inspect_target(&sides.access, bytes)?;
+    let estimate = |(measured, other): (u64, u64)| measured + (other as f64 * ratio) as u64;
+    let sizes: BTreeMap<u64, u64> =
+        report.database_bytes.iter().map(|(number, bytes)| (*number, estimate(*bytes))).collect();
+    let bytes = sizes.values().sum();
+    report.inspect_target(&sides.access, &sizes)?;
     output::print(format_args!("source: {}, with {}", source.name(), keys(report.keys)))?;
     output::print(format_args!(
         "memory: about {} of --memory-limit on a node that has all shards",
@@ -185,7 +187,7 @@ impl Report {
                     Subject::new(database, &name).issue(Exit::Rejected, "the key is longer than 64 KiB").text,
                 ),
                 (Some(kind), Reply::Int(bytes @ 0..LARGE_BYTES)) if kind != Kind::Stream => {
-                    self.other_bytes += bytes as u64;
+                    self.database_bytes.entry(database).or_default().1 += bytes as u64;
                     if self.keys.is_multiple_of(interval) {
                         self.sample_bytes.0 += bytes as u64;
                         sample.push(name);
@@ -194,7 +196,8 @@ impl Report {
                 _ => whole.push(name),
             }
         }
-        self.measured_bytes += self.measure(reader, &whole)?;
+        let measured_bytes = self.measure(reader, &whole)?;
+        self.database_bytes.entry(database).or_default().0 += measured_bytes;
         self.sample_bytes.1 += self.measure(reader, &sample)?;
         Ok(())
     }
@@ -218,7 +221,7 @@ impl Report {
     }
 
     /// Checks the cluster, if there already is one.
-    fn inspect_target(&mut self, access: &Access, bytes: u64) -> Result<(), Failure> {
+    fn inspect_target(&mut self, access: &Access, sizes: &BTreeMap<u64, u64>) -> Result<(), Failure> {
         let (addresses, connector) = (connect::addresses(access)?, connect::connector(access)?);
         let Some(view) = addresses
             .iter()
@@ -230,8 +233,8 @@ impl Report {
             ));
             return Ok(());
         };
-        let share = bytes * view.shards.iter().filter(|shard| shard.local.is_some()).count() as u64
-            / view.shards.len() as u64;
+        let local = view.shards.iter().filter(|shard| shard.local.is_some()).count();
+        let share = needed_bytes(sizes, local as u64, view.shards.len() as u64);
         if let Some(limit) = view.memory_limit_bytes.filter(|limit| *limit < share) {
             self.problems.insert(format!(
                 "node {} needs about {}, but its memory limit is {}",
@@ -245,6 +248,13 @@ impl Report {
         }
         Ok(())
     }
+}
+
+/// The memory for these databases on a node with `local` of all `shards`. A numbered database is in
+/// one shard, and this node stands for those that get the largest.
+fn needed_bytes(sizes: &BTreeMap<u64, u64>, local: u64, shards: u64) -> u64 {
+    let largest = sizes.range(1..).map(|(_, bytes)| *bytes).max().filter(|_| local > 0).unwrap_or(0);
+    largest + (sizes.values().sum::<u64>() - largest) * local / shards
 }
 
 /// The memory of a part in a node's own data structures, or why a node would reject it.
@@ -265,4 +275,13 @@ fn memory_of(part: &Part) -> Result<u64, String> {
         }
     }
     Ok(state.allocated_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_numbered_database_is_not_spread_over_the_nodes() {
+        let needed = |sizes: [(u64, u64); 2]| super::needed_bytes(&sizes.into(), 16, 32);
+        assert_eq!((needed([(0, 900), (1, 100)]), needed([(0, 100), (1, 900)])), (550, 950));
+    }
 }

@@ -225,6 +225,7 @@ pub struct Core {
     next_announce: Mono,
     announce_soon: bool,
     memory: Memory,
+    memory_reports: network::memory_reports::MemoryReports,
     eviction: Eviction,
     quotas: Quotas,
     /// Records for the conflict file that are not yet in an output.
@@ -343,6 +344,9 @@ impl Core {
             }
             if self.stable.has_work() {
                 self.advance_cut();
+            }
+            if self.memory.nodes.is_active() {
+                self.follow_node_limits();
             }
             if !self.commit_unsent.is_empty() && self.is_idle() {
                 self.broadcast_commit();

@@ -80,6 +80,7 @@ impl Core {
         } else if self.eviction.is_on() {
             self.with_eviction(Eviction::report_accesses);
         }
+        self.report_memory();
         self.check_disk();
         if visits_groups {
             self.tick_replicas();
@@ -100,6 +101,7 @@ impl Core {
     /// The timers of transactions, and the counts of memory.
     fn tick_shards(&mut self) {
         let now = self.now.mono;
+        self.share_usage();
         self.limit_backlogs();
         let has_some = |group: &Group| {
             group.machine.as_shard().is_some_and(|shard| !shard.two_phase.is_empty()) && group.view().serves

@@ -2,34 +2,40 @@
 //! leaders to log their removal (`docs/internals/decisions/0067-eviction.md`).
 //!
 //! * `accesses` reports the keys that clients use to their replicas.
-//! * `sampling` chooses the victims.
+//! * `sampling` chooses the victims. `threshold` and `ageing` make that one choice for all workers.
 //! * This file tracks them until the local replica has lost or changed them.
 //!
 //! Invariant: a worker has at most one set of victims for each shard, and repeats it until then. So
 //! a replica that lags or is partitioned does not evict more and more.
 
 mod accesses;
+mod ageing;
 mod sampling;
+pub(crate) mod threshold;
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::access_table::AccessTable;
+use ageing::Ageing;
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::eviction::{EvictionSettings, Victims};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex};
+use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::MAX_VICTIMS;
 use proto::peer::Message;
 use proto::time::{Mono, Now};
 use sampling::Sampler;
+use std::sync::Arc;
 use std::time::Duration;
 use storage::state::prefetch;
+use threshold::{Ranks, Threshold};
 
 /// After this long, victims no longer hold back those of other shards.
 const VICTIM_TIMEOUT: Duration = Duration::from_millis(100);
@@ -38,6 +44,10 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(2);
 /// Without progress for this long, writes at the limit are rejected. This outlasts a failover, but
 /// not a request's default deadline.
 const STALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long better keys are spared while a shard or a sibling with worse ones makes no progress.
+const PATIENCE: Duration = Duration::from_millis(750);
+/// The time between two samples of a worker whose keys are all above the threshold.
+const SPARED_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The state that eviction may use.
 pub(crate) struct EvictionContext<'a> {
@@ -64,6 +74,14 @@ struct Chosen {
 pub(crate) struct Eviction {
     settings: EvictionSettings,
     sampler: Sampler,
+    threshold: Threshold,
+    ageing: Ageing,
+    /// The last sample and its time, if it had evictable keys, but better ones than the siblings.
+    spared: Option<(Mono, Arc<Ranks>)>,
+    /// Whether a sibling has sampled since that was last checked.
+    has_new_ranks: bool,
+    /// Whether victims were removed since the last sample.
+    has_progressed: bool,
     chosen: SmallMap<GroupId, Chosen>,
     /// Since when memory has been short without a victim being removed.
     stalled_since: Option<Mono>,
@@ -78,6 +96,11 @@ impl Eviction {
         Eviction {
             settings: EvictionSettings::default(),
             sampler: Sampler::new(seed),
+            threshold: Threshold::default(),
+            ageing: Ageing::default(),
+            spared: None,
+            has_new_ranks: false,
+            has_progressed: false,
             chosen: SmallMap::new(),
             stalled_since: None,
             next_sample: None,
@@ -91,19 +114,35 @@ impl Eviction {
         self.settings.policy.is_some()
     }
 
-    /// Adopts the cluster's settings. The node's own limit wins if it is lower.
+    /// Adopts the cluster's settings. The node's own limit wins if it is lower. Returns whether
+    /// they have changed.
     pub(crate) fn configure(
         &mut self,
         settings: EvictionSettings,
         own_limit_bytes: Option<u64>,
         ctx: &mut EvictionContext<'_>,
-    ) {
-        if settings != self.settings {
+    ) -> bool {
+        let is_new = settings != self.settings;
+        if is_new {
             ctx.memory.set_limit(settings.limit_bytes.into_iter().chain(own_limit_bytes).min());
-            self.settings = settings;
+            (self.settings, self.threshold, self.spared) = (settings, Threshold::default(), None);
             self.rest(ctx);
             self.tick(ctx);
         }
+        is_new
+    }
+
+    /// This worker's part in the ageing of LFU counts.
+    pub(crate) fn ageing_steps(&self) -> u64 {
+        self.ageing.steps()
+    }
+
+    pub(crate) fn sibling_sampled(&mut self, from: CoreId, ranks: Arc<Ranks>, now: Mono) {
+        if ranks.has_progressed && self.spared.is_some() {
+            self.stalled_since = None;
+        }
+        self.threshold.record(from, ranks, now);
+        self.has_new_ranks = true;
     }
 
     /// Chooses no victims for a moment, because memory is about to be freed in another way.
@@ -114,17 +153,20 @@ impl Eviction {
     /// Gives each replica the table that the policy needs, and reports accesses.
     pub(crate) fn tick(&mut self, ctx: &mut EvictionContext<'_>) {
         let order = self.settings.policy.map(|policy| policy.order);
+        let (epoch, mut accesses) = (ageing::epoch(&ctx.memory.workers), 0);
         for group in ctx.groups.values_mut() {
             let StateMachine::Shard(shard) = &mut group.machine else { continue };
             match (&mut shard.accesses, order) {
                 (Some(table), Some(order)) => {
                     table.set_order(order);
+                    accesses += table.age(epoch);
                     // Keys also expire and are evicted in a shard that no client uses.
                     table.fit(shard.state.len());
                 }
-                (table, order) => *table = order.map(AccessTable::new),
+                (table, order) => *table = order.map(|order| AccessTable::new(order, epoch)),
             }
         }
+        self.ageing.add(accesses, &ctx.memory.workers);
         self.report_accesses(ctx);
     }
 
@@ -148,16 +190,43 @@ impl Eviction {
             ctx.memory.bytes_to_evict(younger_than(STALL_TIMEOUT).map(|chosen| chosen.bytes).sum());
         let is_waiting = younger_than(VICTIM_TIMEOUT).next().is_some();
         self.next_sample.take_if(|due| *due <= now);
-        if wanted_bytes > 0 && !is_waiting && self.next_sample.is_none() {
-            let found = self.sampler.choose(&self.settings, wanted_bytes, &self.chosen, ctx);
-            let is_urgent = ctx.memory.is_short() && !is_stalled && !self.sampler.is_exhausted();
-            let pause = if is_urgent { SEARCH_INTERVAL } else { VICTIM_TIMEOUT };
-            self.next_sample = found.is_empty().then_some(now + pause);
-            self.chosen.extend(found);
+        if wanted_bytes > 0 && !is_waiting && self.next_sample.is_none() && !self.is_spared(ctx) {
+            self.sample(wanted_bytes, is_stalled, ctx);
         }
-        let has_victims = !self.chosen.is_empty() || !self.sampler.is_exhausted();
-        ctx.memory.set_evicts(has_victims && !is_stalled);
+        ctx.memory.set_victims(!self.chosen.is_empty() || !self.sampler.is_exhausted(), is_stalled);
         self.send(ctx)
+    }
+
+    /// Whether a recent sample shows that the siblings should evict. Ticks bring the next check.
+    fn is_spared(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
+        let (Some((at, ranks)), now) = (&self.spared, ctx.now.mono) else { return false };
+        match ctx.memory.is_short() {
+            true => self.threshold.await_siblings(&ctx.memory.workers, now),
+            false => self.stalled_since = None,
+        }
+        now - *at < SPARED_INTERVAL
+            && !(std::mem::take(&mut self.has_new_ranks)
+                && ranks.reach(self.threshold.find(ranks, &ctx.memory.workers, now).0))
+    }
+
+    fn sample(&mut self, wanted_bytes: u64, is_stalled: bool, ctx: &mut EvictionContext<'_>) {
+        let now = ctx.now.mono;
+        let (found, mut ranks) =
+            self.sampler.choose(&self.settings, wanted_bytes, &self.chosen, &self.threshold, ctx);
+        ranks.has_progressed = std::mem::take(&mut self.has_progressed);
+        let ranks = Arc::new(ranks);
+        if ranks.bytes > 0 || ctx.memory.workers.own().keys > 0 {
+            ctx.outbox.post_to_all(|| WorkerMessage::Ranks(Arc::clone(&ranks)));
+        }
+        self.spared = (found.is_empty() && self.chosen.is_empty() && ranks.bytes > 0).then_some((now, ranks));
+        let is_urgent = ctx.memory.is_short() && !is_stalled && !self.sampler.is_exhausted();
+        let pause = match (is_urgent, self.chosen.is_empty()) {
+            (true, true) => SEARCH_INTERVAL,
+            (true, false) => SPARED_INTERVAL,
+            (false, _) => VICTIM_TIMEOUT,
+        };
+        self.next_sample = (found.is_empty() && self.spared.is_none()).then_some(now + pause);
+        self.chosen.extend(found);
     }
 
     /// Ends a period in which memory was short.
@@ -165,7 +234,8 @@ impl Eviction {
         self.chosen.clear();
         self.sampler.restart();
         (self.stalled_since, self.next_sample) = (None, None);
-        ctx.memory.set_evicts(self.is_on());
+        self.threshold.rest();
+        ctx.memory.set_victims(self.is_on(), false);
     }
 
     /// One entry removes all victims of a shard, so the first stands for the others until a resend.
@@ -182,6 +252,7 @@ impl Eviction {
                 victims.keys.retain(is_present);
                 if victims.keys.len() < before {
                     (self.stalled_since, self.next_sample) = (None, None);
+                    self.has_progressed = true;
                     self.sampler.restart();
                 }
             }

@@ -3,7 +3,8 @@
 //! A sample takes every nth run of keys, and the next sample takes their successors. So a search
 //! for rare evictable keys ends after n samples, each of bounded size.
 
-use super::{Chosen, EvictionContext};
+use super::threshold::{Rank, Ranks, Threshold};
+use super::{Chosen, EvictionContext, PATIENCE};
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use proto::ids::GroupId;
 use proto::limits::{MAX_VICTIM_NAME_BYTES, MAX_VICTIMS};
 use storage::state::ItemRef;
 
-const CANDIDATES_PER_VICTIM: usize = 8;
+pub(super) const CANDIDATES_PER_VICTIM: usize = 8;
 const MIN_SAMPLE_KEYS: usize = 64;
 const MAX_SAMPLE_KEYS: usize = CANDIDATES_PER_VICTIM * MAX_VICTIMS;
 /// Key histories may need a third as much memory as the data. They accumulate while a node is
@@ -22,8 +23,7 @@ const MAX_SAMPLE_KEYS: usize = CANDIDATES_PER_VICTIM * MAX_VICTIMS;
 const DATA_PER_HISTORY_BYTE: u64 = 3;
 
 struct Candidate<'a> {
-    /// The lowest is evicted first.
-    rank: (u8, u64),
+    rank: Rank,
     group: GroupId,
     shard: &'a ShardMachine,
     key: &'a [u8],
@@ -57,24 +57,37 @@ impl Sampler {
         (self.empty_samples, self.is_exhausted) = (0, false);
     }
 
-    /// Chooses victims of up to about `wanted_bytes`, in the shards that have none yet.
+    /// Chooses this worker's share of about `wanted_bytes`, in the shards that have no victims yet.
+    /// Also returns the summary of the sample, for the siblings.
     pub(super) fn choose(
         &mut self,
         settings: &EvictionSettings,
         wanted_bytes: u64,
         busy: &SmallMap<GroupId, Chosen>,
+        threshold: &Threshold,
         ctx: &EvictionContext<'_>,
-    ) -> SmallMap<GroupId, Chosen> {
+    ) -> (SmallMap<GroupId, Chosen>, Ranks) {
         let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.machine.as_shard()?)));
-        let eligible =
-            all.clone().filter(|(id, shard)| !busy.contains_key(id) && may_have_victims(settings, shard));
+        // A shard that is only slow stays in the sample. Better keys would otherwise take its turn.
+        let is_stuck =
+            |id: &GroupId| busy.get(id).is_some_and(|chosen| ctx.now.mono - chosen.since >= PATIENCE);
+        let eligible = all.clone().filter(|(id, shard)| !is_stuck(id) && may_have_victims(settings, shard));
         let has_leader = |id: &GroupId| ctx.groups.get(id).is_some_and(|group| group.view().leader.0 != 0);
         let (shards, leaderless): (Vec<_>, Vec<_>) = eligible.partition(|(id, _)| has_leader(id));
-        let mut candidates = self.sample(settings, &shards);
+        let (mut candidates, evictable_bytes) = self.sample(settings, &shards);
         self.is_exhausted &= leaderless.is_empty();
+        let ranks = match ctx.memory.workers.siblings().next() {
+            Some(_) => Ranks::of(candidates.iter().map(|candidate| candidate.rank), evictable_bytes),
+            None => Ranks::default(),
+        };
+        let (highest, elsewhere_bytes) = threshold.find(&ranks, &ctx.memory.workers, ctx.now.mono);
+        let below = candidates.iter().filter(|candidate| candidate.rank <= highest).count();
+        let own_bytes = u128::from(evictable_bytes) * below as u128 / candidates.len().max(1) as u128 + 1;
+        let wanted_bytes =
+            (u128::from(wanted_bytes) * own_bytes).div_ceil(own_bytes + u128::from(elsewhere_bytes)) as u64;
         // While writes wait, speed matters more than the choice.
         let per_victim = if ctx.memory.is_short() { 2 } else { CANDIDATES_PER_VICTIM };
-        let most = candidates.len().div_ceil(per_victim).min(MAX_VICTIMS);
+        let most = candidates.len().div_ceil(per_victim).min(below).min(MAX_VICTIMS);
         let by_rank = |a: &Candidate<'_>, b: &Candidate<'_>| (a.rank, a.key).cmp(&(b.rank, b.key));
         if most < candidates.len() {
             candidates.select_nth_unstable_by(most, by_rank);
@@ -97,27 +110,32 @@ impl Sampler {
             chosen.bytes += item_bytes;
             (count, bytes, name_bytes) = (count + 1, bytes + item_bytes, name_bytes + key.len());
         }
+        found.retain(|id, _| !busy.contains_key(id));
         self.keys = match bytes.checked_div(count as u64) {
-            None => MAX_SAMPLE_KEYS,
+            None if candidates.is_empty() => MAX_SAMPLE_KEYS,
+            None => (self.keys * MIN_SAMPLE_KEYS / candidates.len()).clamp(MIN_SAMPLE_KEYS, MAX_SAMPLE_KEYS),
             Some(mean_bytes) => {
                 let victims = wanted_bytes.div_ceil(mean_bytes.max(1)).min(MAX_VICTIMS as u64) as usize;
                 (self.keys * victims * CANDIDATES_PER_VICTIM / candidates.len())
                     .clamp(MIN_SAMPLE_KEYS, MAX_SAMPLE_KEYS)
             }
         };
-        found
+        (found, ranks)
     }
 
+    /// Returns the candidates, and the estimated weight of all evictable keys.
     fn sample<'a>(
         &mut self,
         settings: &EvictionSettings,
         shards: &[(GroupId, &'a ShardMachine)],
-    ) -> Vec<Candidate<'a>> {
+    ) -> (Vec<Candidate<'a>>, u64) {
         let total: usize = shards.iter().map(|(_, shard)| shard.state.len()).sum();
         let stride = total.div_ceil(self.keys).max(1);
         self.offset = if self.empty_samples == 0 { self.random.below(stride) } else { self.offset + 1 };
         let (mut skip, mut candidates) = (self.offset % stride, Vec::new());
+        let mut bytes = 0;
         for &(group, shard) in shards {
+            let before = candidates.len();
             skip = shard.state.sample(skip, stride, |key, item| {
                 if !settings.allows(key, item.expires_at_ms().is_some()) {
                     return;
@@ -132,11 +150,13 @@ impl Sampler {
                 };
                 candidates.push(Candidate { rank, group, shard, key, item });
             });
+            let keys = ((candidates.len() - before) * stride).min(shard.state.len());
+            bytes += shard.state.bytes() / shard.state.len() as u64 * keys as u64;
         }
         let is_empty = candidates.is_empty() && self.keys == MAX_SAMPLE_KEYS;
         self.empty_samples = if is_empty { self.empty_samples + 1 } else { 0 };
         self.is_exhausted = self.empty_samples >= stride;
-        candidates
+        (candidates, bytes)
     }
 }
 

@@ -214,7 +214,7 @@ impl Admitter<'_> {
                     reached(Mark::ScriptReturned);
                     return self.give_back(forward, ReturnReason::NeedsSequencer);
                 }
-                may_pass_limit = self.memory.limit_bytes().is_some() && ran.may_pass_memory_limit(program);
+                may_pass_limit = self.memory.is_limited() && ran.may_pass_memory_limit(program);
                 (Some(ran.transaction), Some(copy))
             }
             action => match work_limit::check_action(&self.shard.state, action, is_first, fresh) {

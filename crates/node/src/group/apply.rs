@@ -87,6 +87,7 @@ impl Group {
         }
         self.growing.applied(Some(last.0), ctx.memory);
         self.growing.count(self.machine.allocated_bytes(), ctx.memory);
+        self.count_for_followers(ctx.memory);
         ctx.clock.merge_committed(self.machine.last());
         self.replica.0.applied(last.0, last.1);
     }

@@ -305,6 +305,10 @@ impl Group {
         if !ctx.takes_entries && message.kind == ConsensusKind::Append && needs_space(message) {
             return false; // the leader sends it again when there is space
         }
+        // Even a reply to an empty append would make the leader send the entries again.
+        if ctx.memory.nodes.is_paused(self.id) && message.kind == ConsensusKind::Append {
+            return false;
+        }
         let Err(why) = self.replica.0.step_in_place(from, message) else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);
         ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
@@ -419,6 +423,14 @@ impl Group {
     /// Recounts the group's memory. Called once per tick.
     pub fn recount(&mut self, memory: &mut Memory) {
         self.growing.recount(self.machine.allocated_bytes(), memory);
+        self.count_for_followers(memory);
+    }
+
+    #[inline]
+    fn count_for_followers(&self, memory: &mut Memory) {
+        if memory.nodes.is_active() && self.view().leads && self.applied.1 == self.view().term {
+            self.growing.count_as_leader(self.id, memory);
+        }
     }
 
     /// A panic in the library affects only this replica, not the node

@@ -61,7 +61,9 @@ impl Group {
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.
-        if self.leader_state.proposals_wait() && ctx.memory.is_short() {
+        if self.leader_state.proposals_wait()
+            && (ctx.memory.is_short() || ctx.memory.nodes.awaits_eviction(self.id))
+        {
             self.leader_state.promote_evictions();
         }
         loop {

@@ -12,6 +12,8 @@
 //! write if that is larger. Writes that add almost nothing are always accepted, and so are
 //! tentative writes that another node has accepted.
 //!
+//! The write must also fit on the other voters of its shard (`node_limits`).
+//!
 //! While the node can evict keys (`eviction`), a write at the limit waits instead of being
 //! rejected.
 //!
@@ -19,11 +21,13 @@
 //! own. While they are being resolved, a weak write at the limit waits for that, and they cause
 //! hardly any eviction. A returning node may exceed the limit by its backlog (`displaced`).
 //!
-//! The workers of a node share the margin. Each may have one larger write in flight.
+//! The workers of a node share the margin (`worker_usage`). Each may have one larger write in flight.
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
 
 use super::displaced::{Displaced, Usage};
+use super::node_limits::{NodeLimits, VoterRoom};
+use super::worker_usage::Workers;
 use crate::small_map::SmallMap;
 use bytes::Bytes;
 use datatypes::growth::{Growth, allocation};
@@ -49,7 +53,7 @@ const EVICTION_PERCENT: u64 = 95;
 
 /// How far the data may pass a limit: by a sixteenth of it, and by at most
 /// `MAX_MEMORY_MARGIN_BYTES`.
-fn margin(limit_bytes: u64) -> u64 {
+pub(super) fn margin(limit_bytes: u64) -> u64 {
     (limit_bytes / 16).min(MAX_MEMORY_MARGIN_BYTES)
 }
 
@@ -69,13 +73,25 @@ pub enum Room {
 pub struct EvictionState {
     /// Whether the worker expects to free memory by eviction when that is needed.
     evicts: bool,
+    /// Whether it may have evictable keys, even if their removal has stalled.
+    has_victims: bool,
     /// How far the data must be below the limit for the worker's largest waiting write.
     wanted_bytes: u64,
+}
+
+/// What a worker counts toward the limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WorkerMemory {
+    bytes: u64,
+    /// The part of unresolved tentative writes.
+    held_bytes: u64,
 }
 
 /// The memory of all groups together.
 #[derive(Debug, Default)]
 pub struct Memory {
+    pub(crate) nodes: NodeLimits,
+    pub(crate) workers: Workers,
     limit_bytes: Option<u64>,
     /// Bytes of the groups' data and of unresolved tentative writes.
     used_bytes: u64,
@@ -87,11 +103,12 @@ pub struct Memory {
     is_stalled: bool,
     /// The data size last reported by each of the node's other workers. Without a limit, they
     /// report only their unresolved writes.
-    elsewhere: SmallMap<CoreId, u64>,
-    /// Their sum.
+    elsewhere: SmallMap<CoreId, WorkerMemory>,
+    /// Their sums.
     elsewhere_bytes: u64,
+    held_elsewhere_bytes: u64,
     /// The size that this worker last reported to them.
-    reported_bytes: Option<u64>,
+    reported_bytes: Option<WorkerMemory>,
     /// Bytes that the writes which leaders here have proposed may add.
     in_flight_bytes: u64,
     /// Bytes of deleted data that is not yet freed.
@@ -123,6 +140,29 @@ impl Memory {
     #[inline]
     pub fn is_full(&self) -> bool {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
+    }
+
+    /// Whether the limit of this node or of another can stop a write.
+    #[inline]
+    pub(crate) fn is_limited(&self) -> bool {
+        self.limit_bytes.is_some() || self.nodes.is_active()
+    }
+
+    /// The data of a node with a limit, without unresolved writes.
+    pub(crate) fn node_committed_bytes(&self) -> u64 {
+        self.usage().committed_bytes + self.elsewhere_bytes - self.held_elsewhere_bytes
+    }
+
+    fn node_held_bytes(&self) -> u64 {
+        self.held_bytes + self.held_elsewhere_bytes
+    }
+
+    /// Whether a voter of a shard has no room for a weak write, or the local learner has paused.
+    #[inline]
+    pub(crate) fn is_shard_full(&self, id: GroupId, growth_bytes: u64) -> bool {
+        self.nodes.is_active()
+            && (self.nodes.is_paused(id)
+                || self.nodes.room(id, growth_bytes, 0, None) == VoterRoom::Exhausted)
     }
 
     /// Bytes of this worker's unresolved writes.
@@ -178,7 +218,19 @@ impl Memory {
 
     /// Whether weak writes that grow the data must wait until keys are evicted or writes are
     /// resolved.
-    pub(crate) fn delays_weak_writes(&self) -> bool {
+    pub(crate) fn delays_weak_writes(&mut self, id: GroupId) -> bool {
+        if self.nodes.is_active() && !self.is_stalled {
+            // Only this worker's writes are known not to have stalled.
+            let own_bytes = self.held_bytes - self.displaced.bytes(self.usage());
+            let pending_bytes = if own_bytes == 0 { 0 } else { own_bytes + self.held_elsewhere_bytes };
+            if matches!(
+                self.nodes.room(id, 0, pending_bytes, None),
+                VoterRoom::AfterEviction | VoterRoom::Unknown
+            ) {
+                self.nodes.wait(id);
+                return true;
+            }
+        }
         let (limit, own, committed) = match self.limit_bytes {
             Some(limit) => (limit, self.counted_bytes(), self.usage().committed_bytes),
             None => (MAX_HELD_BYTES, self.held_bytes, 0),
@@ -240,9 +292,14 @@ impl Memory {
         self.eviction_states().any(|state| state.evicts)
     }
 
-    /// Records whether this worker does.
-    pub(crate) fn set_evicts(&mut self, evicts: bool) {
-        self.eviction.evicts = evicts;
+    /// Whether some worker may have evictable keys.
+    pub(crate) fn has_victims(&self) -> bool {
+        self.eviction_states().any(|state| state.has_victims)
+    }
+
+    /// Records whether this worker may, and whether their removal has stalled.
+    pub(crate) fn set_victims(&mut self, has_victims: bool, is_stalled: bool) {
+        (self.eviction.has_victims, self.eviction.evicts) = (has_victims, has_victims && !is_stalled);
     }
 
     pub(crate) fn set_eviction_elsewhere(&mut self, core: CoreId, state: EvictionState) {
@@ -255,45 +312,52 @@ impl Memory {
             .then_some(self.eviction)
     }
 
-    /// How many bytes this worker should evict next, beyond the `chosen_bytes` that are in flight.
+    /// How many bytes the node should evict next, beyond the `chosen_bytes` that are in flight.
     ///
     /// That is half a percent of the limit, because the nodes of the other replicas usually evict
     /// as much at the same time. Far above the limit it is a share of the excess.
     pub(crate) fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
         let Some(limit) = self.limit_bytes else { return 0 };
-        let transient = self.held_bytes.saturating_sub(self.share_of_margin(limit) / 2);
+        let transient = self.node_held_bytes().saturating_sub(margin(limit) / 2);
         let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes + transient);
         let needed = used + self.wanted_bytes();
         if used < limit - limit / 100 * (100 - EVICTION_PERCENT) && needed <= limit {
             return 0;
         }
-        let of_node = (limit / 200).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64);
-        let siblings = self.eviction_elsewhere.values().filter(|state| state.evicts).count();
-        of_node / (siblings as u64 + 1) + 1
+        (limit / 200).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64) + 1
     }
 
     /// Records a sibling's data size.
-    pub(crate) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
-        self.elsewhere.insert(core, bytes);
-        self.elsewhere_bytes = self.elsewhere.values().sum();
+    pub(crate) fn set_elsewhere(&mut self, core: CoreId, memory: WorkerMemory) {
+        self.elsewhere.insert(core, memory);
+        self.elsewhere_bytes = self.elsewhere.values().map(|it| it.bytes).sum();
+        self.held_elsewhere_bytes = self.elsewhere.values().map(|it| it.held_bytes).sum();
         self.is_new = true;
     }
 
     /// The bytes of this worker's data, if its siblings need them: near the limit after any change,
     /// and otherwise after a large one.
-    pub(crate) fn usage_for_siblings(&mut self) -> Option<u64> {
-        let (limit, used) =
-            self.limit_bytes.map_or((MAX_HELD_BYTES, self.held_bytes), |it| (it, self.counted_bytes()));
+    pub(crate) fn usage_for_siblings(&mut self) -> Option<WorkerMemory> {
+        let (limit, bytes, committed) = match self.limit_bytes {
+            Some(limit) => (limit, self.counted_bytes(), self.usage().committed_bytes),
+            None => (MAX_HELD_BYTES, self.held_bytes, 0),
+        };
+        let held_bytes = bytes.saturating_sub(committed);
         let is_new = self.reported_bytes.is_none_or(|reported| {
-            let is_near =
-                reported.max(used) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit) >= limit;
-            reported.abs_diff(used) > if is_near { 0 } else { self.share_of_margin(limit) / 4 }
+            let change = reported.bytes.abs_diff(bytes).max(reported.held_bytes.abs_diff(held_bytes));
+            let is_near = || {
+                reported.bytes.max(bytes) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit)
+                    >= limit
+            };
+            // A stale count of unresolved writes would delay the siblings' weak writes for good.
+            let has_drained = held_bytes == 0 && reported.held_bytes > 0;
+            change > 0 && (change > self.share_of_margin(limit) / 4 || has_drained || is_near())
         });
-        is_new.then(|| *self.reported_bytes.insert(used))
+        is_new.then(|| *self.reported_bytes.insert(WorkerMemory { bytes, held_bytes }))
     }
 
     fn share_of_margin(&self, limit_bytes: u64) -> u64 {
-        margin(limit_bytes) / (self.elsewhere.len() as u64 + 1)
+        self.workers.share_of(margin(limit_bytes))
     }
 
     /// Starts a recount. Waiting groups queue again.
@@ -325,11 +389,23 @@ impl Memory {
 
     /// Whether a group may propose a write that adds this much.
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
-        let Some(limit) = self.limit_bytes else { return Room::Available };
+        let at_voters = match self.nodes.is_active() {
+            true => self.nodes.room(group, growth_bytes, self.in_flight_bytes, Some(&self.workers)),
+            false => VoterRoom::Available,
+        };
+        if at_voters <= VoterRoom::AfterEviction {
+            // Shards on other nodes must not wait for their turn behind this one.
+            self.leave(group);
+            if at_voters == VoterRoom::Exhausted {
+                return Room::Exhausted;
+            }
+            self.nodes.wait(group);
+            return Room::Unknown;
+        }
+        let limit = self.limit_bytes.unwrap_or(u64::MAX / 2);
         let margin = margin(limit);
         // A returning node's backlog must not make the others reject writes.
-        let uncounted =
-            self.held_bytes.min(self.share_of_margin(limit)).max(self.displaced.bytes(self.usage()));
+        let uncounted = self.node_held_bytes().min(margin).max(self.displaced.bytes(self.usage()));
         let used_bytes = self.used_bytes + self.elsewhere_bytes - uncounted;
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
             if !self.can_evict() || growth_bytes > limit / 2 {
@@ -339,7 +415,8 @@ impl Memory {
             self.eviction.wanted_bytes = self.eviction.wanted_bytes.max(growth_bytes.saturating_sub(margin));
         }
         let busy_bytes = used_bytes + self.in_flight_bytes + self.remains_bytes;
-        let fits = busy_bytes < limit
+        let fits = at_voters == VoterRoom::Available
+            && busy_bytes < limit
             && busy_bytes.saturating_add(growth_bytes) <= limit + margin
             && (self.in_flight_bytes == 0
                 || self.in_flight_bytes.saturating_add(growth_bytes) <= self.share_of_margin(limit));
@@ -391,6 +468,11 @@ impl GroupGrowth {
         self.counted_bytes = bytes;
     }
 
+    /// Counts that size for the nodes of all replicas.
+    pub(crate) fn count_as_leader(&self, group: GroupId, memory: &mut Memory) {
+        memory.nodes.count(group, self.counted_bytes, &memory.workers);
+    }
+
     /// Like `count`, during a recount of all groups.
     pub fn recount(&mut self, bytes: u64, memory: &mut Memory) {
         self.counted_bytes = bytes;
@@ -419,7 +501,7 @@ impl GroupGrowth {
         staged_bytes: u64,
         memory: &mut Memory,
     ) -> Room {
-        if memory.limit_bytes.is_none() {
+        if !memory.is_limited() {
             return Room::Available;
         }
         // A write derived from stored values may include everything that earlier writes have added.
@@ -493,6 +575,7 @@ impl GroupGrowth {
 impl Memory {
     /// The counts include a removed group until the next recount, so they may exceed the sums.
     pub(crate) fn check_invariants(&self, groups: &mut dyn Iterator<Item = &GroupGrowth>) {
+        self.nodes.check_invariants();
         let (mut used_bytes, mut in_flight_bytes) = (0, 0);
         for group in groups {
             used_bytes += group.counted_bytes;
@@ -502,7 +585,7 @@ impl Memory {
         assert!(self.in_flight_bytes >= in_flight_bytes, "the memory limit ignores some writes in flight");
         assert_eq!(
             self.elsewhere_bytes,
-            self.elsewhere.values().sum::<u64>(),
+            self.elsewhere.values().map(|it| it.bytes).sum::<u64>(),
             "the siblings' data is miscounted"
         );
         for (at, group) in self.turns.iter().enumerate() {
@@ -580,13 +663,13 @@ mod tests {
     fn a_sibling_evicts_for_a_large_write_of_a_worker_without_evictable_keys() {
         let (mut writer, mut cache) = (Memory::new(Some(100 * MIB)), Memory::new(Some(100 * MIB)));
         GroupGrowth::default().count(90 * MIB, &mut cache);
-        cache.set_evicts(true);
-        writer.set_elsewhere(CoreId(1), 90 * MIB);
+        cache.set_victims(true, false);
+        writer.set_elsewhere(CoreId(1), WorkerMemory { bytes: 90 * MIB, held_bytes: 0 });
         writer.set_eviction_elsewhere(CoreId(1), cache.eviction_for_siblings().unwrap());
         assert_eq!((writer.room(GROUP, 30 * MIB), cache.bytes_to_evict(0)), (Room::Unknown, 0));
         cache.set_eviction_elsewhere(CoreId(0), writer.eviction_for_siblings().unwrap());
         assert!(cache.bytes_to_evict(0) > 0);
-        writer.set_elsewhere(CoreId(1), 75 * MIB);
+        writer.set_elsewhere(CoreId(1), WorkerMemory { bytes: 75 * MIB, held_bytes: 0 });
         assert_eq!(writer.room(GROUP, 30 * MIB), Room::Available);
     }
 

@@ -6,11 +6,13 @@
 
 mod absences;
 pub mod batch_stats;
+pub(crate) mod ceiling;
 pub(crate) mod changed_keys;
 pub mod disk_health;
 mod displaced;
 pub(crate) mod heard;
 pub mod memory;
+pub(crate) mod node_limits;
 pub mod outbox;
 pub mod peers;
 pub(crate) mod resend_timer;
@@ -18,3 +20,4 @@ pub(crate) mod round_trips;
 pub mod seen_forwards;
 mod send_window;
 pub mod status;
+pub(crate) mod worker_usage;

@@ -70,6 +70,11 @@ pub struct Status {
     pub memory_limit_bytes: Option<u64>,
     /// Whether the node expects to stay below that limit by evicting keys.
     pub can_evict: bool,
+    /// The size of the node's shards at their leaders. 0 if all nodes have the same limit and
+    /// shards, or no limit.
+    pub needed_bytes: u64,
+    /// Learners that accept no entries, because that size exceeds the limit.
+    pub paused_learners: u64,
     /// Keys of all local replicas.
     pub keys: u64,
     /// Clients' requests in flight.

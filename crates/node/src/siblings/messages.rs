@@ -4,11 +4,13 @@ use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::coordinator::precedence::OwnWrite;
+use crate::eviction::threshold::Ranks;
 use crate::io::{Input, Output, record_weight_bytes};
 use crate::resources::disk_health::DiskHealth;
-use crate::resources::memory::EvictionState;
+use crate::resources::memory::{EvictionState, WorkerMemory};
 use crate::resources::outbox::{Routes, weight_bytes};
 use crate::resources::peers::Peers;
+use crate::resources::worker_usage::WorkerUsage;
 use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
@@ -116,7 +118,11 @@ pub(crate) enum WorkerMessage {
     /// This node leads this group in this term.
     Leader(GroupId, Term, NodeId),
     /// The sender's shards have this many bytes of data.
-    Memory(u64),
+    Memory(WorkerMemory),
+    /// What the sender uses of the node's other budgets.
+    Usage(WorkerUsage),
+    /// The sender has sampled its keys for eviction.
+    Ranks(Arc<Ranks>),
     /// The sender's part in eviction has changed.
     Eviction(EvictionState),
     /// A write of this shard has stepped down its ladder.
@@ -222,8 +228,6 @@ pub(crate) struct Report {
     pub(crate) is_ready: bool,
     /// Whether it has neither a replica nor a tentative write.
     pub(crate) is_empty: bool,
-    /// The weight of all its replicas.
-    pub(crate) data_bytes: u64,
     /// The final watermarks of earlier data directories, for its shards.
     pub(crate) closed: Vec<Watermark>,
 }

@@ -92,6 +92,7 @@ impl Layout {
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
             Message::Announce(_)
             | Message::Usage(_)
+            | Message::Memory(_)
             | Message::QuotaReport { .. }
             | Message::CausalUse { .. }
             | Message::SlowPeers { .. }

@@ -2,7 +2,7 @@
 //!
 //! The table is not replicated state, and applying an entry never reads it. It is a set-associative
 //! cache of key hashes that grows and shrinks with the shard. A key without a cell counts as last
-//! used when it was written. Counts are halved after ten accesses per key.
+//! used when it was written. Counts are halved in each epoch (`eviction::ageing`).
 
 use proto::eviction::Order;
 use proto::reply::Reply;
@@ -11,7 +11,6 @@ use storage::state::ItemRef;
 const CELLS_PER_SET: usize = 8;
 /// A new table has one set for this many keys.
 const KEYS_PER_SET: usize = 4;
-const ACCESSES_PER_KEY: usize = 10;
 
 /// The hash by which the table and other nodes know a key.
 pub(crate) fn access_hash(key: &[u8]) -> u32 {
@@ -50,12 +49,19 @@ pub(crate) struct AccessTable {
     sets: Vec<[Cell; CELLS_PER_SET]>,
     /// How often the counts were halved.
     epoch: u8,
-    accesses_in_epoch: usize,
+    /// The accesses since the last call of `age`.
+    accesses: u64,
 }
 
 impl AccessTable {
-    pub(crate) fn new(order: Order) -> AccessTable {
-        AccessTable { order, sets: vec![Default::default()], epoch: 0, accesses_in_epoch: 0 }
+    pub(crate) fn new(order: Order, epoch: u8) -> AccessTable {
+        AccessTable { order, sets: vec![Default::default()], epoch, accesses: 0 }
+    }
+
+    /// Adopts the node's epoch. Returns the number of accesses since the last call.
+    pub(crate) fn age(&mut self, epoch: u8) -> u64 {
+        self.epoch = epoch;
+        std::mem::take(&mut self.accesses)
     }
 
     /// Keeps the accesses for another policy.
@@ -99,10 +105,7 @@ impl AccessTable {
     /// Records an access in a shard with this many keys.
     pub(crate) fn record(&mut self, hash: u32, now_ms: u64, keys: usize) {
         self.fit(keys);
-        self.accesses_in_epoch += 1;
-        if self.accesses_in_epoch > ACCESSES_PER_KEY * KEYS_PER_SET * sets_for(keys) {
-            (self.epoch, self.accesses_in_epoch) = (self.epoch.wrapping_add(1), 0);
-        }
+        self.accesses += 1;
         let epoch = self.epoch;
         let cell = self.cell_for(hash);
         let count = if cell.hash == hash { cell.count_in(epoch).saturating_add(1) } else { 1 };
@@ -141,7 +144,7 @@ mod tests {
 
     #[test]
     fn the_counted_bytes_follow_the_allocation_in_both_directions() {
-        let mut table = AccessTable::new(Order::Lru);
+        let mut table = AccessTable::new(Order::Lru, 0);
         for keys in (1..100).chain((1..100).rev()).map(|thousands| thousands * 1_000) {
             table.fit(keys);
             let percent = 100 * size_of_val(table.sets.as_slice()) as u64 / AccessTable::counted_bytes(keys);
@@ -152,12 +155,13 @@ mod tests {
     #[test]
     fn a_count_survives_growth_and_a_scan_and_then_decays() {
         let (mut table, item) =
-            (AccessTable::new(Order::Lfu), storage::state::Item::string(b"v", Timestamp::from_wall_ms(5)));
+            (AccessTable::new(Order::Lfu, 0), storage::state::Item::string(b"v", Timestamp::from_wall_ms(5)));
         assert_eq!(table.usage(b"hot", item.view()), (0, 5));
         (0..40).for_each(|_| table.record(access_hash(b"hot"), 1 << 40, 1));
         for (keys, count) in [(0..8_000_u32, 40), (8_000..16_000, 20)] {
             keys.for_each(|key| table.record(access_hash(&key.to_le_bytes()), 1 << 41, 1_000));
             assert_eq!(table.usage(b"hot", item.view()), (count, 1 << 40));
+            table.age(1);
         }
     }
 }

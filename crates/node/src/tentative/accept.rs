@@ -178,7 +178,7 @@ impl Tentative {
             Some(known) => return Err(NotAccepted::Rejected(served_by(known, ctx.outbox.me()))),
             None => None,
         };
-        if let Some(rejection) = ctx.rejection_of(action) {
+        if let Some(rejection) = ctx.rejection_of(id, action) {
             // The usual error says that nothing was applied, which is not true of a repeated
             // request.
             return Err(if stored.is_some() { Failure::unknown() } else { rejection.failure() }.into());

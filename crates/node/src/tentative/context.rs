@@ -76,11 +76,13 @@ pub(crate) struct TentativeContext<'a> {
 
 impl TentativeContext<'_> {
     /// Why a client's write must be rejected for lack of space, if it must.
-    pub(super) fn rejection_of(&self, action: &WeakAction) -> Option<GrowthRejection> {
+    pub(super) fn rejection_of(&self, id: GroupId, action: &WeakAction) -> Option<GrowthRejection> {
         let growth_bytes = action.growth_bytes();
         if action.writes().next().is_none() {
             None
-        } else if self.memory.rejects_weak_write(growth_bytes) {
+        } else if self.memory.rejects_weak_write(growth_bytes)
+            || growth_bytes.is_some_and(|bytes| self.memory.is_shard_full(id, bytes))
+        {
             Some(GrowthRejection::ForMemory)
         } else {
             (!self.takes_entries || self.is_disk_low && growth_bytes.is_some())

@@ -215,7 +215,7 @@ impl Tentative {
         action: &WeakAction,
         client: Option<&ClientRequestId>,
     ) -> Result<(Outcome, Vec<Draft>), Outcome> {
-        if let Some(rejection) = ctx.rejection_of(action) {
+        if let Some(rejection) = ctx.rejection_of(id, action) {
             return Err(Outcome::Failed(rejection.failure()));
         }
         let now_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();

@@ -24,6 +24,7 @@
 use super::Tentative;
 use crate::by_id::IdMap;
 use crate::marks::{Mark, reached};
+use crate::resources::worker_usage::Workers;
 use crate::shared_log::SharedLog;
 use crate::small_map::SmallMap;
 use crate::stable::Cut;
@@ -379,12 +380,13 @@ impl Tentative {
     pub(super) fn tidy(
         &mut self,
         log: &mut SharedLog,
+        workers: &Workers,
         takes_entries: bool,
         outgrown: bool,
         snapshot: impl Fn(GroupId) -> LogIndex,
     ) {
         if takes_entries {
-            self.rewrite_pinned(log, &snapshot);
+            self.rewrite_pinned(log, workers, &snapshot);
         }
         self.journal.tidy(log, outgrown, &snapshot);
     }
@@ -395,9 +397,14 @@ impl Tentative {
     ///
     /// If unresolved writes make up half of the log or more, they are not moved. That would release
     /// little, and they would soon pin the oldest segment again.
-    fn rewrite_pinned(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
+    fn rewrite_pinned(
+        &mut self,
+        log: &mut SharedLog,
+        workers: &Workers,
+        snapshot: &impl Fn(GroupId) -> LogIndex,
+    ) {
         let Some((JOURNAL, last)) = log.pin() else { return };
-        if self.held_bytes() * self.layout.serving().len() as u64 >= log.disk_bytes() / 2 {
+        if self.held_bytes() + workers.elsewhere(|usage| usage.journal_bytes) >= log.disk_bytes() / 2 {
             return;
         }
         let mut bytes = 0;
@@ -419,7 +426,7 @@ impl Tentative {
     }
 
     /// About how many bytes the unresolved writes take, hints included.
-    fn held_bytes(&self) -> u64 {
+    pub(crate) fn held_bytes(&self) -> u64 {
         let of_shards = self.shards.values().map(|shard| shard.holdings.bytes() + shard.kept.bytes());
         of_shards.sum::<usize>() as u64 + self.hints.bytes() as u64
     }
@@ -719,7 +726,8 @@ mod tests {
         /// One tick, with snapshots up to this entry. Returns how many entries were written again.
         fn tick(&mut self, snapshot: u64) -> u64 {
             let before = self.tentative.journal.newest();
-            self.tentative.tidy(&mut self.log, self.takes_entries, false, |_| LogIndex(snapshot));
+            self.tentative
+                .tidy(&mut self.log, &Workers::default(), self.takes_entries, false, |_| LogIndex(snapshot));
             self.tentative.journal.newest().0 - before.0
         }
     }

@@ -300,11 +300,8 @@ impl Tentative {
                 ctx.groups.view(id).is_some_and(|view| view.leads)
                     && shard.holdings.memory_bytes() < ctx.memory.leader_reserve_bytes(shards)
             };
-            if is_backlog
-                && shard.holdings.holds(origin)
-                && !ctx.memory.has_room_for_peers()
-                && !has_reserve()
-            {
+            let lacks_room = is_backlog && !ctx.memory.has_room_for_peers() && !has_reserve();
+            if (lacks_room || ctx.memory.nodes.is_paused(id)) && shard.holdings.holds(origin) {
                 // This is back-pressure: the sender repeats the write.
                 shard.turned_away.insert(origin, from);
                 return false;

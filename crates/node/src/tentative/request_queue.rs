@@ -216,7 +216,7 @@ impl Tentative {
             if let Some(at) = waiting.lock.awaited_outcome(ctx, id, &waiting.request) {
                 (holds_writes, wanted) = (true, wanted.max(at));
             }
-            holds_writes |= ctx.memory.delays_weak_writes()
+            holds_writes |= ctx.memory.delays_weak_writes(id)
                 && matches!(&waiting.request.what, Weak::Write { action, .. } if action.growth_bytes().is_some());
             // Pipelined writes must keep their order.
             if is_write && (holds_writes || holds_causal_writes && waiting.request.session.is_some()) {

@@ -120,7 +120,9 @@ impl Tentative {
         self.resend_hints(ctx);
         let snapshots = &ctx.snapshots;
         let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.config.snapshot_min_log_bytes;
-        self.tidy(ctx.log, ctx.takes_entries, outgrown, |group| snapshots.durable(group));
+        self.tidy(ctx.log, &ctx.memory.workers, ctx.takes_entries, outgrown, |group| {
+            snapshots.durable(group)
+        });
     }
 
     /// Probes the replicas of a shard for each origin whose oldest write makes no progress.

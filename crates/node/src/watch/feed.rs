@@ -26,7 +26,7 @@ use proto::watch::{
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The size of the pages of all shards together.
+/// The size of the pages of all shards together. It can be twice this when idle shards wake.
 const PULL_BYTES: usize = 2 * 1024 * 1024;
 /// Merged changes that are kept for clients between two requests.
 const KEPT_BYTES: usize = 1024 * 1024;
@@ -64,6 +64,7 @@ struct ShardProgress {
     /// Changes that wait for other shards, or for the rest of their commit time.
     pending: VecDeque<StoredChange>,
     activity: Activity,
+    last_page_bytes: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -213,7 +214,9 @@ impl Feed {
         let was_held = self.exchange.open_pull(group).is_some_and(PullKind::is_held);
         self.exchange.close(group);
         self.wanted = page.changes.last().map_or(self.wanted, |last| last.at.max(self.wanted));
-        self.pending_bytes += page.changes.iter().map(StoredChange::weight_bytes).sum::<usize>();
+        let page_bytes: usize = page.changes.iter().map(StoredChange::weight_bytes).sum();
+        self.pending_bytes += page_bytes;
+        shard.last_page_bytes = page_bytes.min(PULL_BYTES) as u32;
         shard.reached = shard.reached.max(page.up_to);
         shard.pending.extend(page.changes);
         if !shard.pending.is_empty() {
@@ -300,7 +303,8 @@ impl Feed {
 
     /// Sends the pulls that the readers need. `number` is that of the feed.
     pub(super) fn pull(&mut self, number: u64, lookouts: &mut Lookouts, ctx: &mut WatchContext<'_>) {
-        let max_bytes = (PULL_BYTES / self.shards.len()) as u32;
+        let equal_bytes = (PULL_BYTES / self.shards.len()) as u32;
+        let last_bytes: u64 = self.shards.values().map(|shard| u64::from(shard.last_page_bytes)).sum();
         let waited_since = self.waits_since.take();
         for (&group, shard) in self.shards.iter_mut().filter(|_| !self.readers.is_empty()) {
             let wanted = (self.wanted > shard.reached).then_some(self.wanted);
@@ -316,6 +320,10 @@ impl Feed {
                 shard.wake(group, lookouts);
             }
             let (after, skip) = (shard.reached.max(self.from), shard.skip());
+            // The pages of a busy shard double while the others leave room.
+            let has_room = last_bytes <= PULL_BYTES as u64 / 2;
+            let max_bytes =
+                equal_bytes.max(if has_room { 2 * shard.last_page_bytes } else { shard.last_page_bytes / 2 });
             let kind = PullKind::Page { after, skip: skip as u64, wanted, max_bytes };
             if skip == shard.pending.len() {
                 self.exchange.open(group, kind, since);

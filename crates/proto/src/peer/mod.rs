@@ -12,6 +12,7 @@ mod announce;
 mod consensus;
 mod forward;
 mod group_bits;
+mod memory;
 mod region;
 mod snapshot;
 
@@ -19,6 +20,7 @@ pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use group_bits::GroupBits;
+pub use memory::{MemoryReport, NodeLimit};
 pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
@@ -594,4 +596,6 @@ pub enum Message {
         /// Whether the leader asks for the `GcFloorPromise` of the receiver's hints.
         wants_promise: bool,
     },
+    /// For the memory limits of followers.
+    Memory(MemoryReport),
 }

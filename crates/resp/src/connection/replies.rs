@@ -54,7 +54,11 @@ pub fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
         ErrorKind::Level => format!("LEVEL {message}"),
         ErrorKind::Behind => format!("BEHIND {message}"),
         ErrorKind::Retry | ErrorKind::Returned(_) => format!("TRYAGAIN {message}"),
-        ErrorKind::OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'.".to_owned(),
+        ErrorKind::OutOfMemory => {
+            // Clients match Redis's text. The coordinator may have added the nodes that are full.
+            let nodes = message.strip_prefix(proto::stored_errors::OUT_OF_MEMORY).unwrap_or_default();
+            format!("OOM command not allowed when used memory > 'maxmemory'.{nodes}")
+        }
         ErrorKind::DiskFull => format!("DISKFULL {message}"),
         ErrorKind::Expired => format!("ERR expired: {message}"),
         ErrorKind::Unknown => format!("UNKNOWN {message}"),

@@ -194,6 +194,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::CausalUse
             | MessageKind::SlowPeers
             | MessageKind::ShardWeights
+            | MessageKind::Memory
             | MessageKind::Region
             | MessageKind::Idle
             | MessageKind::Heard

@@ -39,6 +39,11 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     let (node, used, unresolved) = (status.node, status.data_bytes, status.unresolved_bytes);
     let Some(limit) = status.memory_limit_bytes else { return unresolved_without_limit(status) };
+    if status.paused_learners > 0 {
+        return Some(full_learner(status, limit));
+    }
+    // Leaders stop the growth by the sizes of their own replicas.
+    let used = used.max(status.needed_bytes);
     // Neither deleting nor evicting keys frees unresolved writes.
     let is_unresolved = unresolved >= limit / 100 * (100 - LOW_MEMORY_PERCENT);
     if status.can_evict && (!is_unresolved || used < limit) {
@@ -113,6 +118,17 @@ pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
     );
     let action = "a shard uses one worker: lower --cores, or spread the data over more shards";
     Some(Kind::WorkersUnused.finding(nodes, message, action))
+}
+
+fn full_learner(status: &Status, limit_bytes: u64) -> Finding {
+    let (node, needed, limit) = (status.node, size(status.needed_bytes), size(limit_bytes));
+    Kind::LearnerFull.finding(
+        [node],
+        format!(
+            "node {node} needs {needed} for its replicas, but its memory limit is {limit}, so its learners have paused and their data is stale"
+        ),
+        "raise its --memory-limit or maxmemory, or delete keys; the learners then catch up by themselves",
+    )
 }
 
 /// Without a memory limit, unresolved writes have one of their own.

@@ -111,6 +111,7 @@ kinds! {
     ShardZoneRisk "shard_zone_risk" Warning,
     MetadataZoneRisk "metadata_zone_risk" Warning,
     RegionMissing "region_missing" Warning,
+    LearnerFull "learner_full" Warning,
     MemoryLow "memory_low" Warning,
     MemoryTooSmall "memory_too_small" Warning,
     DiskLow "disk_low" Warning,

@@ -66,6 +66,10 @@ pub(super) struct Status {
     #[serde(default)]
     pub can_evict: bool,
     #[serde(default)]
+    pub needed_bytes: u64,
+    #[serde(default)]
+    pub paused_learners: u64,
+    #[serde(default)]
     pub disk: String,
     pub disk_free_bytes: Option<u64>,
     #[serde(default)]

@@ -471,6 +471,18 @@ fn shards_without_room_for_request_ids_or_replies_are_reported() {
 }
 
 #[test]
+fn a_node_whose_shards_do_not_fit_is_full_or_has_paused() {
+    let with = |paused_learners: u64| {
+        Cluster::of(3).at(2, |status| {
+            (status["memory_limit_bytes"], status["data_bytes"]) = (json!(64 * MIB), json!(50 * MIB));
+            (status["needed_bytes"], status["paused_learners"]) = (json!(70 * MIB), json!(paused_learners));
+        })
+    };
+    with(0).finds(&["memory_full"]);
+    assert_contains(&with(2).finds(&["learner_full"]), "needs 70.0 MiB");
+}
+
+#[test]
 fn memory_of_unresolved_writes_is_not_blamed_on_keys() {
     let with = |limit: Option<u64>, mib: u64, can_evict: bool| {
         Cluster::of(3).at(2, |status| {

@@ -134,6 +134,7 @@ fn message(message: &Message) -> String {
         | Message::MetadataWanted { .. }
         | Message::Subscribers { .. }
         | Message::Usage(_)
+        | Message::Memory(_)
         | Message::Evict { .. }
         | Message::Accessed { .. }
         | Message::SequencerReplies { .. }

@@ -223,6 +223,7 @@ impl Core {
             postponed: GroupSet::default(),
             effort: 0,
             memory: Memory::new(config.memory_limit_bytes),
+            memory_reports: Default::default(),
             quotas: Default::default(),
             conflict_records: Vec::new(),
             eviction: Eviction::new(config.seed ^ me.0),
@@ -236,7 +237,7 @@ impl Core {
             out: Vec::new(),
             config,
         };
-        core.configure_eviction();
+        core.configure_memory();
         core.stable.configure(&core.metadata, core.config.expects_causal);
         core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
         core.coordinator.await_protocol(core.awaits_protocol(), now.mono, &core.routing);

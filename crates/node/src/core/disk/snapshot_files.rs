@@ -43,11 +43,11 @@ impl Core {
         // If there is no space for one snapshot per worker, the workers take turns.
         let is_turn =
             self.layout.core_of_number((self.now.mono - Mono(0)).as_secs() / TURN_S) == self.layout.me;
-        let at_once = if is_turn { 1 } else { self.layout.count() as u64 };
+        let beside = if is_turn { 0 } else { self.memory.workers.elsewhere(|usage| usage.largest_bytes) };
         let has_room = |id: &GroupId| {
             groups
                 .get(id)
-                .is_some_and(|group| disk_health.has_room_for(at_once * group.machine.bytes(), &self.config))
+                .is_some_and(|group| disk_health.has_room_for(beside + group.machine.bytes(), &self.config))
         };
         // The tentative journal is kept as short as a shard's log, so that a start never reads more
         // of it than the size of the data.
@@ -86,14 +86,9 @@ impl Core {
                 .has_room_for(spare_bytes(self.node_data_bytes()) + largest_bytes, &self.config)
     }
 
-    /// The first worker has its siblings' reports. Those assume that all have about as much data.
+    /// The weight of the replicas of all workers.
     fn node_data_bytes(&self) -> u64 {
-        match self.layout.is_first() {
-            true => {
-                self.data_bytes() + self.cores[1..].iter().map(|core| core.report.data_bytes).sum::<u64>()
-            }
-            false => self.data_bytes() * self.layout.serving().len() as u64,
-        }
+        self.data_bytes() + self.memory.workers.elsewhere(|usage| usage.data_bytes)
     }
 
     fn log_pressure(&self) -> LogPressure {

@@ -318,6 +318,8 @@ impl Core {
             migration: self.migration,
             memory_limit_bytes: self.memory.limit_bytes(),
             can_evict: self.memory.can_evict(),
+            needed_bytes: self.memory.nodes.needed_bytes(),
+            paused_learners: self.memory.nodes.paused_count() as u64,
             keys: self.keys(),
             requests_under_way: self.coordinator.in_progress(),
             undecided: self.held_operations(),

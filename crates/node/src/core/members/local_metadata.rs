@@ -98,7 +98,7 @@ impl Core {
             self.key_events = key_events(&state);
             (self.migration, self.metadata) = (state.migration(), state);
             self.propose_migration();
-            self.configure_eviction();
+            self.configure_memory();
             self.stable.configure(&self.metadata, self.config.expects_causal);
             self.coordinator.await_protocol(self.awaits_protocol(), self.now.mono, &self.routing);
             if self.layout.is_first() {
@@ -108,14 +108,18 @@ impl Core {
         }
     }
 
-    /// Applies the metadata's memory limit and eviction policy.
-    pub(in crate::core) fn configure_eviction(&mut self) {
+    /// Applies the metadata's memory limit, eviction policy and placement.
+    pub(in crate::core) fn configure_memory(&mut self) {
         let (mut settings, own_limit) =
             (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
         // The source of a migration decides which keys exist.
         settings.policy.take_if(|_| self.migration.is_migrating());
         let old_limit = self.memory.limit_bytes();
-        self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
+        if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
+            self.memory.nodes.settings_changed(self.metadata_index);
+        }
+        let (members, groups) = (self.metadata.members.keys(), self.metadata.membership.groups.iter());
+        self.memory.nodes.place(self.me, members.copied(), groups);
         if self.memory.limit_bytes() != old_limit && self.has_oversized_history() {
             self.resize_histories();
             self.eviction.postpone(self.now.mono);

@@ -106,7 +106,6 @@ impl Core {
             has_caught_up: self.replica_changes.catch_up.is_complete(),
             is_ready: self.are_replicas_ready(),
             is_empty: self.groups.keys().next().is_none() && self.tentative.held() == 0,
-            data_bytes: self.data_bytes(),
             closed: self.with_tentative(|tentative, ctx| tentative.closed_origin_watermarks(ctx)),
         };
         if !self.layout.is_first() {

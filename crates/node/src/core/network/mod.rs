@@ -21,6 +21,7 @@ pub(super) mod early_messages;
 mod forwarded_writes;
 mod key_ownership;
 pub(super) mod node_view;
+pub(super) mod memory_reports;
 mod peer_messages;
 mod pulls;
 mod relay;

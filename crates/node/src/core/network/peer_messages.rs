@@ -132,6 +132,7 @@ impl Core {
                 self.offers_received(sender, Offers { leads, follows });
             }
             Message::Usage(usage) => self.usage_reported(from, usage),
+            Message::Memory(report) => self.memory_reported(from, &report),
             Message::ShardWeights { weights } => self.weights_reported(weights),
             Message::SlowPeers { nodes } => self.slow_nodes.record(from, nodes, now),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame

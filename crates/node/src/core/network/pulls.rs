@@ -2,6 +2,7 @@
 //! histories within the memory limit.
 
 use crate::core::Core;
+use crate::resources::worker_usage::elastic_share;
 use crate::watch::source::SourceContext;
 use proto::database::TAG_BYTES;
 use proto::ids::{CoordinatorId, GroupId};
@@ -29,6 +30,8 @@ impl Core {
         let shards = self.routing.map().shards.len() as u64;
         let local = self.groups.values().filter(|group| group.machine.as_shard().is_some()).count() as u64;
         let watched = self.groups.values().filter_map(|group| group.machine.history()).count() as u64;
+        let local = local + self.memory.workers.elsewhere(|usage| usage.shards);
+        let watched = watched + self.memory.workers.elsewhere(|usage| usage.histories);
         let share = |limit: u64| limit / MEMORY_DIVISOR / shards * local.max(1) / watched.max(1);
         let wanted = self.metadata.watch_history_bytes().unwrap_or(self.config.watch_history_bytes);
         self.memory.limit_bytes().map_or(wanted, |limit| share(limit).min(wanted))
@@ -49,14 +52,17 @@ impl Core {
         }
     }
 
-    /// Divides the worker's room for backlogs among the histories that have one.
+    /// Keeps the backlogs within the budgets of the node and of this worker.
     pub(in crate::core) fn limit_backlogs(&mut self) {
-        let share = |limit: u64| limit / MEMORY_DIVISOR / self.layout.count() as u64;
-        let total = self.memory.limit_bytes().map_or(u64::MAX, share).min(self.config.watch_backlog_bytes);
-        let histories = self.groups.values().filter_map(|group| group.machine.history());
-        let each = total / histories.filter(|history| history.backlog_bytes() > 0).count().max(1) as u64;
+        let workers = &self.memory.workers;
+        let budget = self.memory.limit_bytes().map_or(u64::MAX, |limit| limit / MEMORY_DIVISOR);
+        let (bytes, count) = (workers.total(|it| it.backlog_bytes), workers.total(|it| it.backlogs));
+        let here = workers.own();
         for history in self.groups.iter_mut().filter_map(|(_, group)| group.machine.history_mut()) {
-            history.limit_backlog(each, self.now.mono);
+            let own = history.backlog_bytes();
+            let of_worker =
+                elastic_share(self.config.watch_backlog_bytes, own, here.backlog_bytes, here.backlogs);
+            history.limit_backlog(of_worker.min(elastic_share(budget, own, bytes, count)), self.now.mono);
         }
     }
 

@@ -3,7 +3,7 @@
 use proto::changed_keys::ChangedKeysStep;
 use proto::lifetime::ValueSummary;
 use proto::outcome::Outcome;
-use proto::peer::{Message, SnapshotStep};
+use proto::peer::{MemoryReport, Message, SnapshotStep};
 use proto::subscribers::{SubscribersStep, ToSubscribers};
 use proto::two_phase::TwoPhaseStep;
 
@@ -59,7 +59,9 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Idle { leads, follows } => leads.len_bytes() + follows.len_bytes(),
             Message::Region(message) => message.weight_bytes(),
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
+            Message::Memory(MemoryReport::Sizes(sizes)) => sizes.len() * 12,
             Message::Announce(_)
+            | Message::Memory(MemoryReport::Limit(_))
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::Links { .. }
