@@ -7,7 +7,7 @@ from partitioned import wait_for
 from rig import MIB, Rig, connect, fill, names, require, start
 
 VALUE_BYTES = MIB // 16
-QUIET_POLLS = 8
+QUIET_POLLS = 15
 
 
 def placement(cluster: Rig) -> list[list[int]]:
@@ -22,7 +22,8 @@ def settle(cluster: Rig) -> None:
         nonlocal quiet
         quiet += 1
         for node in cluster.nodes:
-            plan = json.loads(cluster.run(node, "plan", "--json").stdout)
+            with closing(connect(node)) as connection:
+                plan = json.loads(connection.require("QUARTET", "PLAN").data)
             if plan["now"] or plan["next"]:
                 quiet = 0
         return quiet >= QUIET_POLLS

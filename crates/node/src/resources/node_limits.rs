@@ -202,6 +202,14 @@ impl NodeLimits {
         self.is_paused && self.learners.contains(id)
     }
 
+    pub(crate) fn has_reported(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|node| node.has_reported)
+    }
+
+    pub(crate) fn limit_of(&self, node: NodeId) -> Option<NodeLimit> {
+        self.nodes.get(&node)?.limit
+    }
+
     pub(crate) fn paused_count(&self) -> usize {
         if self.is_paused { self.learners.len() } else { 0 }
     }

@@ -1,12 +1,13 @@
 //! Memory limits, free disk space and shard sizes, which nodes report with each announcement.
 //!
 //! Every node keeps the latest reports, because any node may plan moves or validate an operator's
-//! command. The planner uses them to decide whether a replica fits on a node.
+//! command. The planner uses them to decide whether a replica fits, and how full a node is.
 
 use crate::core::Core;
 use metadata::capacity::{Capacities, Capacity};
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, Usage};
+use proto::versions::Versions;
 
 impl Core {
     /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
@@ -68,6 +69,18 @@ impl Core {
 
     /// The last reports.
     pub(in crate::core) fn capacities(&self) -> Capacities {
-        Capacities { needs_reports: self.config.reports_usage, ..self.replica_changes.capacities.clone() }
+        let mut known = self.replica_changes.capacities.clone();
+        known.needs_reports = self.config.reports_usage;
+        if self.metadata.protocol() >= Versions::BALANCED_PLACEMENT {
+            // A full cache has no limit in `Usage`. Only its other report distinguishes it from an
+            // unlimited node.
+            known.nodes.retain(|node, capacity| {
+                let is_hidden = capacity.memory_limit_bytes.is_none();
+                let limit = self.memory.nodes.limit_of(*node).filter(|limit| limit.evicts || is_hidden);
+                capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
+                !is_hidden || self.memory.nodes.has_reported(*node)
+            });
+        }
+        known
     }
 }

@@ -10,6 +10,6 @@ await settled
 voters
 ---
 1: CONFIG SET maxmemory-policy allkeys-lru → OK
-the metadata group is at 1 2 3; shards: 6 at 1, 6 at 2, 6 at 3, 6 at 4
+the metadata group is at 1 2 3; shards: 7 at 1, 7 at 2, 8 at 3, 2 at 4
 writes at 1: all OK
-the metadata group is at 1 2 3; shards: 6 at 1, 6 at 2, 6 at 3, 6 at 4
+the metadata group is at 1 2 3; shards: 7 at 1, 7 at 2, 8 at 3, 2 at 4

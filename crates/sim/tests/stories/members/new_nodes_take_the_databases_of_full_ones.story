@@ -23,9 +23,9 @@ write 1 keys=100 bytes=10
 1.fill: SELECT 2 → OK
 1.fill: SELECT 3 → OK
 1: SELECT 1 → OK
-1: SET k v → OOM
+1: SET k v → OK
 1: SELECT 2 → OK
-1: SET k v → OOM
+1: SET k v → OK
 1: SELECT 3 → OK
-1: SET k v → OOM
-writes at 1: 45 OK, 55 OOM
+1: SET k v → OK
+writes at 1: all OK

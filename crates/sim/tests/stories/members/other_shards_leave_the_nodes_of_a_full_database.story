@@ -8,8 +8,9 @@ voters
 1: MSET a 1 b 2 c 3 d 4 k 5
 ---
 1.fill: SELECT 1 → OK
-5 is assigned a replica shard 7
-6 is assigned a replica shard 6
-5 has rebuilt its replica shard 7
-the metadata group is at 1 2 4 5 6; shards: 4 at 1, 4 at 2, 4 at 3, 4 at 4, 4 at 5, 4 at 6
-1: MSET a 1 b 2 c 3 d 4 k 5 → OOM
+6 is assigned a replica shard 2
+5 is assigned a replica shard 5
+4 is assigned a replica shard 3
+4 is assigned a replica shard 7
+the metadata group is at 1 2 3 4 5; shards: 1 at 1, 1 at 2, 1 at 3, 7 at 4, 7 at 5, 7 at 6
+1: MSET a 1 b 2 c 3 d 4 k 5 → OK

@@ -26,7 +26,7 @@ mark
 at-most time=100ms
 ---
 1: MSET a 1 b 2 c 3 d 4 → OK
-the metadata group is at 1 2 3 4 6; shards: 2 at 1, 2 at 2, 2 at 3, 2 at 4, 2 at 5, 2 at 6
+the metadata group is at 1 2 3 4 5; shards: 2 at 1, 2 at 2, 2 at 3, 2 at 4, 2 at 5, 2 at 6
 5: GET@eventual a → "1"
 5: GET@eventual b → "2"
 5: GET@eventual c → "3"
