@@ -6,7 +6,7 @@ use crate::planted::Planted;
 use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
 use proto::ids::NodeId;
-use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP, VALUE_CHUNK_BYTES};
+use proto::limits::{DISK_RESERVE_BYTES, MIN_CATCH_UP_BUDGET_BYTES, VALUE_CHUNK_BYTES};
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,9 +75,8 @@ pub struct Config {
     pub segment_sizes: SegmentSizes,
     /// The minimum log growth for which a group takes a snapshot.
     pub snapshot_min_log_bytes: u64,
-    /// Bytes of entries that each group keeps in memory for followers. A follower that needs older
-    /// ones gets a snapshot.
-    pub tail_bytes: usize,
+    /// The memory for replicas that catch up, on a node with little data.
+    pub catch_up: CatchUpBudgets,
     /// Bytes of the newest entries, of all shards together, that startup keeps in memory. It reads
     /// older ones a second time, applies them and drops them.
     pub startup_entry_bytes: usize,
@@ -113,6 +112,33 @@ pub struct Config {
     pub planted: Planted,
 }
 
+/// The minimums of the budgets for catching up. Each grows with the data.
+#[derive(Clone, Copy, Debug)]
+pub struct CatchUpBudgets {
+    /// The entries that a node keeps for absent members.
+    pub log_bytes: u64,
+    /// The entries that a worker keeps for reachable followers.
+    pub lag_bytes: u64,
+    /// The snapshots that a node fetches at one time.
+    pub snapshot_bytes: u64,
+}
+
+impl Default for CatchUpBudgets {
+    fn default() -> CatchUpBudgets {
+        let bytes = MIN_CATCH_UP_BUDGET_BYTES;
+        CatchUpBudgets { log_bytes: bytes, lag_bytes: bytes, snapshot_bytes: bytes }
+    }
+}
+
+impl CatchUpBudgets {
+    /// Budgets for tests, in which an absent member may miss about `bytes` in each shard. Entries
+    /// are not scaled down, so a reachable follower may lag by more.
+    pub fn scaled(bytes: u64, shards: u32) -> CatchUpBudgets {
+        let log_bytes = bytes * u64::from(shards);
+        CatchUpBudgets { log_bytes, lag_bytes: 8 * log_bytes, snapshot_bytes: bytes }
+    }
+}
+
 impl Config {
     /// The default settings.
     pub fn new(identity: Identity, bootstrap_set: BootstrapSet, member: Member, seed: u64) -> Config {
@@ -143,7 +169,7 @@ impl Config {
             drift_per_mille: 50,
             segment_sizes: SegmentSizes::default(),
             snapshot_min_log_bytes: 1024 * 1024,
-            tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
+            catch_up: CatchUpBudgets::default(),
             startup_entry_bytes: SegmentSizes::default().largest_bytes as usize / 2,
             expired_at_once: 64,
             bookkeeping_bytes: None,

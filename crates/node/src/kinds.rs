@@ -102,6 +102,7 @@ kinds! {
         GcFloorWanted "gc-floor-wanted" = Message::GcFloorWanted { .. },
         GcFloorPromise "gc-floor-promise" = Message::GcFloorPromise { .. },
         SnapshotOffer "snapshot-offer" = Message::Snapshot { step: SnapshotStep::Offer { .. }, .. },
+        SnapshotDeclined "snapshot-declined" = Message::Snapshot { step: SnapshotStep::Declined { .. }, .. },
         SnapshotWant "snapshot-want" = Message::Snapshot { step: SnapshotStep::Want { .. }, .. },
         SnapshotTables "snapshot-tables" = Message::Snapshot { step: SnapshotStep::Tables { .. }, .. },
         SnapshotPiece "snapshot-piece" = Message::Snapshot { step: SnapshotStep::Piece { .. }, .. },

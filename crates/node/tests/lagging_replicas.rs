@@ -7,7 +7,7 @@ use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use proto::error::ErrorKind;
 use proto::ids::NodeId;
-use proto::limits::MAX_SHARED_TAIL_BYTES;
+use proto::limits::MIN_CATCH_UP_BUDGET_BYTES;
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
 use proto::reply::Reply;
 use std::cell::Cell;
@@ -19,12 +19,16 @@ fn is_append(message: &Message) -> bool {
 
 /// Three nodes, the last of which has just started and needs a snapshot of each key's shard.
 fn returning_after_writes(keys: &[String]) -> Cluster {
-    let mut cluster = Cluster::new(3, 32).upgraded();
+    let mut cluster = Cluster::stopped(3, 32);
+    cluster.configure = |config| config.catch_up.log_bytes = 500_000;
+    (0..3).for_each(|at| cluster.start(at));
+    let mut cluster = cluster.upgraded();
     cluster.kill(2);
     cluster.pass(3_000);
     for key in keys {
         assert_eq!(cluster.call(0, &format!("SET {key} <600000B>")), Reply::OK);
     }
+    cluster.pass(500);
     cluster.start(2);
     cluster
 }
@@ -66,7 +70,7 @@ fn stalled_snapshots_hold_back_a_limited_amount_of_entries() {
         cluster.pass(10);
         peak = statistics(&cluster).map(|it| it.log_memory_bytes as usize).fold(peak, usize::max);
     }
-    assert!(peak.abs_diff(MAX_SHARED_TAIL_BYTES) < 3_000_000, "{peak}");
+    assert!(peak.abs_diff(MIN_CATCH_UP_BUDGET_BYTES as usize) < 3_000_000, "{peak}");
     assert!(statistics(&cluster).any(|it| it.outgoing_snapshots > 0));
 }
 

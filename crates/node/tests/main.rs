@@ -54,6 +54,7 @@ mod rules;
 mod scans;
 mod script_rights;
 mod sleep;
+mod snapshot_turns;
 mod state_machine;
 mod statistics;
 mod stored_tables;

@@ -95,7 +95,11 @@ fn the_entries_for_an_absent_node_do_not_grow_with_the_number_of_shards() {
     }
     cluster.pass(1_000);
     for core in cluster.cores.iter().flatten() {
-        assert!(core.tail_bytes() <= proto::limits::MAX_SHARED_TAIL_BYTES, "{}", core.tail_bytes());
+        assert!(
+            core.tail_bytes() as u64 <= proto::limits::MIN_CATCH_UP_BUDGET_BYTES,
+            "{}",
+            core.tail_bytes()
+        );
     }
     cluster.start(2);
     cluster

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 34] = [
+const GAUGES: [Reading; 35] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -110,6 +110,11 @@ const GAUGES: [Reading; 34] = [
     ("log_memory_bytes", "Log entries in memory, including those kept for lagging followers", |_, stats| {
         stats.log_memory_bytes
     }),
+    (
+        "snapshots_waiting",
+        "Replicas of this node that wait for their turn to fetch a snapshot",
+        |_, stats| stats.waiting_snapshots,
+    ),
     ("snapshots_outgoing", "Snapshots that this node is sending to other nodes", |_, stats| {
         stats.outgoing_snapshots
     }),

@@ -289,12 +289,11 @@ pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
 /// The longest client name in a request ID.
 pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 
-/// Entries of one group that a replica keeps in memory for followers. A follower that needs older
-/// entries gets a snapshot. Responsive followers can hold back eight times as much.
-pub const MAX_TAIL_BYTES_PER_GROUP: usize = 2 * 1024 * 1024;
-/// The same for all shards together. A shard may exceed its share up to a sixteenth of its data,
-/// because its snapshot is then expensive.
-pub const MAX_SHARED_TAIL_BYTES: usize = 16 * 1024 * 1024;
+/// A node may use this part of the size of its data for the entries that absent members lack, and
+/// as much for the snapshots that it fetches at one time.
+pub const DATA_PER_CATCH_UP_BUDGET: u64 = 8;
+/// The minimum of each of those budgets.
+pub const MIN_CATCH_UP_BUDGET_BYTES: u64 = 16 * 1024 * 1024;
 /// By how much the data of a node may exceed its memory limit, or a sixteenth of the limit if that
 /// is less.
 pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
@@ -308,12 +307,9 @@ pub const MAX_RUN_BYTES: usize = 256 * 1024;
 pub const MIN_OMITTED_VALUE_BYTES: usize = 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
-/// While a worker sends this many large snapshots, further ones for the same nodes wait.
-pub const MAX_LARGE_SNAPSHOTS: usize = 2;
-/// The same for the small snapshots of one node, which spend most of their time in round trips.
-pub const MAX_SMALL_SNAPSHOTS_PER_PEER: usize = 16;
-/// The total size up to which those snapshots count as small.
-pub const MAX_SMALL_SNAPSHOTS_BYTES: u64 = 1024 * 1024;
+/// Received pieces of snapshots that one worker queues for its disk. Further slots are kept only in
+/// memory until their snapshot is complete, and so are larger slots.
+pub const MAX_PARTIAL_SNAPSHOT_BACKLOG_BYTES: usize = 8 * 1024 * 1024;
 
 /// Nodes of one cluster.
 pub const MAX_NODES: usize = 64;

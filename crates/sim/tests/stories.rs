@@ -310,6 +310,13 @@ stories! {
         requests_stay_in_their_region
     }
     snapshots {
+        an_offer_to_a_dead_node_does_not_delay_its_return
+        a_short_absence_from_a_large_shard_needs_no_snapshot
+        a_large_shard_does_not_outrun_its_snapshot
+        entries_for_a_snapshot_use_only_spare_memory
+        a_rebuilt_replica_continues_with_the_log
+        a_snapshot_waits_for_a_slow_disk
+        a_snapshot_that_has_arrived_outlasts_its_leader
         a_follower_behind_a_truncated_log_gets_a_snapshot
         a_lost_piece_of_a_snapshot_is_sent_again
         a_node_starts_from_its_snapshot_and_the_log_after_it

@@ -43,6 +43,7 @@ use timeouts::Stretch;
 use work::Backlog;
 
 pub use admit::Inadmissible;
+pub(crate) use compaction::{Demand, Follower};
 pub use forced_recovery::sole_voter_changes;
 pub use replication::{Acknowledgement, Append};
 pub use view::View;
@@ -257,7 +258,7 @@ impl Replica {
             return reached(Mark::VoteAskedOfTheNewlyStarted);
         }
         if message.kind == ConsensusKind::Heartbeat {
-            self.replicated_everywhere = message.index;
+            self.note_replicated(message.index);
         }
         let contest = self.contest(from, &message);
         if contest == Some(Contest::Tie) {
@@ -305,6 +306,11 @@ impl Replica {
     /// leader of `term`. Either the library accepts it, and the next work has `restore`, or it no
     /// longer needs a snapshot.
     pub fn offer_snapshot(&mut self, from: ReplicaId, term: Term, point: &SnapshotPoint) {
+        // The library ignores earlier terms, and a large transfer may outlast its leader. A
+        // snapshot has only committed entries, so it matches the log of every later leader too.
+        let view = self.last_view;
+        let has_successor = view.term > term && view.leader.0 != 0 && !view.leads;
+        let (from, term) = if has_successor { (view.leader, view.term) } else { (from, term) };
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgSnapshot);
         message.from = from.0;
@@ -395,13 +401,6 @@ impl Replica {
         let status = if installed { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         if !self.frozen() {
             self.guard(|raft| raft.report_snapshot(replica.0, status));
-        }
-    }
-
-    /// Sets the nodes to which the library may not begin to send a snapshot. It asks again later.
-    pub fn withhold_snapshots(&mut self, nodes: &[NodeId]) {
-        if let Some(raft) = self.raft.as_mut().filter(|raft| raft.store().busy_nodes != nodes) {
-            raft.mut_store().busy_nodes = nodes.to_vec();
         }
     }
 

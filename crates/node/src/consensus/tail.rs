@@ -11,7 +11,7 @@
 
 use super::{InitialState, translate};
 use bytes::Bytes;
-use proto::ids::{LogIndex, NodeId, ReplicaId, Term};
+use proto::ids::{LogIndex, Term};
 use proto::peer::{Configuration, ConsensusEntry, SnapshotPoint};
 use raft::eraftpb::{Entry, HardState as RaftHardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
@@ -33,8 +33,6 @@ pub(super) struct Tail {
     age_ticks: u32,
     /// The point up to which the state machine has applied.
     applied: SnapshotPoint,
-    /// The nodes to which the library may not begin to send a snapshot now.
-    pub(super) busy_nodes: Vec<NodeId>,
     /// Whether the library's appends have entries, so that a test can compare them with ours.
     #[cfg(test)]
     pub(super) fills_appends: bool,
@@ -62,7 +60,6 @@ impl Tail {
             aging: 0..0,
             age_ticks: 0,
             applied: initial.point.clone(),
-            busy_nodes: Vec::new(),
             #[cfg(test)]
             fills_appends: false,
         };
@@ -171,8 +168,14 @@ impl Tail {
         self.applied = point;
     }
 
-    pub(super) fn compact(&mut self, index: LogIndex) {
-        while self.compacted.0 < index.0 {
+    /// The last entry that has been here for at least `SHARED_TICKS`.
+    pub(super) fn last_old(&self) -> LogIndex {
+        LogIndex(self.aging.start.saturating_sub(1))
+    }
+
+    /// Drops the oldest entries, up to `index` or until at most `kept_bytes` are left.
+    pub(super) fn compact(&mut self, index: LogIndex, kept_bytes: usize) {
+        while self.compacted.0 < index.0 && self.bytes > kept_bytes {
             let Some(entry) = self.entries.pop_front() else { break };
             self.bytes -= weight(&entry);
             self.compacted = (entry.index.0, entry.term.0);
@@ -266,8 +269,8 @@ impl Storage for Tail {
         Ok(self.last())
     }
 
-    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        if self.busy_nodes.contains(&ReplicaId(to).node()) || self.applied.index.0 < request_index {
+    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
+        if self.applied.index.0 < request_index {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         let mut snapshot = super::empty_snapshot();

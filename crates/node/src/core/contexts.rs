@@ -163,7 +163,7 @@ impl Core {
             planted: self.config.planted,
             log: &mut self.log,
             outbox: &mut self.outbox,
-            transfers: &mut self.transfers,
+            transfers: &self.transfers,
             snapshots: &mut self.snapshots,
         };
         body(&mut self.rebuilding, &mut ctx)

@@ -55,6 +55,8 @@ impl Core {
         self.subscriptions.check_invariants();
         self.changed.check_invariants();
         self.outbox.check_invariants();
+        self.transfers.check_invariants(&self.snapshot_claims);
+        self.snapshot_turns.check_invariants();
         self.sleep.check_invariants();
         self.mesh.check_invariants();
         self.slow_peers.check_invariants();

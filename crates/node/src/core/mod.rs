@@ -60,7 +60,6 @@ use crate::core::disk::batching::Batching;
 use crate::core::disk::jobs::Purpose;
 use crate::core::disk::point_in_time::PointInTimeLeases;
 use crate::core::disk::sealing::Handovers;
-use crate::core::log_retention::RetainedBytes;
 use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::batch_messages::DelayedOutcomes;
 use crate::core::network::bulk::BulkTurns;
@@ -74,7 +73,7 @@ use crate::group::leader_reads::{LeaseTerms, PendingRead};
 use crate::group::leader_regions::LeaderRegions;
 use crate::group::leadership::Leadership;
 use crate::group::rebuild::RebuildingReplicas;
-use crate::group::snapshot_transfer::SnapshotTransfers;
+use crate::group::snapshot_transfer::{Claims, SnapshotTransfers, Turns};
 use crate::group::snapshots::Snapshots;
 use crate::group::state_digests::Digests;
 use crate::group::{Group, Logged};
@@ -175,7 +174,6 @@ pub struct Core {
     batching: Batching,
     busy: BusyReports,
     bulk: BulkTurns,
-    retained: RetainedBytes,
     outbox: Outbox,
     /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
@@ -219,6 +217,9 @@ pub struct Core {
     metadata_index: LogIndex,
     snapshots: Snapshots,
     transfers: SnapshotTransfers,
+    snapshot_claims: Claims,
+    /// Only the first worker uses it.
+    snapshot_turns: Turns,
     jobs: BTreeMap<JobId, Purpose>,
     last_job: u64,
     next_tick: Mono,
@@ -503,8 +504,7 @@ impl Core {
     }
 
     fn pump(&mut self, id: GroupId) {
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        group.replica().withhold_snapshots(self.transfers.busy_nodes());
+        let Some(group) = self.groups.get(&id) else { return };
         // The replica's own view has already changed when the message was stepped.
         let led = group.has_noticed_leadership();
         let logged = self
@@ -554,7 +554,6 @@ impl Core {
         if id == GroupId::METADATA {
             self.refresh_metadata();
         }
-        self.compact(id);
     }
 
     /// Passes on what a group has produced for other parts of the node.

@@ -59,9 +59,7 @@ impl Core {
         self.poll_changes();
         self.watch_sources.retain(|id| self.groups.contains_key(id));
         self.coordinator.timers(now, &self.routing);
-        for (group, to) in self.transfers.tick(now) {
-            self.report_transfer(group, to, false);
-        }
+        self.tick_transfers();
         for id in self.awake_groups() {
             let group = self.groups.get_mut(&id).expect("only local groups are awake");
             group.replica().set_preferred(self.leadership.preferred(id) == Some(self.me));
@@ -133,6 +131,7 @@ impl Core {
         self.with_digests(|digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
         self.broadcast_commit();
+        self.trim_logs();
         self.drive_snapshots();
     }
 

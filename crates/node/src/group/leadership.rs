@@ -102,7 +102,7 @@ impl Leadership {
         settle: Duration,
         now: Mono,
         groups: &mut GroupMap<Group>,
-        reaches: impl Fn(NodeId) -> bool,
+        may_move: impl Fn(GroupId, NodeId) -> bool,
     ) -> Vec<(GroupId, NodeId)> {
         if !at_once && now - self.since < settle {
             return Vec::new();
@@ -119,7 +119,7 @@ impl Leadership {
             }
             let fallback = self.fallback.get(id).copied().filter(|_| at_once);
             let mut targets =
-                self.preferred(*id).into_iter().chain(fallback).filter(|to| *to != me && reaches(*to));
+                self.preferred(*id).into_iter().chain(fallback).filter(|to| *to != me && may_move(*id, *to));
             let Some((to, replica)) = targets.find_map(|to| Some((to, successor_on(group, to)?))) else {
                 continue;
             };

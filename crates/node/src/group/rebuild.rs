@@ -29,9 +29,8 @@ use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::tentative::Tentative;
-use bytes::Bytes;
 use metadata::routing::Routing;
-use proto::ids::{GroupId, NodeId, ReplicaId};
+use proto::ids::{GroupId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
 use storage::data_dir::DataDirState;
@@ -54,7 +53,7 @@ pub(crate) struct RebuildContext<'a> {
     /// Messages to send.
     pub(crate) outbox: &'a mut Outbox,
     /// Incoming and outgoing snapshot transfers.
-    pub(crate) transfers: &'a mut SnapshotTransfers,
+    pub(crate) transfers: &'a SnapshotTransfers,
     /// The durable snapshots of this node.
     pub(crate) snapshots: &'a mut Snapshots,
 }
@@ -75,7 +74,6 @@ struct Rebuilding {
 
 #[derive(Debug)]
 struct ReceivedState {
-    from: NodeId,
     transfer: u64,
     point: SnapshotPoint,
     hard_state: HardState,
@@ -88,7 +86,7 @@ pub(crate) struct RebuiltReplica {
     /// The group, for the core.
     pub(crate) group: Group,
     /// The leader that sent the snapshot.
-    pub(crate) from: NodeId,
+    pub(crate) from: ReplicaId,
     /// The transfer's number there.
     pub(crate) transfer: u64,
     /// The number of slots that had to be fetched.
@@ -172,21 +170,23 @@ impl RebuildingReplicas {
         }
     }
 
-    /// Handles a leader's snapshot offer. The replica accepts it only if `rebuilds` contains its
-    /// nonce.
-    pub(crate) fn offered(&self, ctx: &mut RebuildContext<'_>, id: GroupId, offer: Offer, rebuilds: &Bytes) {
-        let Some(rebuilding) = self.replicas.get(&id).filter(|rebuilding| rebuilding.received.is_none())
-        else {
-            return;
-        };
-        let is_meant = postcard::from_bytes::<Rebuilds>(rebuilds)
-            .is_ok_and(|rebuilds| rebuilds.has_nonce(rebuilding.replica, rebuilding.nonce));
-        if !is_meant {
-            let step = SnapshotStep::Finished { transfer: offer.transfer, installed: false };
-            return ctx.outbox.send(offer.from, Message::Snapshot { group: id, step });
+    /// Makes a replica repeat its request at the next tick.
+    pub(crate) fn ask_soon(&mut self, id: GroupId) {
+        if let Some(rebuilding) = self.replicas.get_mut(&id) {
+            rebuilding.request = ResendTimer::default();
         }
-        // Slots that are empty at the leader need not be sent.
-        ctx.transfers.offered(id, offer, rebuilding.machine.freeze(), ctx.now, ctx.outbox);
+    }
+
+    /// The empty state of a replica, if it accepts this offer. The snapshot must contain its nonce.
+    pub(crate) fn accepting(&self, id: GroupId, offer: &Offer) -> Option<&StateMachine> {
+        let rebuilding = self.replicas.get(&id)?;
+        let rebuilds = postcard::from_bytes::<Rebuilds>(&offer.rebuilds).ok()?;
+        rebuilds.has_nonce(rebuilding.replica, rebuilding.nonce).then_some(&rebuilding.machine)
+    }
+
+    /// Whether a replica has its new state, and waits for the WAL.
+    pub(crate) fn has_received(&self, id: GroupId) -> bool {
+        self.replicas.get(&id).is_some_and(|rebuilding| rebuilding.received.is_some())
     }
 
     /// The file of the snapshot is durable. Restores the state machine and queues the new hard
@@ -194,10 +194,17 @@ impl RebuildingReplicas {
     pub(crate) fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, complete: CompleteSnapshot) {
         let Some(rebuilding) = self.replicas.get_mut(&id) else { return };
         let vote = complete.leader();
-        let CompleteSnapshot { from, transfer, term, point, slots, tables, fetched: fetched_slots } =
-            complete;
-        let kept_slots = slots.len() - fetched_slots;
-        if !rebuilding.machine.restore(slots, &tables) {
+        let CompleteSnapshot {
+            from,
+            transfer,
+            term,
+            point,
+            state,
+            tables,
+            fetched: fetched_slots,
+            reused: kept_slots,
+        } = complete;
+        if !rebuilding.machine.restore_loaded(state.map(|state| *state), &tables) {
             let step = SnapshotStep::Finished { transfer, installed: false };
             return ctx.outbox.send(from, Message::Snapshot { group: id, step });
         }
@@ -211,8 +218,7 @@ impl RebuildingReplicas {
         ctx.log.push(Record::SnapshotMark { group: id, index, term: point.term, reset: true });
         ctx.log.push(Record::HardState { group: id, state: hard_state });
         ctx.snapshots.supersede(id, index);
-        rebuilding.received =
-            Some(ReceivedState { from, transfer, point, hard_state, fetched_slots, kept_slots });
+        rebuilding.received = Some(ReceivedState { transfer, point, hard_state, fetched_slots, kept_slots });
         self.persisted.push(id);
     }
 
@@ -224,7 +230,7 @@ impl RebuildingReplicas {
     /// The new state is durable in the log. Returns the replica.
     pub(crate) fn finish(&mut self, id: GroupId, config: &Config) -> Option<RebuiltReplica> {
         let Rebuilding { replica, machine, received, .. } = self.replicas.remove(&id)?;
-        let ReceivedState { from, transfer, point, hard_state, fetched_slots, kept_slots } = received?;
+        let ReceivedState { transfer, point, hard_state, fetched_slots, kept_slots } = received?;
         // The other replicas send their requests at the next tick.
         self.replicas.values_mut().for_each(|rebuilding| rebuilding.request = ResendTimer::default());
         let (index, term) = (point.index, point.term);
@@ -241,7 +247,7 @@ impl RebuildingReplicas {
         let mut group = Group::new(id, Replica::new(initial), machine, hard_state, index, (index, term));
         // For the simulator's checkers, a snapshot has replaced this replica's history.
         group.recorded = config.record_applied.then(|| vec![AppliedEntry::restored(id, index, term)]);
-        Some(RebuiltReplica { group, from, transfer, fetched_slots, kept_slots })
+        Some(RebuiltReplica { group, from: hard_state.vote, transfer, fetched_slots, kept_slots })
     }
 
     /// Starts rebuilding a quarantined replica from an empty state machine. If the node stops

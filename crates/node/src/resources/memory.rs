@@ -278,6 +278,11 @@ impl Memory {
         self.limit_bytes.filter(|limit| used < limit - limit / 10 || !self.can_evict())
     }
 
+    /// What the node's data leaves of the limit.
+    pub(crate) fn spare_bytes(&self) -> Option<u64> {
+        self.limit_bytes.map(|limit| limit.saturating_sub(self.used_bytes + self.elsewhere_bytes))
+    }
+
     /// The limit in force.
     pub(crate) fn limit_bytes(&self) -> Option<u64> {
         self.limit_bytes

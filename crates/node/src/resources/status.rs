@@ -363,6 +363,8 @@ pub struct TransferStatus {
     pub of_bytes: Option<u64>,
     /// For how long it has been running, in milliseconds.
     pub running_ms: u64,
+    /// On the receiver: how many snapshots of this group it has begun in a row, including this one.
+    pub attempt: Option<u32>,
 }
 
 /// The data that `where KEY` shows.

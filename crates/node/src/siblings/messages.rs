@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::coordinator::precedence::OwnWrite;
 use crate::eviction::threshold::Ranks;
+use crate::group::snapshot_transfer::TurnMessage;
 use crate::io::{Input, Output, record_weight_bytes};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::{EvictionState, WorkerMemory};
@@ -135,6 +136,8 @@ pub(crate) enum WorkerMessage {
     Origin(OriginMessage),
     /// About the node's cut.
     Stable(StableMessage),
+    /// About the order in which the node fetches snapshots.
+    SnapshotTurn(TurnMessage),
     /// A backup needs a point-in-time snapshot at this time.
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.

@@ -231,11 +231,20 @@ impl StateMachine {
     /// none for the metadata group. Returns `false`, and changes nothing, if the tables are
     /// invalid or a slot belongs to another shard.
     pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
+        let Some(shard) = self.as_shard() else { return self.restore_loaded(None, tables) };
+        if !slots.keys().all(|slot| shard.state.covers(*slot)) {
+            return false;
+        }
+        let mut state = ShardState::new(shard.first, shard.count);
+        slots.into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        self.restore_loaded(Some(state), tables)
+    }
+
+    /// The same with slots that are already loaded.
+    pub(crate) fn restore_loaded(&mut self, state: Option<ShardState>, tables: &[u8]) -> bool {
         match self {
             StateMachine::Shard(shard) => {
-                if !slots.keys().all(|slot| shard.state.covers(*slot)) {
-                    return false;
-                }
+                let Some(mut state) = state else { return impossible() };
                 let Ok((mut decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
                     return false;
                 };
@@ -271,14 +280,10 @@ impl StateMachine {
                     return false;
                 }
                 let StateMachine::Shard(shard) = self else { return impossible() };
-                let mut state = ShardState::new(shard.first, shard.count);
                 state.hold_expiry(migration.is_migrating());
                 if quota.is_some() {
                     state.record_births();
                     state.use_later_kinds();
-                }
-                for (slot, content) in slots {
-                    state.replace_slot(slot, content);
                 }
                 state.advance(decoded.last);
                 let old = std::mem::replace(&mut shard.state, state);

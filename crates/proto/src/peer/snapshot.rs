@@ -67,8 +67,8 @@ pub enum SnapshotStep {
         /// Encoded items (`storage::snapshot`).
         data: Bytes,
     },
-    /// Follower to leader: acknowledges the bytes received so far, so that the leader can send
-    /// more.
+    /// Follower to leader: the transfer is alive. A leader of protocol 14 also sends at most 1 MiB
+    /// beyond these bytes.
     Received {
         /// The transfer.
         transfer: u64,
@@ -82,5 +82,11 @@ pub enum SnapshotStep {
         transfer: u64,
         /// Whether the snapshot is installed and durable.
         installed: bool,
+    },
+    /// Follower to leader, since protocol 15: other snapshots come first, so the leader frees this
+    /// one. The follower repeats this until it asks for a new offer with `Finished`.
+    Declined {
+        /// The transfer.
+        transfer: u64,
     },
 }

@@ -103,7 +103,7 @@ impl ShardFile {
     }
 
     /// Checks the file in this directory against its checksum, and that a restore can decode
-    /// it. Only one slot is in memory at a time.
+    /// it. It needs memory only for the largest value.
     ///
     /// # Errors
     /// The file is missing or damaged.

@@ -100,6 +100,7 @@ kinds! {
     NodeNotReady "node_not_ready" Warning,
     NodeRebuilding "node_rebuilding" Warning,
     ReplicaLagging "replica_lagging" Warning,
+    SnapshotRepeated "snapshot_repeated" Warning,
     LinkDown "link_down" Warning,
     NodeSlow "node_slow" Warning,
     QuorumAtRisk "quorum_at_risk" Warning,

@@ -3,7 +3,7 @@
 
 use super::Voters;
 use super::finding::{Finding, Kind, node_list};
-use super::status::{GroupId, Member};
+use super::status::{GroupId, Member, Status};
 use super::survey::{Group, Survey};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +11,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     let groups = survey.groups();
     quorums(survey, &groups, found);
     progress(survey, &groups, found);
+    found.extend(survey.statuses.values().filter_map(repeated_snapshot));
     voter_counts(survey, &groups, found);
     zones(survey, &groups, found);
 }
@@ -126,6 +127,20 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
             "do not stop another node until it has caught up; if it does not, check its disk, CPU and network",
         ));
     }
+}
+
+/// The transfer that a node has repeated most often.
+fn repeated_snapshot(status: &Status) -> Option<Finding> {
+    let transfer = status.transfers.iter().max_by_key(|transfer| transfer.attempt)?;
+    let attempt = transfer.attempt.filter(|attempt| *attempt > 1)?;
+    let (node, leader, group) = (status.node, transfer.peer, group_list(&[transfer.group()]));
+    Some(Kind::SnapshotRepeated.finding(
+        [node],
+        format!("node {node} is fetching a snapshot of {group} again (attempt {attempt})"),
+        format!(
+            "if this continues, write less to it, give node {leader} memory for the writes during a transfer, or check the link and the disk of node {node}"
+        ),
+    ))
 }
 
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {

@@ -49,6 +49,8 @@ pub(super) struct Status {
     pub audit_log_failing: bool,
     #[serde(default)]
     pub rebuilding: usize,
+    #[serde(default)]
+    pub transfers: Vec<Transfer>,
     pub data_bytes: u64,
     #[serde(default)]
     pub unresolved_bytes: u64,
@@ -194,6 +196,20 @@ pub(super) struct RequestIds {
 pub(super) enum GroupId {
     Shard(usize),
     Metadata,
+}
+
+/// A transfer of a snapshot.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Transfer {
+    group: usize,
+    pub peer: u64,
+    pub attempt: Option<u32>,
+}
+
+impl Transfer {
+    pub(super) fn group(&self) -> GroupId {
+        self.group.checked_sub(1).map_or(GroupId::Metadata, GroupId::Shard)
+    }
 }
 
 impl Status {

@@ -118,6 +118,18 @@ fn a_healthy_cluster_has_no_findings() {
 }
 
 #[test]
+fn a_repeated_snapshot_is_named() {
+    let fetching = |attempt: u32| {
+        let transfers = json!([{ "group": 2, "peer": 1, "attempt": attempt }, { "group": 1, "peer": 2 }]);
+        Cluster::of(3).at(3, |status| status["transfers"] = transfers)
+    };
+    fetching(1).finds(&[]);
+    let text = fetching(3).finds(&["snapshot_repeated"]);
+    assert_contains(&text, "node 3 is fetching a snapshot of shard 1 again (attempt 3)");
+    assert_contains(&text, "give node 1 memory");
+}
+
+#[test]
 fn one_or_two_nodes_are_too_few() {
     assert_contains(&Cluster::of(1).finds(&["too_few_nodes"]), "start two more");
     assert_contains(&Cluster::of(2).finds(&["too_few_nodes"]), "start a third");

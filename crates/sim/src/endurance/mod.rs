@@ -29,7 +29,8 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::timing::Timing;
 use cases::{Case, Fault, SCALE};
 use cluster::Cluster;
-use proto::limits::MAX_SHARED_TAIL_BYTES;
+use node::config::CatchUpBudgets;
+use proto::limits::MIN_CATCH_UP_BUDGET_BYTES;
 use std::ops::RangeInclusive;
 
 /// How long an outage lasts by default, after the failover.
@@ -39,7 +40,7 @@ pub const OUTAGES_NS: RangeInclusive<u64> = 15 * SECOND..=1_800 * SECOND;
 
 const FAR_BITS_PER_SECOND: u64 = 20_000_000 / SCALE;
 /// The log that each of the 32 shards of production keeps for an absent follower, scaled down.
-const TAIL_BYTES: usize = MAX_SHARED_TAIL_BYTES / 32 / SCALE as usize;
+const TAIL_BYTES: u64 = MIN_CATCH_UP_BUDGET_BYTES / 32 / SCALE;
 
 /// A case with the length of its outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +76,8 @@ impl Endurance {
 
     /// Its world, in which no node runs yet.
     pub(crate) fn world(self, params: Params, trace: TraceParams) -> World {
-        let mut world = World::scripted(params, |config| config.tail_bytes = TAIL_BYTES);
+        let budgets = CatchUpBudgets::scaled(TAIL_BYTES, params.shards);
+        let mut world = World::scripted(params, move |config| config.catch_up = budgets);
         (world.timing, world.trace) = (Timing::Drawn, Trace::new(self.case.nodes, trace));
         world.workload.close();
         world

@@ -11,6 +11,7 @@ use crate::params::Params;
 use crate::world::World;
 use crate::world::schedule::MILLISECOND;
 use metadata::bootstrap::Pattern;
+use node::config::CatchUpBudgets;
 use proto::limits::MAX_CORES;
 use proto::versions::Versions;
 use resp::Port;
@@ -58,7 +59,8 @@ impl Cluster {
         let mut world = World::scripted(params, move |config| {
             (config.settle, config.speaks) = (settle, protocol);
             config.segment_sizes.largest_bytes = SEGMENT_BYTES;
-            config.tail_bytes = config.snapshot_min_log_bytes as usize;
+            config.catch_up =
+                CatchUpBudgets::scaled(config.snapshot_min_log_bytes, config.bootstrap_set.shards);
         });
         if let Some(set) = &mut world.ready_set {
             set.pattern = Pattern::choose(nodes, set.replicas, protocol);

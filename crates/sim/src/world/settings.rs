@@ -7,7 +7,7 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::{World, bootstrap};
 use metadata::bootstrap::BootstrapSet;
-use node::config::Config;
+use node::config::{CatchUpBudgets, Config};
 use std::time::Duration;
 use storage::identity::Identity;
 
@@ -81,7 +81,7 @@ fn stress(config: &mut Config, params: &Params, random: &mut Random) {
     config.segment_sizes.largest_bytes = 4 * params.segment_bytes;
     config.startup_entry_bytes = params.segment_bytes as usize / 16;
     config.disk_reserve_bytes = 4 * config.segment_sizes.largest_bytes;
-    config.tail_bytes = params.snapshot_log_bytes as usize;
+    config.catch_up = CatchUpBudgets::scaled(params.snapshot_log_bytes, params.shards);
     // With 0, every expiry takes the bulk path.
     config.expired_at_once = 0;
     config.expects_causal = params.has_pinned_sessions() && params.seed.is_multiple_of(2);

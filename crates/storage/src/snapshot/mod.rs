@@ -7,7 +7,7 @@
 //!
 //! * [`SnapshotWriter`] returns the work as jobs, and the caller sets the pace.
 //! * [`Base`] lets it leave out the slots that have not changed since the last full snapshot.
-//! * [`read`] verifies every byte. [`visit_slots`] does so with one slot in memory at a time.
+//! * [`read`] verifies every byte. [`visit_slots`] does so with one piece in memory at a time.
 //! * [`SlotPieces`] and [`SlotAssembler`] split and reassemble single slots.
 //! * [`Partial`] persists the slots received so far, so that a restarted receiver requests only the
 //!   rest.

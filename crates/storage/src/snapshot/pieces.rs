@@ -184,6 +184,17 @@ impl SlotBuilder {
         self.ended = last;
         Ok(last.then(|| std::mem::take(&mut self.state)))
     }
+
+    /// Removes what no later piece can change. The digests of all parts add up to that of the slot.
+    pub(super) fn take_finished(&mut self) -> SlotState {
+        let mut finished = std::mem::take(&mut self.state);
+        if let Some(key) = &self.last_key
+            && let Some(item) = finished.remove(key)
+        {
+            self.state.put(key, item);
+        }
+        finished
+    }
 }
 
 /// Reassembles one slot from its pieces, in order, up to a size limit.
@@ -215,6 +226,11 @@ impl SlotAssembler {
             return Err(AssembleError::OtherDigest);
         }
         Ok(state)
+    }
+
+    /// The items that have arrived, so that they can be freed incrementally.
+    pub fn into_slot(self) -> Arc<SlotState> {
+        Arc::new(self.builder.state)
     }
 }
 

@@ -31,11 +31,10 @@ type Slots = BTreeMap<Slot, (u64, u128, SlotState)>;
 /// [`SnapshotError`].
 pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snapshot, SnapshotError> {
     let (mut blocks, base) = open(disk, group, index)?;
-    let (mut slots, tables, footer) =
-        read_content(disk, &mut blocks, index, &Slots::new(), &mut |state| state)?;
+    let (mut slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new(), None)?;
     if let Some(base) = base {
         let mut blocks = open_full(disk, group, base)?;
-        let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots, &mut |state| state)?;
+        let (unchanged, ..) = read_content(disk, &mut blocks, base, &slots, None)?;
         slots.extend(
             unchanged
                 .into_iter()
@@ -63,18 +62,20 @@ fn match_footer(mut slots: Slots, tables: Bytes, footer: Footer) -> Result<Snaps
     Ok(Snapshot { point: footer.point, slots: found, tables })
 }
 
-/// The slots, tables and footer of one file. Slots that are `replaced` are not decoded.
+/// The slots, tables and footer of one file. Slots that are `replaced` are not decoded. What is
+/// passed to `visit` is not kept.
 fn read_content(
     disk: &mut dyn Disk,
     blocks: &mut Blocks,
     index: LogIndex,
     replaced: &Slots,
-    keep: &mut dyn FnMut(SlotState) -> SlotState,
+    mut visit: Option<&mut dyn FnMut(&SlotState)>,
 ) -> Result<(Slots, Bytes, Footer), SnapshotError> {
     let mut slots = Slots::new();
     let mut builder: Option<(Slot, u64, SlotBuilder)> = None;
     let mut tables = BytesMut::new();
     let mut tables_number = 0;
+    let mut visited_digest = 0_u128;
     let footer: Footer = loop {
         let offset = blocks.offset;
         let Some((header, payload)) = blocks.next(disk)? else {
@@ -93,9 +94,20 @@ fn read_content(
                 };
                 match taken {
                     Err(error) => return Err(invalid(&format!("slot {slot} has {error}"))),
-                    Ok(None) => builder = Some((slot, begun, current)),
-                    Ok(Some(state)) => {
-                        if slots.insert(slot, (begun, state.digest(), keep(state))).is_some() {
+                    Ok(None) => {
+                        if let Some(visit) = &mut visit {
+                            let part = current.take_finished();
+                            visited_digest = visited_digest.wrapping_add(part.digest());
+                            visit(&part);
+                        }
+                        builder = Some((slot, begun, current));
+                    }
+                    Ok(Some(mut state)) => {
+                        let digest = state.digest().wrapping_add(std::mem::take(&mut visited_digest));
+                        if let Some(visit) = &mut visit {
+                            visit(&std::mem::take(&mut state));
+                        }
+                        if slots.insert(slot, (begun, digest, state)).is_some() {
                             return Err(invalid("it contains a slot twice"));
                         }
                     }
@@ -121,8 +133,8 @@ fn read_content(
     Ok((slots, tables.freeze(), footer))
 }
 
-/// Passes each slot of a full snapshot to `visit`, and keeps only that one in memory. It makes all
-/// checks of [`read`], and returns the snapshot with its slots emptied.
+/// Passes the slots of a full snapshot to `visit`, large ones in parts, and keeps only one part in
+/// memory. It checks every digest, and returns the snapshot with its slots emptied.
 ///
 /// # Errors
 /// The file is missing or damaged. Some slots may have been visited.
@@ -133,11 +145,7 @@ pub fn visit_slots(
     visit: &mut dyn FnMut(&SlotState),
 ) -> Result<Snapshot, SnapshotError> {
     let mut blocks = open_full(disk, group, index)?;
-    let keep = &mut |state| {
-        visit(&state);
-        SlotState::default()
-    };
-    let (slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new(), keep)?;
+    let (slots, tables, footer) = read_content(disk, &mut blocks, index, &Slots::new(), Some(visit))?;
     match_footer(slots, tables, footer).map_err(|(offset, why)| blocks.invalid(offset, &why))
 }
 

@@ -52,6 +52,7 @@ mod lazy_free;
 mod list;
 mod list_leaf;
 mod listing;
+mod loading;
 mod logged_items;
 mod main_keys;
 #[cfg(test)]
@@ -104,6 +105,7 @@ pub use item_decoding::{ItemError, Record, decode_item, decode_record};
 pub use item_encoding::{encode_item, encode_record};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd};
+pub use loading::ShardLoader;
 pub use logged_items::{decode_logged_chunk, decode_logged_item, for_log};
 pub use past::Past;
 pub use piece::Piece;
@@ -128,7 +130,7 @@ use item_counts::ItemCounts;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
-use shared_names::{SharedNames, can_share, held_by};
+use shared_names::{SharedNames, held_by};
 use std::sync::Arc;
 
 /// A key that has expired.
@@ -594,21 +596,6 @@ impl ShardState {
             .zip(&self.slots)
             .map(|(slot, content)| (slot, content.digest()))
             .filter(|(_, digest)| *digest != 0)
-    }
-
-    /// Replaces a slot's content by one from a snapshot. The next [`ShardState::advance`] finds the
-    /// keys in it that have expired.
-    pub fn replace_slot(&mut self, slot: Slot, mut content: Arc<SlotState>) {
-        let index = self.index(slot);
-        let hashes = content.iter().filter(|(_, item)| can_share(item.value));
-        for key in hashes.map(|(key, _)| Blob::from(key)).collect::<Vec<_>>() {
-            let key = key.as_slice();
-            Arc::make_mut(&mut content).repack(key, |value| self.shared_names.hold(key, value));
-        }
-        let old = self.exchange_slot(index, Arc::clone(&content));
-        old.iter().for_each(|(key, item)| self.remove_from_indexes(slot, key, item));
-        content.iter().for_each(|(key, item)| self.index_expiries(slot, key, item));
-        self.lazy_free.take_slot(old);
     }
 
     /// Replaces a slot, and returns the old one. The caller updates the indexes.

@@ -201,3 +201,19 @@ fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
     }
     assert!(kept_some > 50 && kept_all > 100, "{kept_some} {kept_all}");
 }
+
+#[test]
+fn a_large_slot_is_visited_in_parts_with_whole_values() {
+    let mut state = SlotState::default();
+    for number in 0..200 {
+        let len = if number == 7 { 3 * proto::limits::MAX_VALUE_BYTES } else { SNAPSHOT_CHUNK_BYTES / 10 };
+        state.put(format!("{{tag}}{number}").as_bytes(), Item::string(&vec![1; len], Timestamp(1)));
+    }
+    state.note_deletion(Timestamp(12));
+    let (mut disk, mut keys) = (FaultyDisk::default(), Vec::new());
+    let writer = SnapshotWriter::new(GROUP, point(1), vec![(slot_of(b"tag"), Arc::new(state))], Bytes::new());
+    write_all(&mut disk, writer, 4 * proto::limits::MAX_VALUE_BYTES);
+    snapshot::visit_slots(&mut disk, GROUP, LogIndex(1), &mut |part| keys.push(part.len()))
+        .expect("it is valid");
+    assert!(keys.iter().sum::<usize>() == 200 && keys.iter().all(|count| *count <= 11), "{keys:?}");
+}

@@ -20,6 +20,8 @@ pub(in crate::core) enum Purpose {
     OwnSnapshot,
     /// A piece of a received snapshot's file.
     ReceivedSnapshot(GroupId),
+    /// Pieces of a snapshot that is still arriving.
+    PartialSnapshot,
     /// The renaming of a damaged snapshot's file.
     SetAside,
     /// A job that nothing waits for.
@@ -89,6 +91,7 @@ impl Core {
             }
             Purpose::OwnSnapshot => self.own_piece_written(),
             Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
+            Purpose::PartialSnapshot => self.transfers.partials().job_done(),
             Purpose::SetAside | Purpose::Housekeeping => {}
         }
     }
@@ -103,6 +106,7 @@ impl Core {
             }
             Purpose::OwnSnapshot => self.snapshots.abandon(),
             Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
+            Purpose::PartialSnapshot => self.transfers.partials().job_failed(),
             Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
         };
         self.housekeeping(ops);

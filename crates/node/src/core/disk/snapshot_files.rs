@@ -16,7 +16,6 @@ use crate::group::snapshots::UrgentSnapshots;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::tentative::JOURNAL;
-use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
@@ -87,7 +86,7 @@ impl Core {
     }
 
     /// The weight of the replicas of all workers.
-    fn node_data_bytes(&self) -> u64 {
+    pub(in crate::core) fn node_data_bytes(&self) -> u64 {
         self.data_bytes() + self.memory.workers.elsewhere(|usage| usage.data_bytes)
     }
 
@@ -129,6 +128,10 @@ impl Core {
     /// Offers a snapshot of a group to a follower.
     pub(in crate::core) fn offer_snapshot(&mut self, id: GroupId, wanted: WantedSnapshot) {
         let (to, index) = (wanted.to.node(), wanted.point.index);
+        // The offer would be lost, and a node that returns soon would wait for its timeout.
+        if !self.outbox.reaches(to) {
+            return self.report_transfer(id, wanted.to, false);
+        }
         self.events.push(Event::SnapshotOffered { group: id, to, index });
         self.transfers.offer(id, wanted, self.now.mono, &mut self.outbox);
     }
@@ -141,8 +144,8 @@ impl Core {
         }
         match step {
             SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds } => {
-                let offer = Offer { from, transfer, term, point, slots, tables_bytes };
-                self.snapshot_offered(id, offer, &rebuilds);
+                let offer = Offer { from, transfer, term, point, slots, tables_bytes, rebuilds };
+                self.snapshot_offered(id, offer);
             }
             // This side has given the transfer up. The leader would otherwise wait for its timeout.
             SnapshotStep::Tables { transfer, .. } | SnapshotStep::Piece { transfer, .. }
@@ -164,9 +167,8 @@ impl Core {
             SnapshotStep::Piece { transfer, slot, number, last, data } => {
                 let piece = Piece { from, transfer, slot, number, last, data };
                 match self.transfers.piece(id, piece, now, &mut self.outbox) {
-                    Ok(ops) => self.housekeeping(ops),
                     // A link has lost a piece, which is not the sender's fault.
-                    Err(AssembleError::OutOfOrder) => {}
+                    Ok(()) | Err(AssembleError::OutOfOrder) => {}
                     Err(error) => {
                         self.reject_snapshot(from, id, transfer, &format!("{error} in slot {slot}"))
                     }
@@ -177,44 +179,25 @@ impl Core {
                     self.report_transfer(id, replica, installed);
                 }
             }
-            step @ (SnapshotStep::Want { .. } | SnapshotStep::Received { .. }) => {
+            step @ (SnapshotStep::Want { .. }
+            | SnapshotStep::Received { .. }
+            | SnapshotStep::Declined { .. }) => {
                 self.transfers.follower_progress(id, from, &step, now);
             }
         }
     }
 
     /// Ends the transfer of an invalid snapshot. The leader then offers another.
-    fn reject_snapshot(&mut self, from: NodeId, id: GroupId, transfer: u64, defect: &str) {
+    pub(in crate::core) fn reject_snapshot(
+        &mut self,
+        from: NodeId,
+        id: GroupId,
+        transfer: u64,
+        defect: &str,
+    ) {
         let step = SnapshotStep::Finished { transfer, installed: false };
         self.outbox.send(from, Message::Snapshot { group: id, step });
         self.reject(from, format!("a snapshot of group {id} with {defect}"));
-    }
-
-    /// Handles a leader's snapshot offer. `rebuilds` lists the rebuilt replicas that the leader's
-    /// state has admitted.
-    fn snapshot_offered(&mut self, id: GroupId, offer: Offer, rebuilds: &Bytes) {
-        let placement = id.shard().and_then(|shard| self.routing.placement(shard));
-        let slots = placement.map_or(0..0, |shard| shard.first_slot.0..shard.last_slot.0 + 1);
-        if !offer.slots.iter().map(|(slot, _)| slot.0).eq(slots) {
-            return self.reject_snapshot(offer.from, id, offer.transfer, "the wrong slots");
-        }
-        if self.rebuilding.contains(id) {
-            self.with_rebuilding(|rebuilding, ctx| rebuilding.offered(ctx, id, offer, rebuilds));
-            self.dirty.insert(id);
-            return;
-        }
-        let Some(group) = self.groups.get(&id).filter(|group| !group.replica_ref().frozen()) else { return };
-        let (view, index) = (group.view(), offer.point.index);
-        if offer.term < view.term || index <= view.applied {
-            reached(Mark::OfferOutdated);
-            let (transfer, installed) = (offer.transfer, index <= view.applied);
-            let step = SnapshotStep::Finished { transfer, installed };
-            return self.outbox.send(offer.from, Message::Snapshot { group: id, step });
-        }
-        let own = group.machine.freeze();
-        self.transfers.offered(id, offer, own, self.now.mono, &mut self.outbox);
-        // If the replica already has every slot, this flush begins to write the file.
-        self.dirty.insert(id);
     }
 
     /// Reports to the Raft library how a transfer to a follower ended.
@@ -225,10 +208,13 @@ impl Core {
         }
     }
 
-    /// Begins to write snapshots that have arrived.
+    /// Begins to write the snapshots and pieces that have arrived.
     pub(in crate::core) fn begin_received_snapshots(&mut self) {
-        if self.disk_health.is_out() {
+        if !self.transfers.has_received() || self.disk_health.is_out() {
             return;
+        }
+        if let Some(ops) = self.transfers.partials().next_job() {
+            self.job(Lane::Bulk, ops, Purpose::PartialSnapshot);
         }
         for group in self.transfers.begin_writing(self.snapshots.group_being_written()) {
             self.set_aside_damaged(group);
@@ -240,9 +226,6 @@ impl Core {
     /// to the Raft library.
     pub(in crate::core) fn received_snapshot_piece(&mut self, id: GroupId) {
         if let Some(ops) = self.transfers.next_piece(id) {
-            if let Some((from, step)) = self.transfers.still_alive(id) {
-                self.outbox.send(from, Message::Snapshot { group: id, step });
-            }
             self.job(Lane::Bulk, ops, Purpose::ReceivedSnapshot(id));
             return;
         }
@@ -269,6 +252,12 @@ impl Core {
                     let ops = storage::snapshot::remove_ops(id, unused.point.index);
                     self.job(Lane::Bulk, ops, Purpose::Housekeeping);
                 }
+                if let Some(state) = unused.state {
+                    if !installed {
+                        self.transfers.keep(id, state.freeze().into_iter().collect());
+                    }
+                    self.remains.absorb(&mut state.into_lazy_free());
+                }
             }
         } else {
             self.snapshots.supersede(id, point.index);
@@ -288,8 +277,7 @@ impl Core {
             complete.point.index, point.index,
             "the Raft library restored a different snapshot than the received one"
         );
-        let kept_slots = complete.slots.len() - complete.fetched;
-        let restored = group.machine.restore(complete.slots, &complete.tables);
+        let restored = group.machine.restore_loaded(complete.state.map(|state| *state), &complete.tables);
         assert!(restored, "the tables of an offered snapshot are invalid");
         group.miss_point_in_time();
         self.clock.merge_committed(group.machine.last());
@@ -299,7 +287,7 @@ impl Core {
             group: id,
             index: point.index,
             fetched_slots: complete.fetched,
-            kept_slots,
+            kept_slots: complete.reused,
         });
         self.snapshot_installed(complete.from, id, complete.transfer);
     }

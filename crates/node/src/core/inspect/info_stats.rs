@@ -48,6 +48,8 @@ pub struct InfoStats {
     pub replay_work: Duration,
     /// Snapshots that are being sent to other nodes.
     pub outgoing_snapshots: u64,
+    /// Replicas that wait for their turn to fetch a snapshot.
+    pub waiting_snapshots: u64,
     /// The largest number of spans of independent replies in a local replica.
     pub independent_reply_spans: u64,
     /// Keys with an expiry, in all local replicas.
@@ -98,6 +100,7 @@ impl Core {
             lazy_free_bytes: self.remains.bytes(),
             replay_work: self.snapshots.replay_work(&self.groups),
             outgoing_snapshots: self.transfers.outgoing_count() as u64,
+            waiting_snapshots: self.snapshot_turns.waiting() as u64,
             independent_reply_spans: shards()
                 .map(|shard| shard.independent_replies.len() as u64)
                 .max()
@@ -159,6 +162,7 @@ impl InfoStats {
             lazy_free_bytes: self.lazy_free_bytes + other.lazy_free_bytes,
             replay_work: self.replay_work + other.replay_work,
             outgoing_snapshots: self.outgoing_snapshots + other.outgoing_snapshots,
+            waiting_snapshots: self.waiting_snapshots,
             waiting_clients: self.waiting_clients + other.waiting_clients,
             messages_sent: self.messages_sent + other.messages_sent,
             messages_received: self.messages_received + other.messages_received,

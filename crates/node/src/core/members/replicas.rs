@@ -12,7 +12,7 @@ use crate::impossible::impossible;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::Rebuild;
 use proto::ids::{GroupId, NodeId, ReplicaId};
-use proto::peer::{Message, SnapshotStep};
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, SnapshotStep};
 
 impl Core {
     /// Handles a request to readmit a replica that is being rebuilt. Once the leader has applied
@@ -35,8 +35,7 @@ impl Core {
     /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
     fn offer_rebuild_snapshot(&mut self, to: ReplicaId, id: GroupId) {
         let Some(group) = self.groups.get(&id) else { return impossible() };
-        let is_busy = self.transfers.busy_nodes().contains(&to.node());
-        if group.replica_ref().frozen() || self.transfers.sends(id, to) || is_busy {
+        if group.replica_ref().frozen() || self.transfers.follower(id, to).is_some() {
             return;
         }
         let (term, point, content) = (group.view().term, group.point(), group.machine.freeze());
@@ -48,12 +47,16 @@ impl Core {
         let Some(rebuilt) = self.rebuilding.finish(id, &self.config) else { return };
         let RebuiltReplica { group, from, transfer, fetched_slots, kept_slots } = rebuilt;
         let index = group.applied();
+        // As after any snapshot, the leader must learn where the log continues. It would otherwise
+        // look for the entries after the replica's lost log, and send another snapshot.
+        let response = ConsensusMessage::new(ConsensusKind::AppendResponse, group.view().term, index, index);
+        self.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
         self.clock.merge_committed(group.machine.last());
         self.groups.insert(id, group);
         self.dirty.insert(id);
         self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));
         self.events.push(Event::ReplicaRebuilt { group: id, index, fetched_slots, kept_slots });
-        self.snapshot_installed(from, id, transfer);
+        self.snapshot_installed(from.node(), id, transfer);
     }
 
     /// Reports an installed snapshot to the leader that sent it, and removes the partial files of
@@ -66,6 +69,7 @@ impl Core {
         self.outbox.send(from, Message::Snapshot { group: id, step });
         let ops = self.transfers.forget_partial(id);
         self.housekeeping(ops);
+        self.end_claim(id);
     }
 
     /// Quarantines the replicas that differ from a majority. A replica stays while a disk operation

@@ -78,13 +78,17 @@ impl Core {
     fn review_groups(&mut self) {
         let now = self.now.mono;
         let (outbox, busy) = (&self.outbox, &self.busy);
+        let at_once = self.stopping.is_some() || !self.may_lead();
+        // A new leader would begin the snapshot again.
+        let may_wait = !at_once && !self.slow_nodes.marked().contains(&self.me);
+        let stays = |group| may_wait && self.transfers.is_fetched(group);
         let begun = self.leadership.hand_over(
             self.me,
-            self.stopping.is_some() || !self.may_lead(),
+            at_once,
             self.config.settle,
             now,
             &mut self.groups,
-            |node| outbox.reaches(node) && !busy.has(node, now),
+            |group, node| outbox.reaches(node) && !busy.has(node, now) && !stays(group),
         );
         for (group, to) in begun {
             self.dirty.insert(group);

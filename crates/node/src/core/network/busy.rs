@@ -187,6 +187,7 @@ impl Core {
         let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
         self.sequencer.extend_deadlines(span);
+        self.transfers.extend_timeouts(span, now);
         for (id, group) in self.groups.iter_mut() {
             if !self.config.planted.is(Planted::ReplicaKeepsDeadline) {
                 self.tentative.excuse_waiting(*id, span, now);

@@ -9,6 +9,7 @@
 //! * `announce`: periodic announcements to all peers.
 //! * `relay`: link states, and relaying of frames around broken links.
 //! * `bulk`: backlogs and snapshots, which yield to other messages.
+//! * `snapshot_offers`: which offered snapshots the node fetches, and when.
 //! * `busy`: nodes that are running a slow command, and links that carry a large frame.
 //! * `admin`: relayed administrative commands.
 
@@ -25,4 +26,5 @@ pub(super) mod memory_reports;
 mod peer_messages;
 mod pulls;
 mod relay;
+mod snapshot_offers;
 pub(super) mod worker_messages;

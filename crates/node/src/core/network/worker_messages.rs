@@ -68,6 +68,7 @@ impl Core {
                 WorkerMessage::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 WorkerMessage::Usage(usage) => self.memory.workers.set_sibling(from, usage),
                 WorkerMessage::Ranks(ranks) => self.eviction.sibling_sampled(from, ranks, now.mono),
+                WorkerMessage::SnapshotTurn(message) => self.turn_message(message),
                 WorkerMessage::KeepPointInTime(at) => self.keep_point_in_time(at),
                 WorkerMessage::ReleasePointInTime(at) => self.release_point_in_time(at),
                 WorkerMessage::Follows(is_on) => self.follow_changes(from, is_on),

@@ -1,28 +1,34 @@
 //! Sends and receives snapshots, for followers that need entries which the leader has compacted.
 //!
-//! The leader offers a manifest: each slot with its digest. The follower replies with the slots
-//! that it lacks. It skips those that it already has, including those left by an interrupted
-//! transfer. The leader then sends the tables and slots in pieces, as bulk data
-//! (`resources::send_window`), with a window per transfer and a budget per tick.
+//! The leader offers a manifest: each slot with its digest. The follower's node decides when to
+//! fetch it (`claims`, `turns`), and then replies with the slots that it lacks. It skips those that
+//! it already has, including those left by an interrupted transfer. The leader sends the tables and
+//! slots in pieces, as fast as the link's send window allows (`resources::send_window`).
 //!
-//! The follower appends each piece to a partial file, so a `kill -9` of either side loses nothing
-//! that still matches. When it has all slots, the follower writes an ordinary snapshot file. It
-//! passes the snapshot to the Raft library only when that file is durable
-//! (`docs/internals/consensus.md`, rule 1).
+//! The follower saves the slots as they arrive (`partial_files`). When it has all of them, it
+//! writes an ordinary snapshot file. It passes the snapshot to the Raft library only when that file
+//! is durable (`docs/internals/consensus.md`, rule 1).
 //!
 //! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`,
 //! rule 11), after a reply, a broken link or a timeout.
 
+mod claims;
+mod partial_files;
 mod receiving;
-mod shares;
+mod turns;
 
+pub(crate) use claims::{Claims, Stage};
+pub(crate) use turns::{Priority, TurnMessage, Turns};
+
+use crate::consensus::Follower;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::status::TransferStatus;
 use crate::small_map::SmallMap;
 use crate::state_machine::Frozen;
 use bytes::{Bytes, BytesMut};
-use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
+use partial_files::PartialFiles;
+use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
@@ -30,12 +36,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
-use storage::state::{LazyFree, SlotState};
+use storage::state::{LazyFree, ShardLoader, ShardState, SlotState};
 
-/// The maximum unacknowledged bytes per transfer.
-const WINDOW_BYTES: u64 = 4 * SNAPSHOT_CHUNK_BYTES as u64;
-/// The maximum bytes that all transfers together send per tick.
-const TICK_BUDGET_BYTES: usize = 4 * 1024 * 1024;
 /// A transfer without progress for this long has failed.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -66,6 +68,16 @@ pub struct Offer {
     pub slots: Vec<(Slot, u128)>,
     /// The length of the encoded tables.
     pub tables_bytes: u64,
+    /// The rebuilt replicas that the leader's state has admitted, encoded.
+    pub rebuilds: Bytes,
+}
+
+impl Offer {
+    /// Ends its transfer without fetching anything.
+    pub(crate) fn finish(&self, group: GroupId, installed: bool, outbox: &mut Outbox) {
+        let step = SnapshotStep::Finished { transfer: self.transfer, installed };
+        outbox.send(self.from, Message::Snapshot { group, step });
+    }
 }
 
 /// A received piece of a slot.
@@ -87,22 +99,30 @@ pub struct Piece {
 /// A snapshot that is being sent.
 struct Outgoing {
     transfer: u64,
-    /// The size of all its slots and tables.
-    size_bytes: u64,
+    /// The last entry that it contains.
+    index: LogIndex,
     content: BTreeMap<Slot, Arc<SlotState>>,
     tables: Bytes,
     tables_sent: usize,
     wanted: VecDeque<Slot>,
     current: Option<(Slot, SlotPieces)>,
     sent_bytes: u64,
-    received_bytes: u64,
     /// About how many bytes there are to send.
     wanted_bytes: u64,
     begun: Mono,
     last_progress: Mono,
-    answered: bool,
+    answer: Answer,
     /// How much bulk data this worker had sent before the transfer's last piece.
     last_turn: u64,
+}
+
+/// A follower's answer to an offer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Answer {
+    Pending,
+    Accepted,
+    /// The content is freed. The transfer stays, so that the library makes no further offer.
+    Declined,
 }
 
 impl Outgoing {
@@ -131,6 +151,18 @@ struct Incoming {
     begun: Mono,
     last_progress: Mono,
     writer: Option<SnapshotWriter>,
+    /// Takes the slots once the file is durable.
+    loader: Option<ShardLoader>,
+}
+
+/// The recent incoming transfers of one group.
+#[derive(Default)]
+struct Attempts {
+    count: u32,
+    /// The slots that interrupted ones have left behind.
+    kept: BTreeMap<Slot, Arc<SlotState>>,
+    /// Since when the group has needed no snapshot.
+    idle_since: Option<Mono>,
 }
 
 /// A received snapshot that is complete.
@@ -144,12 +176,14 @@ pub struct CompleteSnapshot {
     pub term: Term,
     /// Its position in the log.
     pub point: SnapshotPoint,
-    /// All slots.
-    pub slots: BTreeMap<Slot, Arc<SlotState>>,
+    /// The data, unless it is a snapshot of the metadata group.
+    pub state: Option<Box<ShardState>>,
     /// The encoded tables.
     pub tables: Bytes,
     /// The number of slots that had to be fetched.
     pub fetched: usize,
+    /// The number of the others.
+    pub reused: usize,
 }
 
 impl CompleteSnapshot {
@@ -161,20 +195,16 @@ impl CompleteSnapshot {
     }
 }
 
-/// All transfers of one node.
+/// All transfers of one worker.
 #[derive(Default)]
 pub struct SnapshotTransfers {
     outgoing: SmallMap<(GroupId, ReplicaId), Outgoing>,
-    /// Derived from `outgoing`, because every step of a group reads it.
-    busy_nodes: Vec<NodeId>,
     incoming: SmallMap<GroupId, Incoming>,
-    /// Slots that earlier transfers left behind.
-    kept: SmallMap<GroupId, BTreeMap<Slot, Arc<SlotState>>>,
-    partials: SmallMap<GroupId, Partial>,
+    attempts: SmallMap<GroupId, Attempts>,
+    partials: PartialFiles,
     next_transfer: u64,
     /// Bytes of slots received since the node started.
     pub(crate) received_bytes: u64,
-    budget_bytes: usize,
     /// Slots that are no longer needed here, to be freed.
     remains: LazyFree,
 }
@@ -188,8 +218,8 @@ impl SnapshotTransfers {
     ) -> SnapshotTransfers {
         let mut transfers = SnapshotTransfers { next_transfer: start << 32, ..SnapshotTransfers::default() };
         for (group, (partial, slots)) in recovered {
-            transfers.kept.insert(group, slots);
-            transfers.partials.insert(group, partial);
+            transfers.keep(group, slots);
+            transfers.partials.resume(group, partial);
         }
         transfers
     }
@@ -203,18 +233,7 @@ impl SnapshotTransfers {
         if let Some(Outgoing { content, current, .. }) = self.outgoing.remove(&(group, to)) {
             let current = current.map(|(_, pieces)| pieces.into_slot());
             content.into_values().chain(current).for_each(|slot| self.remains.take_slot(slot));
-            self.update_busy_nodes();
         }
-    }
-
-    fn update_busy_nodes(&mut self) {
-        let snapshots = self.outgoing.iter().map(|((_, to), outgoing)| (to.node(), outgoing.size_bytes));
-        self.busy_nodes = shares::busy_nodes(snapshots);
-    }
-
-    /// The nodes to which no further snapshot may be sent now.
-    pub fn busy_nodes(&self) -> &[NodeId] {
-        &self.busy_nodes
     }
 
     /// Whether any snapshot is being sent.
@@ -224,12 +243,20 @@ impl SnapshotTransfers {
 
     /// How many snapshots are being sent.
     pub fn outgoing_count(&self) -> usize {
-        self.outgoing.len()
+        self.outgoing.values().filter(|outgoing| outgoing.answer != Answer::Declined).count()
     }
 
-    /// Whether a snapshot is being sent to this replica.
-    pub fn sends(&self, group: GroupId, to: ReplicaId) -> bool {
-        self.outgoing.contains_key(&(group, to))
+    /// The state of a replica to which a snapshot was offered.
+    pub(crate) fn follower(&self, group: GroupId, to: ReplicaId) -> Option<Follower> {
+        self.outgoing.get(&(group, to)).map(|outgoing| match outgoing.answer {
+            Answer::Pending | Answer::Accepted => Follower::Fetches(outgoing.index),
+            Answer::Declined => Follower::Waits,
+        })
+    }
+
+    /// Whether a follower is fetching a snapshot of this group.
+    pub(crate) fn is_fetched(&self, group: GroupId) -> bool {
+        self.outgoing.iter().any(|((of, _), outgoing)| *of == group && outgoing.answer == Answer::Accepted)
     }
 
     /// Whether a snapshot of this group is being received.
@@ -240,13 +267,15 @@ impl SnapshotTransfers {
     /// The transfers in progress, for the status.
     pub fn in_progress(&self, now: Mono) -> Vec<TransferStatus> {
         let ms = |begun: Mono| u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX);
-        let outgoing = self.outgoing.iter().map(|((group, to), out)| TransferStatus {
+        let outgoing = self.outgoing.iter().filter(|(_, out)| out.answer != Answer::Declined);
+        let outgoing = outgoing.map(|((group, to), out)| TransferStatus {
             group: *group,
             peer: to.node(),
             outgoing: true,
             bytes: out.sent_bytes,
-            of_bytes: out.answered.then_some(out.wanted_bytes.max(out.sent_bytes)),
+            of_bytes: (out.answer == Answer::Accepted).then_some(out.wanted_bytes.max(out.sent_bytes)),
             running_ms: ms(out.begun),
+            attempt: None,
         });
         let incoming = self.incoming.iter().map(|(group, inc)| TransferStatus {
             group: *group,
@@ -255,6 +284,7 @@ impl SnapshotTransfers {
             bytes: inc.received_bytes,
             of_bytes: None,
             running_ms: ms(inc.begun),
+            attempt: self.attempts.get(group).map(|attempts| attempts.count),
         });
         outgoing.chain(incoming).collect()
     }
@@ -263,41 +293,44 @@ impl SnapshotTransfers {
     pub fn offer(&mut self, group: GroupId, wanted: WantedSnapshot, now: Mono, outbox: &mut Outbox) {
         let WantedSnapshot { to, term, point, content } = wanted;
         self.next_transfer += 1;
-        let transfer = self.next_transfer;
+        let (transfer, index) = (self.next_transfer, point.index);
         let slots = content.slots.iter().map(|(slot, state)| (*slot, state.digest())).collect();
         let (tables_bytes, rebuilds) = (content.tables.len() as u64, content.rebuilds);
         let step = SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds };
         outbox.send(to.node(), Message::Snapshot { group, step });
         let outgoing = Outgoing {
             transfer,
-            size_bytes: tables_bytes + content.slots.iter().map(|(_, slot)| slot.bytes()).sum::<u64>(),
+            index,
             content: content.slots.into_iter().collect(),
             tables: content.tables,
             tables_sent: 0,
             wanted: VecDeque::new(),
             current: None,
             sent_bytes: 0,
-            received_bytes: 0,
             wanted_bytes: 0,
             begun: now,
             last_progress: now,
-            answered: false,
+            answer: Answer::Pending,
             last_turn: 0,
         };
         self.end_outgoing(group, to);
         self.outgoing.insert((group, to), outgoing);
-        self.update_busy_nodes();
     }
 
-    /// Handles a follower's list of missing slots, or its acknowledgement.
+    /// Handles a follower's answer to an offer, or its keepalive.
     pub fn follower_progress(&mut self, group: GroupId, from: NodeId, step: &SnapshotStep, now: Mono) {
-        let (SnapshotStep::Want { transfer, .. } | SnapshotStep::Received { transfer, .. }) = step else {
+        let (SnapshotStep::Want { transfer, .. }
+        | SnapshotStep::Received { transfer, .. }
+        | SnapshotStep::Declined { transfer }) = step
+        else {
             return;
         };
         let to = self.receiver(group, from, *transfer);
         let Some(outgoing) = to.and_then(|to| self.outgoing.get_mut(&(group, to))) else { return };
         match step {
-            SnapshotStep::Want { slots, .. } => {
+            // A keepalive must not hide that the answer was lost.
+            SnapshotStep::Received { .. } if outgoing.answer != Answer::Accepted => return,
+            SnapshotStep::Want { slots, .. } if outgoing.answer == Answer::Pending => {
                 outgoing.wanted =
                     slots.iter().copied().filter(|slot| outgoing.content.contains_key(slot)).collect();
                 let wanted: BTreeSet<&Slot> = slots.iter().collect();
@@ -305,15 +338,17 @@ impl SnapshotTransfers {
                 unwanted.for_each(|(_, slot)| self.remains.take_slot(slot));
                 let slots = outgoing.wanted.iter().map(|slot| outgoing.content[slot].bytes());
                 outgoing.wanted_bytes = outgoing.tables.len() as u64 + slots.sum::<u64>();
-                outgoing.answered = true;
-                outgoing.last_progress = now;
+                outgoing.answer = Answer::Accepted;
             }
-            SnapshotStep::Received { bytes, .. } => {
-                outgoing.received_bytes = outgoing.received_bytes.max(*bytes).min(outgoing.sent_bytes);
-                outgoing.last_progress = now;
+            SnapshotStep::Declined { .. } => {
+                (outgoing.answer, outgoing.tables) = (Answer::Declined, Bytes::new());
+                std::mem::take(&mut outgoing.content)
+                    .into_values()
+                    .for_each(|slot| self.remains.take_slot(slot));
             }
             _ => {}
         }
+        outgoing.last_progress = now;
     }
 
     /// A follower has ended a transfer. Returns the replica that it was for, if this node still had
@@ -332,21 +367,17 @@ impl SnapshotTransfers {
         self.outgoing.iter().find(is_meant).map(|((_, to), _)| *to)
     }
 
-    /// Renews the budget and ends transfers without progress. Returns the outgoing ones, to be
-    /// reported to the library.
-    pub fn tick(&mut self, now: Mono) -> Vec<(GroupId, ReplicaId)> {
-        self.budget_bytes = TICK_BUDGET_BYTES;
-        let stale: Vec<GroupId> = self
-            .incoming
-            .iter()
-            .filter(|(_, incoming)| {
-                incoming.writer.is_none() && now - incoming.last_progress > TRANSFER_TIMEOUT
-            })
-            .map(|(group, _)| *group)
-            .collect();
-        for group in stale {
-            self.abandon_incoming(group);
-        }
+    /// A worker on some node was busy for this long, perhaps with installing a large snapshot. That
+    /// time does not count against transfers that have begun to send.
+    pub(crate) fn extend_timeouts(&mut self, span: Duration, now: Mono) {
+        let sent = self.outgoing.values_mut().filter(|it| it.sent_bytes > 0).map(|it| &mut it.last_progress);
+        let received = self.incoming.values_mut().filter(|it| it.received_bytes > 0);
+        sent.chain(received.map(|it| &mut it.last_progress)).for_each(|at| *at = now.min(*at + span));
+    }
+
+    /// Ends the outgoing transfers whose followers are silent. Returns them, to be reported to the
+    /// library.
+    pub(crate) fn expire_outgoing(&mut self, now: Mono) -> Vec<(GroupId, ReplicaId)> {
         let failed: Vec<_> = self
             .outgoing
             .iter()
@@ -370,7 +401,7 @@ impl SnapshotTransfers {
         let from: Vec<GroupId> = self
             .incoming
             .iter()
-            .filter(|(_, incoming)| incoming.from == node && incoming.writer.is_none())
+            .filter(|(_, incoming)| incoming.from == node && !incoming.has_arrived())
             .map(|(group, _)| *group)
             .collect();
         for group in from {
@@ -385,16 +416,14 @@ impl SnapshotTransfers {
         of_group.into_iter().for_each(|(group, to)| self.end_outgoing(group, to));
     }
 
-    /// Sends as much as the windows and the budget allow.
+    /// Sends as much as the send windows allow.
     pub fn send(&mut self, outbox: &mut Outbox) {
         // Transfers may share a link. The one that has waited longest goes first.
         let mut transfers: Vec<_> = self.outgoing.iter_mut().collect();
         transfers.sort_by_key(|(_, outgoing)| outgoing.last_turn);
         for ((group, to), outgoing) in transfers {
-            while outgoing.answered
+            while outgoing.answer == Answer::Accepted
                 && outgoing.has_unsent()
-                && outgoing.sent_bytes - outgoing.received_bytes < WINDOW_BYTES
-                && self.budget_bytes > 0
                 && outbox.bulk_room(to.node()) > 0
             {
                 outgoing.last_turn = outbox.bulk_bytes();
@@ -404,7 +433,6 @@ impl SnapshotTransfers {
                     let data = outgoing.tables.slice(offset..end);
                     outgoing.tables_sent = end;
                     outgoing.sent_bytes += data.len() as u64 + 1;
-                    self.budget_bytes = self.budget_bytes.saturating_sub(data.len());
                     let step = SnapshotStep::Tables { transfer, offset: offset as u64, data };
                     outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
                     continue;
@@ -422,7 +450,6 @@ impl SnapshotTransfers {
                     continue;
                 };
                 outgoing.sent_bytes += piece.data.len() as u64 + 1;
-                self.budget_bytes = self.budget_bytes.saturating_sub(piece.data.len());
                 let step = SnapshotStep::Piece {
                     transfer,
                     slot: *slot,
@@ -432,6 +459,19 @@ impl SnapshotTransfers {
                 };
                 outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
             }
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl SnapshotTransfers {
+    pub(crate) fn check_invariants(&self, claims: &Claims) {
+        for group in self.incoming.keys() {
+            assert_eq!(claims.stage(*group), Some(Stage::Running), "group {group} fetches out of turn");
+            assert!(self.attempts.contains_key(group), "the transfer of group {group} was not counted");
+        }
+        for outgoing in self.outgoing.values().filter(|outgoing| outgoing.answer == Answer::Declined) {
+            assert!(outgoing.content.is_empty(), "a declined snapshot holds data");
         }
     }
 }

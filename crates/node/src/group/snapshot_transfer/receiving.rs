@@ -1,9 +1,10 @@
 //! The follower's side of a transfer: collects the tables and slots, and writes the snapshot file.
 
-use super::{CompleteSnapshot, Incoming, Offer, Piece, SnapshotTransfers, WINDOW_BYTES};
+use super::{
+    Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, TRANSFER_TIMEOUT,
+};
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
-use crate::state_machine::Frozen;
 use bytes::{Bytes, BytesMut};
 use proto::ids::{GroupId, NodeId, Slot};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
@@ -11,20 +12,28 @@ use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use storage::disk::DiskOp;
-use storage::snapshot::{AssembleError, Partial, SlotAssembler, SlotPiece, SnapshotWriter};
-use storage::state::SlotState;
+use storage::snapshot::{AssembleError, SlotAssembler, SlotPiece, SnapshotWriter};
+use storage::state::{ShardLoader, SlotState};
 
 /// The largest slot that a peer may send. There is no bound here: the memory limit bounds what a
 /// node can hold.
 const MAX_SLOT_BYTES: u64 = u64::MAX;
+/// Once a group has needed no snapshot for this long, its earlier transfers are forgotten.
+const ATTEMPTS_LIFETIME: Duration = Duration::from_secs(60);
 
 impl Incoming {
-    /// Counts received bytes and acknowledges them periodically, so that the leader sends more.
-    fn acknowledge(&mut self, group: GroupId, bytes: usize, is_last: bool, now: Mono, outbox: &mut Outbox) {
+    /// Whether nothing more is needed from the leader.
+    pub(super) fn has_arrived(&self) -> bool {
+        self.tables.is_some() && self.lacking.is_empty()
+    }
+
+    /// Counts received bytes. A leader of protocol 14 sends more only if they are acknowledged.
+    fn acknowledge(&mut self, group: GroupId, bytes: usize, now: Mono, outbox: &mut Outbox) {
         self.last_progress = now;
         self.received_bytes += bytes as u64 + 1;
-        if self.received_bytes - self.acknowledged_bytes >= WINDOW_BYTES / 4 || is_last {
+        if self.received_bytes - self.acknowledged_bytes >= SNAPSHOT_CHUNK_BYTES as u64 {
             self.acknowledged_bytes = self.received_bytes;
             let step = SnapshotStep::Received { transfer: self.transfer, bytes: self.received_bytes };
             outbox.send(self.from, Message::Snapshot { group, step });
@@ -35,20 +44,24 @@ impl Incoming {
 impl SnapshotTransfers {
     /// Accepts a snapshot offer. `own` is this replica's current content: matching slots are not
     /// transferred.
-    pub fn offered(&mut self, group: GroupId, offer: Offer, own: Frozen, now: Mono, outbox: &mut Outbox) {
-        let Offer { from, transfer, term, point, slots, tables_bytes } = offer;
-        match self.incoming.get(&group) {
-            Some(incoming) if incoming.writer.is_some() || incoming.transfer == transfer => return,
-            Some(_) => self.abandon_incoming(group),
-            None => {}
-        }
+    pub(crate) fn accept(
+        &mut self,
+        group: GroupId,
+        offer: Offer,
+        own: Vec<(Slot, Arc<SlotState>)>,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) {
+        let Offer { from, transfer, term, point, slots, tables_bytes, .. } = offer;
         let digests: BTreeMap<Slot, u128> = slots.into_iter().collect();
-        let kept = self.kept.remove(&group).unwrap_or_default();
+        let attempts = self.attempts.entry(group).or_default();
+        (attempts.count, attempts.idle_since) = (attempts.count.saturating_add(1), None);
+        let kept = std::mem::take(&mut attempts.kept);
         if !kept.is_empty() {
             reached(Mark::SlotsLeftBehindUsed);
         }
         let mut have: BTreeMap<Slot, Arc<SlotState>> = BTreeMap::new();
-        for (slot, state) in own.slots.into_iter().chain(kept) {
+        for (slot, state) in own.into_iter().chain(kept) {
             let other = if digests.get(&slot) == Some(&state.digest()) {
                 have.insert(slot, state)
             } else {
@@ -81,6 +94,7 @@ impl SnapshotTransfers {
             begun: now,
             last_progress: now,
             writer: None,
+            loader: None,
         };
         self.incoming.insert(group, incoming);
     }
@@ -109,11 +123,11 @@ impl SnapshotTransfers {
         if is_last {
             incoming.tables = Some(std::mem::take(&mut incoming.arriving).freeze());
         }
-        incoming.acknowledge(group, data.len(), is_last, now, outbox);
+        incoming.acknowledge(group, data.len(), now, outbox);
         incoming.tables.clone()
     }
 
-    /// Handles a piece of a slot. Returns the operations that append it to the partial file.
+    /// Handles a piece of a slot.
     ///
     /// # Errors
     /// The piece is invalid, or an earlier one was lost. The transfer is then abandoned.
@@ -123,11 +137,11 @@ impl SnapshotTransfers {
         piece: Piece,
         now: Mono,
         outbox: &mut Outbox,
-    ) -> Result<Vec<DiskOp>, AssembleError> {
+    ) -> Result<(), AssembleError> {
         let Piece { from, transfer, slot, number, last, data } = piece;
-        let Some(incoming) = self.incoming.get_mut(&group) else { return Ok(Vec::new()) };
+        let Some(incoming) = self.incoming.get_mut(&group) else { return Ok(()) };
         if incoming.transfer != transfer || incoming.from != from || !incoming.lacking.contains(&slot) {
-            return Ok(Vec::new());
+            return Ok(());
         }
         if incoming.assembler.as_ref().is_none_or(|(of, _)| *of != slot) {
             let digest = incoming.digests[&slot];
@@ -141,22 +155,31 @@ impl SnapshotTransfers {
                 return Err(error);
             }
         };
-        incoming.acknowledge(group, data.len(), last, now, outbox);
+        incoming.acknowledge(group, data.len(), now, outbox);
         if let Some(state) = assembled {
             incoming.assembler = None;
             incoming.lacking.remove(&slot);
             incoming.fetched += 1;
             incoming.have.insert(slot, Arc::new(state));
         }
-        let mut ops = Vec::new();
-        let partial = self.partials.entry(group).or_insert_with(|| {
-            let (partial, begin) = Partial::begin(group);
-            ops.extend(begin);
-            partial
-        });
         // Append the bytes as received. Encoding the slot here would produce the same bytes.
-        ops.extend(partial.append(slot, SlotPiece { number, last, data }));
-        Ok(ops)
+        self.partials.append(group, slot, SlotPiece { number, last, data });
+        Ok(())
+    }
+
+    /// The files with the slots that have arrived.
+    pub(crate) fn partials(&mut self) -> &mut PartialFiles {
+        &mut self.partials
+    }
+
+    /// Whether any snapshot is arriving, or was recently.
+    pub(crate) fn has_received(&self) -> bool {
+        !self.attempts.is_empty()
+    }
+
+    /// Whether a snapshot of this group has arrived, but its file is not yet durable.
+    pub(crate) fn has_arrived(&self, group: GroupId) -> bool {
+        self.incoming.get(&group).is_some_and(Incoming::has_arrived)
     }
 
     /// Whether a received snapshot of this group is being written.
@@ -181,17 +204,14 @@ impl SnapshotTransfers {
         begun
     }
 
-    /// The next piece of a received snapshot's file. `None` when the file is complete; the caller
-    /// then calls `complete`.
+    /// The next job for a received snapshot: a piece of its file, and then an empty one after each
+    /// step of loading, which lets other work run. After `None`, the caller calls `complete`.
     pub fn next_piece(&mut self, group: GroupId) -> Option<Vec<DiskOp>> {
-        self.incoming.get_mut(&group)?.writer.as_mut()?.next(SNAPSHOT_CHUNK_BYTES)
-    }
-
-    /// A keepalive for the leader while its snapshot is being written here.
-    pub fn still_alive(&self, group: GroupId) -> Option<(NodeId, SnapshotStep)> {
-        let incoming = self.incoming.get(&group)?;
-        let step = SnapshotStep::Received { transfer: incoming.transfer, bytes: incoming.received_bytes };
-        Some((incoming.from, step))
+        let Incoming { writer, loader, have, .. } = self.incoming.get_mut(&group)?;
+        writer.as_mut()?.next(SNAPSHOT_CHUNK_BYTES).or_else(|| {
+            *loader = loader.take().or_else(|| ShardLoader::new(std::mem::take(have)));
+            loader.as_mut()?.step().then(Vec::new)
+        })
     }
 
     /// The file of a received snapshot is durable. Returns the snapshot.
@@ -202,9 +222,10 @@ impl SnapshotTransfers {
             transfer: incoming.transfer,
             term: incoming.term,
             point: incoming.point,
-            slots: incoming.have,
+            state: incoming.loader.map(|loader| Box::new(loader.finish())),
             tables: incoming.tables.unwrap_or_default(),
             fetched: incoming.fetched,
+            reused: incoming.digests.len() - incoming.fetched,
         })
     }
 
@@ -219,16 +240,58 @@ impl SnapshotTransfers {
     /// Drops the slots of earlier transfers after a snapshot is installed. Returns the operations
     /// that remove the partial file.
     pub fn forget_partial(&mut self, group: GroupId) -> Vec<DiskOp> {
-        let kept = self.kept.remove(&group).unwrap_or_default();
-        kept.into_values().for_each(|slot| self.remains.take_slot(slot));
-        if self.partials.remove(&group).is_some() { Partial::remove(group) } else { Vec::new() }
+        let kept = self.attempts.get_mut(&group).map(|attempts| std::mem::take(&mut attempts.kept));
+        kept.into_iter().flatten().for_each(|(_, slot)| self.remains.take_slot(slot));
+        self.partials.remove(group)
     }
 
     /// Gives up an incoming transfer and keeps the slots that have arrived.
     pub(crate) fn abandon_incoming(&mut self, group: GroupId) {
-        if let Some(incoming) = self.incoming.remove(&group) {
+        if let Some(Incoming { have, assembler, .. }) = self.incoming.remove(&group) {
             reached(Mark::TransferAbandoned);
-            self.kept.entry(group).or_default().extend(incoming.have);
+            assembler.into_iter().for_each(|(_, unfinished)| self.remains.take_slot(unfinished.into_slot()));
+            self.keep(group, have);
         }
+    }
+
+    /// Keeps slots for the next transfer of their group.
+    pub(crate) fn keep(&mut self, group: GroupId, slots: BTreeMap<Slot, Arc<SlotState>>) {
+        self.attempts.entry(group).or_default().kept.extend(slots);
+    }
+
+    /// Whether an interrupted transfer of this group has left slots behind.
+    pub(crate) fn has_kept_slots(&self, group: GroupId) -> bool {
+        self.attempts.get(&group).is_some_and(|attempts| !attempts.kept.is_empty())
+    }
+
+    /// Gives up the incoming transfers without progress. One that has arrived waits for the disk
+    /// however long that takes, unless it has no space.
+    pub(crate) fn expire_incoming(&mut self, now: Mono, is_disk_full: bool, outbox: &mut Outbox) {
+        let is_stale = |incoming: &Incoming| {
+            let awaits_disk = incoming.writer.is_some() || incoming.has_arrived() && !is_disk_full;
+            !awaits_disk && now - incoming.last_progress > TRANSFER_TIMEOUT
+        };
+        while let Some((&group, stale)) = self.incoming.iter().find(|(_, incoming)| is_stale(incoming)) {
+            let step = SnapshotStep::Finished { transfer: stale.transfer, installed: false };
+            outbox.send(stale.from, Message::Snapshot { group, step });
+            self.abandon_incoming(group);
+        }
+    }
+
+    /// Forgets the transfers of groups that have long needed none. Returns the operations that
+    /// remove their partial files.
+    pub(crate) fn expire_attempts(&mut self, now: Mono, claims: &Claims) -> Vec<DiskOp> {
+        let mut expired = Vec::new();
+        for (group, attempts) in &mut self.attempts {
+            attempts.idle_since = claims.stage(*group).is_none().then(|| attempts.idle_since.unwrap_or(now));
+            expired
+                .extend(attempts.idle_since.filter(|since| now - *since > ATTEMPTS_LIFETIME).map(|_| *group));
+        }
+        let mut ops = Vec::new();
+        for group in expired {
+            ops.extend(self.forget_partial(group));
+            self.attempts.remove(&group);
+        }
+        ops
     }
 }
