@@ -21,3 +21,15 @@ await resolved
 ann@2: INCR x
 ann@2: GET c
 ---
+b is in shard 0, at 1 2 3
+c is in shard 1, at 2 3 1
+x is in shard 3, at 1 2 3
+1: INCR@eventual c → 1 (tentative)
+ann@1: INCR@causal x → 1 (tentative)
+ann@1: INCR@causal x → 2 (tentative)
+1.lost receives INCR@eventual c → the connection is lost
+1.script receives EVAL return 1 1 slow:3s:{b} → the connection is lost
+1.new: INCR@eventual c → 2 (tentative)
+1.new: INCR@eventual x → 3 (tentative)
+ann@2: INCR x → 4
+ann@2: GET c → "2"

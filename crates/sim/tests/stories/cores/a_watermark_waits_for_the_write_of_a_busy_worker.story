@@ -22,3 +22,18 @@ run 3s
 1.ann: SET "{x}:ann" 2
 pending
 ---
+b is in shard 0, at 1 2 3
+c is in shard 1, at 2 3 1
+x is in shard 3, at 1 2 3
+1.ann: SET@causal c 1 → OK (tentative)
+1.script: CONSISTENCY linearizable DEADLINE 5000 → OK
+1: SET@eventual x 1 → OK (tentative)
+1: INCR@causal x → 2 (tentative)
+1: GET@causal x → "2" (tentative)
+1: GET x → "2"
+1.other: INCR x → 3
+2: GET@eventual x → "3"
+1.ann: SET {x}:ann 1 → NOQUORUM
+1.script receives EVAL return 1 1 slow:3s:{b} → 1
+1.ann: SET {x}:ann 2 → OK
+nothing is unresolved

@@ -16,3 +16,12 @@ deliver
 run 1s
 1.ann: SET x 4
 ---
+b is in shard 0, at 1 2 3
+c is in shard 1, at 2 3 1
+x is in shard 3, at 1 2 3
+1: SET@eventual x 1 → OK (tentative)
+1: SET@eventual x 2 → OK (tentative)
+1.ann receives SET@causal c 1 → OK (tentative)
+1.script receives EVAL return 1 1 slow:500ms:{b} → 1
+1.ann: SET x 3 → NOQUORUM
+1.ann: SET x 4 → OK

@@ -11,3 +11,11 @@ where b x
 run 8s
 3: GET b
 ---
+b is in shard 0, at 1 2 3
+x is in shard 2, at 3 1 2
+3.script receives GET@eventual b → nothing
+3 receives SET@eventual b 1 → OK (tentative)
+3 receives SET@eventual b 2 → OK (tentative)
+3 receives SET@eventual b 3 → OK (tentative)
+3.script receives EVAL return 1 1 slow:7s:{x} → 1
+3: GET b → "3"
