@@ -76,8 +76,8 @@ def one_database_fills_three_of_five_nodes() -> None:
 
 def the_first_placement_survives_joins_and_restarts() -> None:
     for hold, version, second_shard in (("", 2, [4, 5, 6]), ("--hold-upgrade", 1, [2, 3, 4])):
-        options = "--shards=6 --cores=1"
-        with start([options] * 5 + [f"{options} {hold}"]) as cluster:
+        options = f"--shards=6 --cores=1 {hold}"
+        with start([options] * 6) as cluster:
             versions = {path.read_bytes()[0] for path in cluster.directory.rglob("founding")}
             require(versions == {version} and placement(cluster)[1] == second_shard, f"version {versions}: {placement(cluster)}")
             require(not failures(cluster, 0), "writes succeed")
