@@ -50,7 +50,8 @@ fn the_reads_of_a_departed_client_are_skipped_and_its_writes_are_not() {
     let (client, observer) = (node.connect(), node.connect());
     let reads = "GET k; GET@eventual k; WITH k sequential DO GET k; ".repeat(1_000);
     let writes = "MSET a 1 DO HGET x y; MULTI; GET k; INCR b; EXEC; XREAD BLOCK 0 STREAMS s $; INCR c";
-    node.send(&client, &format!("{reads}{writes}"));
+    // The node notices the reset when it writes, and a large reply is written at once.
+    node.send(&client, &format!("ECHO {}; {reads}{writes}", "x".repeat(20_000)));
     node.signal(&client, reset);
     node.pass(1_000);
     assert!(client.is_dropped());
