@@ -58,7 +58,7 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     } else if let Some((part, remedy)) = large_shard(status, limit) {
         usage += &format!(", {part}");
         action = format!(
-            "more nodes cannot divide a shard: raise its --memory-limit or maxmemory, delete keys, or {remedy}"
+            "more nodes of this size can take only its other shards: raise its --memory-limit or maxmemory, delete keys, or {remedy}"
         );
     }
     let (kind, message) = if used >= limit {

@@ -332,11 +332,12 @@ fn memory_is_checked_against_the_limit() {
 fn more_nodes_are_not_advised_for_one_large_shard() {
     let advice = |mib: u64, slot: Value| {
         let full = |status: &mut Value| {
-            (status["memory_limit_bytes"], status["supported_protocol"]) = (json!(20 * MIB), json!(15));
+            status["memory_limit_bytes"] = json!(20 * MIB);
             let replica = &mut status["shards"][1]["local"];
             (replica["data_bytes"], replica["large_slot"]) = (json!(mib * MIB), slot);
         };
-        let text = Cluster::of(3).at(2, full).finds(&["memory_full"]);
+        let cluster = Cluster::of(3).all(|status| status["supported_protocol"] = json!(15));
+        let text = cluster.at(2, full).finds(&["memory_full"]);
         assert_eq!(text.contains("add nodes"), mib < 15, "{text}");
         text
     };
