@@ -59,8 +59,14 @@ def require_oom(errors: list[Reply], cause: str) -> None:
     require(texts and all("OOM" in text and cause in text for text in texts), f"{len(errors)} writes failed with {texts}")
 
 
+def pause_moves(rig: Rig) -> None:
+    """The planner would relieve the full node."""
+    rig.run(rig.nodes[0], "plan", "--pause").check_returncode()
+
+
 def two_databases_share_a_follower() -> None:
     with start(["--cores=2 --memory-limit=64m"] * 5) as rig:
+        pause_moves(rig)
         flood(rig, 1, 70)
         # Any two sets of three among five nodes overlap.
         require_oom(flood(rig, 5, 60), "node ")
@@ -73,6 +79,7 @@ def accepts_writes(node: Node) -> bool:
 def a_small_node_stops_writes_only_while_it_runs() -> None:
     with start(UNEQUAL) as rig:
         first, small = rig.nodes[0], rig.nodes[4]
+        pause_moves(rig)
         require_oom(flood(rig, 0, 200), f"node {small.status()['node']}")
         require("memory_full" in rig.run(first, "doctor", "--json").stdout, "doctor reports the full node")
         small.kill()

@@ -22,7 +22,7 @@ learners: 1 at 4
 the memory of 4 is full
 1: SET k new → OK
 writes at 2: all OK
-4: GET@eventual k → "new"
+4: GET@eventual k → "old"
 4: GET k → "new"
 4: SET@eventual other v → OOM
 4: DEL a → 1

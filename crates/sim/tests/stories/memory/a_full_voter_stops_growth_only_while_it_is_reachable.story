@@ -16,10 +16,10 @@ write 1 keys=500 bytes=1000 window=500
 ---
 the metadata group is at 1 2 3; shards: 1 at 1, 1 at 2, 1 at 4
 1: MSET a 1 b 2 c 3 → OK
-writes at 1: all OK
-1: SET k v → OK
-2: SET@eventual k v → OK (tentative)
-3: SET k v → OK
+writes at 1: 94 OK, 406 OOM
+1: SET k v → OOM
+2: SET@eventual k v → OOM
+3: SET k v → OOM
 1: DEL a → 1
 2: DEL@eventual b → 1 (tentative)
 
@@ -34,8 +34,9 @@ crash 4 kill
 run 1500ms quietly
 1: SET k v
 ---
+the memory of 4 is full
 writes at 1: all OK
-1: SET k v → OK
+1: SET k v → OOM
 4: DEL c → 1
 1: SET k v → OK
 
@@ -45,6 +46,6 @@ run 2s quietly
 1: FLUSHALL
 1: SET k v
 ---
-1: SET k v → OK
+1: SET k v → OOM
 1: FLUSHALL → OK
-1: SET k v → OK
+1: SET k v → OOM

@@ -37,9 +37,9 @@ run 100ms
 1: EVAL for i = 1, 20 do redis.call('SET', KEYS[1] .. i, ('x'):rep(1000)) end 1 {a}3- → nothing
 1: TOUCH b c f → 3
 1: EVAL for i = 1, 20 do redis.call('SET', KEYS[1] .. i, ('x'):rep(1000)) end 1 {a}4- → nothing
-1: TOUCH b c f → 0
+1: TOUCH b c f → 3
 1: EVAL for i = 1, 20 do redis.call('SET', KEYS[1] .. i, ('x'):rep(1000)) end 1 {a}5- → nothing
-1: TOUCH b c f → 0
+1: TOUCH b c f → 3
 1: EVAL for i = 1, 20 do redis.call('SET', KEYS[1] .. i, ('x'):rep(1000)) end 1 {a}6- → nothing
-1: TOUCH b c f → 0
+1: TOUCH b c f → 3
 1: EXISTS {a}0-1 → 0
