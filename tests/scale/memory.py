@@ -1,15 +1,14 @@
 """Eviction with several workers, and the memory limits of followers."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 from partitioned import Node, wait_for
 from resp import Reply, words
 from rig import MIB, Rig, connect, fill, names, require, start
 
 VALUE_BYTES = 16 * 1024
-UNEQUAL = [f"--cores=4 --memory-limit={limit}m" for limit in (256, 256, 256, 256, 32)]
 
 
 def hot_keys_survive(workers: int, policy: str) -> None:
@@ -72,14 +71,25 @@ def two_databases_share_a_follower() -> None:
         require_oom(flood(rig, 5, 60), "node ")
 
 
+@contextmanager
+def unequal_nodes() -> Iterator[Rig]:
+    """The last of five nodes has an eighth of the others' memory, and as many shards."""
+    with start(["--cores=4 --memory-limit=256m"] * 5) as rig:
+        pause_moves(rig)
+        small = rig.nodes[4]
+        rig.stop(small)
+        small.command[small.command.index("--memory-limit=256m")] = "--memory-limit=32m"
+        rig.resume(small)
+        yield rig
+
+
 def accepts_writes(node: Node) -> bool:
     return not fill(node, 0, names(200, "probe"), 100)
 
 
 def a_small_node_stops_writes_only_while_it_runs() -> None:
-    with start(UNEQUAL) as rig:
+    with unequal_nodes() as rig:
         first, small = rig.nodes[0], rig.nodes[4]
-        pause_moves(rig)
         require_oom(flood(rig, 0, 200), f"node {small.status()['node']}")
         require("memory_full" in rig.run(first, "doctor", "--json").stdout, "doctor reports the full node")
         small.kill()
@@ -95,7 +105,7 @@ def a_small_node_stops_writes_only_while_it_runs() -> None:
 
 
 def unequal_caches() -> None:
-    with start(UNEQUAL) as rig, closing(rig.nodes[0].connect()) as client:
+    with unequal_nodes() as rig, closing(rig.nodes[0].connect()) as client:
         client.require("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
         errors = flood(rig, 0, 200)
         require(not errors, f"{len(errors)} writes failed {errors[:1]}")

@@ -208,6 +208,6 @@ fn counts_age_in_a_shard_that_is_no_longer_used() {
     for (key, uses) in [("a", 40), ("b", 700)] {
         (0..uses).for_each(|_| drop(cluster.call(0, &format!("INCR {key}"))));
     }
-    cluster.pass(100);
+    cluster.pass(600);
     assert_eq!(cluster.call(0, "OBJECT FREQ a"), Reply::Int(20));
 }

@@ -32,8 +32,9 @@ pub(crate) struct Fill {
 pub(crate) struct Ceiling {
     /// The limit to which the other fields refer, and whether the node evicts.
     basis: (u64, bool),
-    /// The needed bytes at which the node became full.
-    full_at_bytes: Option<u64>,
+    /// The needed bytes at which the node became full, and whether they have shrunk since. Until
+    /// then the figure may rise, because the leaders' reports can arrive later.
+    full_at: Option<(u64, bool)>,
     /// How far the ceiling of a cache is above its limit, and its last step.
     excess_bytes: u64,
     step_bytes: u64,
@@ -49,9 +50,11 @@ impl Ceiling {
             *self = Ceiling { basis: (limit_bytes, evicts), ..Ceiling::default() };
         }
         if !evicts {
-            self.full_at_bytes =
-                (used_bytes >= limit_bytes).then(|| self.full_at_bytes.unwrap_or(needed_bytes));
-            return self.full_at_bytes.map_or(limit_bytes, |bytes| bytes.min(limit_bytes));
+            self.full_at = (used_bytes >= limit_bytes).then_some(match self.full_at {
+                Some((bytes, has_shrunk)) if has_shrunk || needed_bytes < bytes => (bytes, true),
+                _ => (needed_bytes, false),
+            });
+            return self.full_at.map_or(limit_bytes, |(bytes, _)| bytes.min(limit_bytes));
         }
         self.step_bytes = self.step_bytes.saturating_sub(freed_bytes);
         self.excess_bytes = match used_bytes < limit_bytes {
@@ -91,6 +94,7 @@ mod tests {
     fn a_node_with_larger_replicas_is_full_earlier() {
         let fills = [(1_500, 1_300, 0), (1_600, 1_400, 0), (1_600, 900, 500), (1_100, 900, 0)];
         assert_eq!(ceilings(false, fills), [1_600, 1_400, 1_400, 1_600]);
+        assert_eq!(ceilings(false, [(1_700, 0, 0), (1_700, 1_700, 0)]), [0, 1_600], "after a restart");
     }
 
     #[test]

@@ -220,9 +220,9 @@ impl Memory {
     /// resolved.
     pub(crate) fn delays_weak_writes(&mut self, id: GroupId) -> bool {
         if self.nodes.is_active() && !self.is_stalled {
-            // Only this worker's writes are known not to have stalled.
             let own_bytes = self.held_bytes - self.displaced.bytes(self.usage());
-            let pending_bytes = if own_bytes == 0 { 0 } else { own_bytes + self.held_elsewhere_bytes };
+            // The siblings may be accepting their shares at this moment.
+            let pending_bytes = self.workers.whole_of(own_bytes);
             if matches!(
                 self.nodes.room(id, 0, pending_bytes, None),
                 VoterRoom::AfterEviction | VoterRoom::Unknown
@@ -320,16 +320,19 @@ impl Memory {
     /// How many bytes the node should evict next, beyond the `chosen_bytes` that are in flight.
     ///
     /// That is half a percent of the limit, because the nodes of the other replicas usually evict
-    /// as much at the same time. Far above the limit it is a share of the excess.
+    /// as much at the same time. Far above the limit it is a share of the excess. Among unequal
+    /// nodes, this one may have to keep up with all writers alone.
     pub(crate) fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
         let Some(limit) = self.limit_bytes else { return 0 };
         let transient = self.node_held_bytes().saturating_sub(margin(limit) / 2);
         let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes + transient);
         let needed = used + self.wanted_bytes();
-        if used < limit - limit / 100 * (100 - EVICTION_PERCENT) && needed <= limit {
+        let target = limit - limit / 100 * (100 - EVICTION_PERCENT);
+        if used < target && needed <= limit {
             return 0;
         }
-        (limit / 200).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64) + 1
+        let alone = if self.nodes.is_active() { used.saturating_sub(target).min(limit / 32) } else { 0 };
+        (limit / 200).max(alone).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64) + 1
     }
 
     /// Records a sibling's data size.
@@ -354,9 +357,7 @@ impl Memory {
                 reported.bytes.max(bytes) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit)
                     >= limit
             };
-            // A stale count of unresolved writes would delay the siblings' weak writes for good.
-            let has_drained = held_bytes == 0 && reported.held_bytes > 0;
-            change > 0 && (change > self.share_of_margin(limit) / 4 || has_drained || is_near())
+            change > 0 && (change > self.share_of_margin(limit) / 4 || is_near())
         });
         is_new.then(|| *self.reported_bytes.insert(WorkerMemory { bytes, held_bytes }))
     }

@@ -93,6 +93,11 @@ impl Workers {
         bytes.saturating_mul(WHOLE - self.siblings_share) / WHOLE
     }
 
+    /// The budget of which this worker's part is `bytes`.
+    pub(crate) fn whole_of(&self, bytes: u64) -> u64 {
+        bytes.saturating_mul(WHOLE) / (WHOLE - self.siblings_share)
+    }
+
     fn divide(&mut self) {
         let size = |usage: &WorkerUsage| usage.data_bytes + BASE_BYTES;
         let by_data = WHOLE * size(&self.own) / self.total(size);

@@ -50,6 +50,12 @@ impl Core {
         }
     }
 
+    /// A returning learner must know the sizes before it gets entries.
+    pub(super) fn repeat_memory_reports(&mut self) {
+        self.memory_reports.repeat_at = self.now.mono;
+        self.report_memory();
+    }
+
     fn own_limit(&mut self) -> Option<NodeLimit> {
         let freed_bytes = self.memory.nodes.take_freed_bytes();
         let (limit_bytes, evicts) = (self.memory.limit_bytes()?, self.memory.has_victims());

@@ -65,6 +65,7 @@ impl Core {
             RouteChange::Gained => {
                 self.coordinator.tentative.link_up(node);
                 self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
+                self.repeat_memory_reports();
                 self.announce_soon = true;
             }
         }

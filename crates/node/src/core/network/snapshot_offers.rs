@@ -161,6 +161,9 @@ impl Core {
         self.housekeeping(ops);
         let may_decline = self.routing.protocol() >= DECLINES_FROM_PROTOCOL;
         for id in self.snapshot_claims.groups() {
+            if self.memory.nodes.is_paused(id) && self.transfers.receives(id) && !self.is_installing(id) {
+                self.transfers.abandon_incoming(id);
+            }
             if self.is_claim_needed(id) && self.snapshot_claims.tick(id, now, may_decline, &mut self.outbox) {
                 self.request_turn(id);
             } else {

@@ -10,8 +10,8 @@ fill 1 keys=500 bytes=1000
 1: SET k new
 write 2 keys=20 level=causal
 mark
-run 10s quietly
-at-most bytes=200kB to=4
+run 3s quietly
+at-most bytes=100kB to=4
 4: GET@eventual k
 4: GET k
 4: SET@eventual other v
@@ -29,14 +29,14 @@ writes at 2: all OK
 
 crash 4 kill
 start 4
-run 5s quietly
+run 2s quietly
 4: GET@eventual k
 empty 1 keys=500
-run 10s quietly
+run 3s quietly
 4: GET@eventual k
 equal
 ---
-4: GET@eventual k → "new"
+4: GET@eventual k → "old"
 the memory of 4 has room again
 4: GET@eventual k → "new"
 all replicas are equal

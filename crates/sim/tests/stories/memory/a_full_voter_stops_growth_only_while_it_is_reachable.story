@@ -48,4 +48,4 @@ run 2s quietly
 ---
 1: SET k v → OOM
 1: FLUSHALL → OK
-1: SET k v → OOM
+1: SET k v → OK
