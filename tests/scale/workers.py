@@ -1,6 +1,7 @@
 """Nodes with eight workers: monitoring during a slow script, a crowd of clients, and the cost of rest.
 
-With QUARTET_BASELINE_BIN, `idle_nodes` also requires at most half the CPU time of that binary.
+With QUARTET_BASELINE_BIN, `idle_nodes` also requires at most half the CPU time of that binary. This needs a free CPU:
+nodes that wait for one skip ticks, and all use the same share.
 """
 
 import json

@@ -85,14 +85,21 @@ impl Core {
         }
         self.advance_point_in_time();
         self.stop_if_done();
-        if self.layout.is_first() && !self.layout.is_alone() {
+        if !self.layout.is_alone() {
+            self.tick_with_siblings();
+        }
+    }
+
+    /// Keeps the workers of a node informed, with as few turns as possible while they rest.
+    fn tick_with_siblings(&mut self) {
+        let (now, rests) = (self.now.mono, self.sleep.rests());
+        if self.layout.is_first() {
             self.update_view();
-        } else if !self.layout.is_first() && self.sleep.rests() {
+        } else if rests {
             self.next_tick = self.sleep.doze(self.config.pace.heartbeat_ticks as u64, self.config.tick, now);
-            // Its part in an announcement needs no turn of its own.
-            if now < self.next_announce {
-                self.next_announce = self.next_announce.max(self.next_tick);
-            }
+        }
+        if rests && now < self.next_announce {
+            self.next_announce = self.next_announce.max(self.next_tick);
         }
     }
 

@@ -59,6 +59,7 @@ impl WorkerBatch {
     pub fn is_urgent(&self) -> bool {
         self.worker_messages.iter().any(|worker_message| match worker_message {
             WorkerMessage::View(view) => view.is_urgent,
+            WorkerMessage::Report(report) => !report.is_routine,
             WorkerMessage::Output(Output::Send { frame, .. }) => !has_only_offers(frame),
             WorkerMessage::Input(input) if let Input::Frame { bytes, .. } = &**input => {
                 !has_only_offers(bytes)
@@ -213,6 +214,8 @@ pub(crate) struct NodeView {
 /// One worker's contribution to the node's announcement.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
+    /// Whether it is the periodic one of a resting worker, which wakes no thread.
+    pub(crate) is_routine: bool,
     /// The copy of the cluster metadata that the core has acted on.
     pub(crate) metadata: LogIndex,
     /// The groups that it leads.

@@ -174,7 +174,9 @@ impl Admission {
             return;
         }
         self.window_began = now;
-        for kind in self.kinds.iter_mut().flatten().flatten().filter(|kind| kind.shortest < Duration::MAX) {
+        // The table is large, and an idle worker has nothing in it to update.
+        let rows = if self.volume.is_zero() { &mut [] } else { &mut self.kinds[..] };
+        for kind in rows.iter_mut().flatten().flatten().filter(|kind| kind.shortest < Duration::MAX) {
             let higher = kind.unloaded.saturating_add(kind.unloaded / DECAY_DIVISOR);
             kind.unloaded = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
         }

@@ -101,6 +101,7 @@ impl Core {
         let led = || self.groups.iter().filter(|(_, group)| group.view().leads);
         let led_shards = led().filter(|(id, _)| id.shard().is_some());
         let report = Report {
+            is_routine: self.sleep.rests() && now >= self.next_review,
             metadata: self.metadata_index,
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
             shard_weights: led_shards.clone().map(|(id, group)| (*id, group.machine.bytes())).collect(),
