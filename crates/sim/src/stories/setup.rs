@@ -32,7 +32,6 @@ impl Cluster {
         (params.lease, params.moves.is_on, params.segment_bytes) = (false, false, SEGMENT_BYTES);
         let (mut settle, mut protocol) = (Duration::from_secs(3_600), Versions::OURS.newest);
         let mut port = level_port(DEADLINE_MS);
-        let mut pattern = None;
         for word in settings {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
@@ -48,7 +47,6 @@ impl Cluster {
                 "port" if value == "main" => port = Port::default(),
                 "port" if value == "standalone" => port = standalone_port(),
                 "port" => return Err(format!("unknown port '{value}'; use main or standalone")),
-                "pattern" if value == "ring" => pattern = Some(Pattern::Ring),
                 "lease" => params.lease = value == "on",
                 "moves" => params.moves.is_on = value == "on",
                 "settle" => settle = Duration::from_nanos(syntax::span_ns(value)?),
@@ -65,7 +63,7 @@ impl Cluster {
                 CatchUpBudgets::scaled(config.snapshot_min_log_bytes, config.bootstrap_set.shards);
         });
         if let Some(set) = &mut world.ready_set {
-            set.pattern = pattern.unwrap_or_else(|| Pattern::choose(nodes, set.replicas, protocol));
+            set.pattern = Pattern::choose(nodes, set.replicas, protocol);
         }
         Ok(Cluster {
             world,

@@ -1,9 +1,9 @@
 # Node 4 accepts a write while it is isolated, and its replica moves away. Node 2, whose clock is
 # ahead, commits the write at a timestamp that node 1 has not seen.
 # Failure: x is not older than k.
-nodes 6 replicas=3 shards=2 pattern=ring
+nodes 5 replicas=3 shards=2
 where x k
-lose announce to 1
+lose announce heard to 1
 lose watermark to 1
 isolate 4
 ann@4: SET@causal x 1
