@@ -24,6 +24,11 @@ def key_in(node: Node, shards: range) -> str:
 
 
 def leader_of(rig: Rig, key: str) -> Node:
+    def are_balanced() -> bool:
+        leaders = [shard["leader"] for shard in rig.nodes[0].status()["shards"]]
+        return sorted(map(leaders.count, set(leaders) - {None})) == [10, 11, 11]
+
+    wait_for("balanced leaders", are_balanced)
     with closing(rig.nodes[0].connect()) as client:
         client.require("GET", key)
         leader = json.loads(client.require("QUARTET", "WHERE", key).data)["leader"]

@@ -70,6 +70,7 @@ stories! {
         a_watermark_waits_for_the_writes_of_every_core
         a_write_is_not_acknowledged_before_the_first_core_has_synced_it
         an_idle_worker_asks_for_numbers_before_it_accepts_a_write
+        every_worker_has_the_counts_of_subscribers
         writes_that_wait_for_numbers_outlast_a_busy_first_worker
     }
     disks {

@@ -208,6 +208,7 @@ impl Cores {
         thread.due = None;
         thread.frontend.read_clients(core, read_at);
         thread.frontend.resp.serve_statistics(core, read_at, |worker| slow.contains(&worker.index()));
+        let held = (self.stalls && at > 0).then(|| core.held_operations());
         let flushed = thread.frontend.resp.flush_core(core, now);
         thread.flushes += 1;
         core.sample_invariants(thread.flushes);
@@ -218,7 +219,9 @@ impl Cores {
         let mut span =
             self.host.take_spent() + time_for(applied.iter().flat_map(|entry| &entry.keys).map(|it| &it.key));
         thread.applied.extend(applied);
-        if self.stalls && at > 0 && self.random.chance(1, 200) {
+        // Most stalls keep a weak write that has just got its number from reaching the WAL.
+        if held.is_some_and(|held| self.random.chance(1, if core.held_operations() > held { 6 } else { 400 }))
+        {
             span += Duration::from_millis(self.random.between(100, 400));
         }
         match span.is_zero() {
