@@ -306,7 +306,7 @@ impl Group {
             return false; // the leader sends it again when there is space
         }
         // Even a reply to an empty append would make the leader send the entries again.
-        if ctx.memory.nodes.is_paused(self.id) && message.kind == ConsensusKind::Append {
+        if ctx.memory.nodes.declines_data(self.id) && message.kind == ConsensusKind::Append {
             return false;
         }
         let Err(why) = self.replica.0.step_in_place(from, message) else { return false };

@@ -50,6 +50,7 @@ struct Shard {
     nodes: Vec<NodeId>,
     voters: usize,
     reported_bytes: u64,
+    was_reported: bool,
     /// While this worker leads the shard: its size, and the size that it has last reported.
     led: Option<(u64, u64)>,
 }
@@ -80,6 +81,8 @@ pub(crate) struct NodeLimits {
     /// This node's learners, except those that are about to vote.
     learners: GroupSet,
     is_paused: bool,
+    /// Whether a peer has become reachable so recently that its reports may still be missing.
+    expects_reports: bool,
     /// Groups with a write that waits for the eviction of a voter.
     waiting: GroupSet,
 }
@@ -139,7 +142,8 @@ impl NodeLimits {
             MemoryReport::Sizes(sizes) => {
                 for &(id, bytes) in sizes {
                     self.change(id, |shard| {
-                        is_new |= shard.reported_bytes != bytes;
+                        is_new |= !std::mem::replace(&mut shard.was_reported, true)
+                            || shard.reported_bytes != bytes;
                         shard.reported_bytes = bytes.min(MAX_SHARD_BYTES);
                     });
                 }
@@ -196,7 +200,26 @@ impl NodeLimits {
         self.is_active
     }
 
-    /// Whether this node's replica of a group accepts no data.
+    pub(crate) fn expect_reports(&mut self, expects: bool) {
+        self.expects_reports = expects && !self.learners.is_empty();
+    }
+
+    /// Whether this node's replica of a group accepts no entries or snapshots: it has paused, or
+    /// does not know yet whether it has to.
+    #[inline]
+    pub(crate) fn declines_data(&self, id: GroupId) -> bool {
+        self.is_paused(id) || self.expects_reports && self.learners.contains(id) && self.lacks_size(id)
+    }
+
+    #[cold]
+    fn lacks_size(&self, id: GroupId) -> bool {
+        let is_unknown = |node: &Node| node.is_reachable && !node.has_reported;
+        self.nodes.get(&self.me).and_then(|node| node.limit).is_some_and(|limit| !limit.evicts)
+            && self.shards.get(&id).is_some_and(|shard| !shard.was_reported)
+            && (self.is_active || self.nodes.values().any(is_unknown))
+    }
+
+    /// Whether this node's replica of a group is a learner that has paused.
     #[inline]
     pub(crate) fn is_paused(&self, id: GroupId) -> bool {
         self.is_paused && self.learners.contains(id)

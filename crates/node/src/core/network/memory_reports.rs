@@ -25,6 +25,8 @@ pub(in crate::core) struct MemoryReports {
     ceiling: Ceiling,
     sent_limit: Option<NodeLimit>,
     repeat_at: Mono,
+    /// By then, every reachable peer has repeated its reports.
+    complete_at: Mono,
 }
 
 impl Core {
@@ -34,6 +36,10 @@ impl Core {
             return;
         }
         let has_new_peer = self.memory.nodes.follow_reach(|node| self.outbox.may_hand_to(node));
+        if has_new_peer {
+            self.memory_reports.complete_at = self.now.mono + 2 * REPEAT_INTERVAL;
+        }
+        self.memory.nodes.expect_reports(self.now.mono < self.memory_reports.complete_at);
         let repeats = has_new_peer || self.now.mono >= self.memory_reports.repeat_at;
         if self.layout.is_first() {
             let limit = self.own_limit();
@@ -50,7 +56,7 @@ impl Core {
         }
     }
 
-    /// A returning learner must know the sizes before it gets entries.
+    /// A returning learner takes no entries before it has the reports.
     pub(super) fn repeat_memory_reports(&mut self) {
         self.memory_reports.repeat_at = self.now.mono;
         self.report_memory();

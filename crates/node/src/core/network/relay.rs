@@ -20,6 +20,7 @@ impl Core {
     pub(in crate::core) fn link_up(&mut self, node: NodeId) {
         self.mesh.set_linked(node, true, self.now.mono);
         self.update_links();
+        self.repeat_memory_reports();
         self.announce_soon = true;
     }
 

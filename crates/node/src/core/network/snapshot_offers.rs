@@ -79,7 +79,7 @@ impl Core {
     /// Tells the first worker about a claim that is new, or whose priority has changed.
     fn request_turn(&mut self, id: GroupId) {
         // A full learner declines offers until its shards fit again.
-        if self.memory.nodes.is_paused(id) {
+        if self.memory.nodes.declines_data(id) {
             return;
         }
         let priority = self.snapshot_priority(id);
