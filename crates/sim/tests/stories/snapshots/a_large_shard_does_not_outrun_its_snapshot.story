@@ -14,3 +14,5 @@ deliver
 run 3s
 equal
 ---
+3 has installed a snapshot
+all replicas are equal

@@ -15,3 +15,5 @@ deliver
 run 3s
 equal
 ---
+3 has rebuilt its replica
+all replicas are equal

@@ -14,3 +14,6 @@ run 1s
 equal
 at-most bytes=300kB to=3
 ---
+1 stops leading in term 1
+2 leads in term 2
+all replicas are equal

@@ -15,3 +15,6 @@ lose snapshot-offer
 elect 2
 run 4s
 ---
+1 stops leading in term 1
+2 leads in term 2
+3 has installed a snapshot

@@ -19,3 +19,6 @@ deliver
 run 8s
 equal
 ---
+nothing is held
+3 has installed a snapshot
+all replicas are equal

@@ -14,3 +14,6 @@ deliver
 run 3s
 equal
 ---
+3 has installed a snapshot
+3 has installed a snapshot
+all replicas are equal
