@@ -125,8 +125,8 @@ pub const CASES: &[Case] = &[
     },
     Case {
         name: "cache",
-        // As on a busy machine, the snapshots take about four seconds.
-        disk_operation_ns: MILLISECOND * 3 / 5,
+        // With a disk job for each slot, the snapshots would take over ten seconds.
+        disk_operation_ns: 2 * MILLISECOND,
         memory_limit_bytes: 16 * MIB,
         bursts: &[(Burst::Cache, 40_000 / SCALE)],
         reaches: &[Mechanism::Branch(Mark::KeyEvicted), COMPACTION, Mechanism::Snapshot],

@@ -14,7 +14,7 @@ use storage::disk::{self, Disk, DiskOp};
 use storage::snapshot::{
     self, Partial, SlotPiece, SlotPieces, SnapshotError, SnapshotWriter, file_name, read, remove_stale,
 };
-use storage::state::{Item, SlotState};
+use storage::state::{Blob, Collection, Item, List, ListEnd, SlotState};
 
 pub(crate) type Slots = Vec<(Slot, Arc<SlotState>)>;
 
@@ -205,15 +205,17 @@ fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
 #[test]
 fn a_large_slot_is_visited_in_parts_with_whole_values() {
     let mut state = SlotState::default();
-    for number in 0..200 {
-        let len = if number == 7 { 3 * proto::limits::MAX_VALUE_BYTES } else { SNAPSHOT_CHUNK_BYTES / 10 };
-        state.put(format!("{{tag}}{number}").as_bytes(), Item::string(&vec![1; len], Timestamp(1)));
+    let (mut list, value) = (List::default(), vec![1; SNAPSHOT_CHUNK_BYTES / 10]);
+    for number in 0..100 {
+        state.put(format!("{{tag}}{number}").as_bytes(), Item::string(&value, Timestamp(1)));
+        list.push(ListEnd::Back, Blob::from(&value[..]));
     }
+    state.put(b"{tag}list", Item::new(list.into_value(), Timestamp(1), None));
     state.note_deletion(Timestamp(12));
     let (mut disk, mut keys) = (FaultyDisk::default(), Vec::new());
     let writer = SnapshotWriter::new(GROUP, point(1), vec![(slot_of(b"tag"), Arc::new(state))], Bytes::new());
-    write_all(&mut disk, writer, 4 * proto::limits::MAX_VALUE_BYTES);
+    write_all(&mut disk, writer, 4 * SNAPSHOT_CHUNK_BYTES);
     snapshot::visit_slots(&mut disk, GROUP, LogIndex(1), &mut |part| keys.push(part.len()))
         .expect("it is valid");
-    assert!(keys.iter().sum::<usize>() == 200 && keys.iter().all(|count| *count <= 11), "{keys:?}");
+    assert!(keys.iter().sum::<usize>() == 101 && keys.iter().all(|count| *count <= 11), "{keys:?}");
 }

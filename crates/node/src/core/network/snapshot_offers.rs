@@ -99,7 +99,7 @@ impl Core {
             Priority::Metadata
         } else if voters.contains(&self.me) && 2 * others.count() <= voters.len() {
             Priority::Quorum
-        } else if self.transfers.has_kept_slots(id) {
+        } else if self.transfers.can_resume(id) {
             Priority::Resumed
         } else {
             Priority::Usual

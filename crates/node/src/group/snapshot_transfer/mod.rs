@@ -161,6 +161,8 @@ struct Attempts {
     count: u32,
     /// The slots that interrupted ones have left behind.
     kept: BTreeMap<Slot, Arc<SlotState>>,
+    /// Whether the last one ended before it had fetched a slot.
+    has_stalled: bool,
     /// Since when the group has needed no snapshot.
     idle_since: Option<Mono>,
 }

@@ -247,10 +247,11 @@ impl SnapshotTransfers {
 
     /// Gives up an incoming transfer and keeps the slots that have arrived.
     pub(crate) fn abandon_incoming(&mut self, group: GroupId) {
-        if let Some(Incoming { have, assembler, .. }) = self.incoming.remove(&group) {
+        if let Some(Incoming { have, assembler, fetched, .. }) = self.incoming.remove(&group) {
             reached(Mark::TransferAbandoned);
             assembler.into_iter().for_each(|(_, unfinished)| self.remains.take_slot(unfinished.into_slot()));
             self.keep(group, have);
+            self.attempts.entry(group).or_default().has_stalled = fetched == 0;
         }
     }
 
@@ -259,9 +260,9 @@ impl SnapshotTransfers {
         self.attempts.entry(group).or_default().kept.extend(slots);
     }
 
-    /// Whether an interrupted transfer of this group has left slots behind.
-    pub(crate) fn has_kept_slots(&self, group: GroupId) -> bool {
-        self.attempts.get(&group).is_some_and(|attempts| !attempts.kept.is_empty())
+    /// Whether a transfer of this group was interrupted after it had made progress.
+    pub(crate) fn can_resume(&self, group: GroupId) -> bool {
+        self.attempts.get(&group).is_some_and(|attempts| !attempts.kept.is_empty() && !attempts.has_stalled)
     }
 
     /// Gives up the incoming transfers without progress. One that has arrived waits for the disk

@@ -2,7 +2,8 @@
 //!
 //! A replica keeps its old state until the new one is durable, so each transfer takes as much
 //! memory as its shard. A node therefore fetches one snapshot, or several within a budget. Requests
-//! of equal priority are granted in order, so that small shards cannot starve a large one.
+//! of equal priority are granted in order, so that small shards cannot starve a large one. Only
+//! shards that have shrunk go ahead.
 //!
 //! Invariant: each group has at most one request.
 
@@ -54,7 +55,6 @@ impl Turns {
             Some(known) => known.priority = priority,
             None => self.requests.push(Request { group, ticket, bytes, priority, is_granted: false }),
         }
-        self.requests.sort_by_key(|request| request.priority);
     }
 
     pub(crate) fn release(&mut self, group: GroupId) {
@@ -69,6 +69,9 @@ impl Turns {
         reported: impl Fn(GroupId) -> Option<u64>,
     ) -> Vec<(GroupId, u64)> {
         let size = |request: &Request| reported(request.group).unwrap_or(request.bytes);
+        // Otherwise a node could hold both the data that was deleted and the data that replaced it.
+        let frees_memory = |request: &Request| size(request) < request.bytes - request.bytes / 8;
+        self.requests.sort_by_key(|request| (request.priority, !frees_memory(request)));
         let mut granted = Vec::new();
         while let Some(at) = self.requests.iter().position(|request| !request.is_granted) {
             let next = &self.requests[at];
@@ -118,6 +121,14 @@ mod tests {
         assert!(grant(turns, &[4], &[], Priority::Usual).is_empty());
         assert_eq!(grant(turns, &[5], &[], Priority::Usual), [50]);
         assert_eq!(grant(turns, &[50], &[9], Priority::Resumed), [9, 1]);
+    }
+
+    #[test]
+    fn a_shard_that_has_shrunk_precedes_those_that_have_grown() {
+        let turns = &mut Turns::default();
+        assert_eq!(grant(turns, &[], &[50, 40], Priority::Usual), [50]);
+        turns.request(GroupId(20), 0, 60, Priority::Usual);
+        assert_eq!(grant(turns, &[50], &[], Priority::Usual), [20]);
     }
 
     #[test]

@@ -9,9 +9,9 @@ write 1 keys=100 bytes=100kB window=2
 run 6s
 stop-load
 at-most elections=0 bytes=11MB from=1 to=3
+run 200ms
 equal
 ---
 writes at 1: all OK
-3 has installed a snapshot
 writes at 3: all OK
 all replicas are equal

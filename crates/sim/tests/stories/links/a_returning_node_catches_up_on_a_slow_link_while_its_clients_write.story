@@ -6,6 +6,7 @@ run 2s
 isolate 3
 run 1s
 write 1 keys=400 bytes=20kB
+run 1s
 mark
 heal
 run 500ms
