@@ -45,7 +45,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(2);
 /// not a request's default deadline.
 const STALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long better keys are spared while a shard or a sibling with worse ones makes no progress.
-const PATIENCE: Duration = Duration::from_millis(750);
+const SPARING_TIMEOUT: Duration = Duration::from_millis(750);
 /// The time between two samples of a worker whose keys are all above the threshold.
 const SPARED_INTERVAL: Duration = Duration::from_millis(25);
 

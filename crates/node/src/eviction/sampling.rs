@@ -4,7 +4,7 @@
 //! for rare evictable keys ends after n samples, each of bounded size.
 
 use super::threshold::{Rank, Ranks, Threshold};
-use super::{Chosen, EvictionContext, PATIENCE};
+use super::{Chosen, EvictionContext, SPARING_TIMEOUT};
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use bytes::Bytes;
@@ -70,7 +70,7 @@ impl Sampler {
         let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.machine.as_shard()?)));
         // A shard that is only slow stays in the sample. Better keys would otherwise take its turn.
         let is_stuck =
-            |id: &GroupId| busy.get(id).is_some_and(|chosen| ctx.now.mono - chosen.since >= PATIENCE);
+            |id: &GroupId| busy.get(id).is_some_and(|chosen| ctx.now.mono - chosen.since >= SPARING_TIMEOUT);
         let eligible = all.clone().filter(|(id, shard)| !is_stuck(id) && may_have_victims(settings, shard));
         let has_leader = |id: &GroupId| ctx.groups.get(id).is_some_and(|group| group.view().leader.0 != 0);
         let (shards, leaderless): (Vec<_>, Vec<_>) = eligible.partition(|(id, _)| has_leader(id));

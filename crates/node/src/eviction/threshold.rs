@@ -7,7 +7,7 @@
 //! A sibling without a recent sample counts as having the least valuable keys, so the others wait
 //! for it. It is left out once it has made writes wait for too long, as during a slow command.
 
-use super::PATIENCE;
+use super::SPARING_TIMEOUT;
 use super::sampling::CANDIDATES_PER_VICTIM;
 use crate::resources::worker_usage::Workers;
 use crate::small_map::SmallMap;
@@ -89,7 +89,7 @@ impl Threshold {
         let mut parts = Vec::new();
         for (id, usage) in workers.siblings().filter(|(_, usage)| usage.keys > 0) {
             match self.siblings.get(id) {
-                Some(Sibling { awaited_since: Some(since), .. }) if now - *since >= PATIENCE => {}
+                Some(Sibling { awaited_since: Some(since), .. }) if now - *since >= SPARING_TIMEOUT => {}
                 Some(Sibling { sample: Some((at, ranks)), .. }) if now - *at < LIFETIME => {
                     parts.extend(ranks.quantiles.map(|rank| (rank, ranks.bytes, true)));
                 }
@@ -128,8 +128,8 @@ mod tests {
         workers.set_sibling(CoreId(1), WorkerUsage { data_bytes: 1_000, keys: 32, ..WorkerUsage::default() });
         assert!(!hot.reach(threshold.find(&hot, &workers, now).0), "the sibling has not sampled yet");
         threshold.record(CoreId(1), Arc::new(ranks(1, 1_000)), now);
-        assert_eq!(threshold.find(&hot, &workers, now + PATIENCE), ((0, 16), 500));
+        assert_eq!(threshold.find(&hot, &workers, now + SPARING_TIMEOUT), ((0, 16), 500));
         threshold.await_siblings(&workers, now);
-        assert!(hot.reach(threshold.find(&hot, &workers, now + PATIENCE).0));
+        assert!(hot.reach(threshold.find(&hot, &workers, now + SPARING_TIMEOUT).0));
     }
 }

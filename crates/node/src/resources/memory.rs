@@ -21,7 +21,7 @@
 //! own. While they are being resolved, a weak write at the limit waits for that, and they cause
 //! hardly any eviction. A returning node may exceed the limit by its backlog (`displaced`).
 //!
-//! The workers of a node share the margin (`worker_usage`). Each may have one larger write in flight.
+//! A node's workers share the margin (`worker_usage`). Each may have one larger write in flight.
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
 

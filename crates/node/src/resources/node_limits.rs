@@ -257,7 +257,7 @@ impl NodeLimits {
     }
 
     fn window_bytes(&self, node: &Node, limit: NodeLimit) -> u64 {
-        // Far above the ceiling, as for a paused learner, exact sizes matter as little as far below.
+        // Far above the ceiling, exact sizes matter as little as far below.
         let distance_bytes = limit.ceiling_bytes.abs_diff(node.needed_bytes);
         margin(limit.limit_bytes).max(distance_bytes / self.nodes.len() as u64) / 2
     }

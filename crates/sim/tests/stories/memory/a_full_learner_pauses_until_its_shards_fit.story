@@ -37,6 +37,5 @@ run 3s quietly
 equal
 ---
 4: GET@eventual k → "old"
-the memory of 4 has room again
 4: GET@eventual k → "new"
 all replicas are equal

@@ -1,4 +1,4 @@
-# One worker has three keys that are in use, and the other gets keys that nobody reads.
+# One worker has three keys that are in use, and the other gets keys that no client reads.
 # Failure: each worker evicts a share, so the keys in use disappear.
 nodes 1 shards=2 cores=2 memory=100000
 1: CONFIG SET maxmemory-policy allkeys-lru
