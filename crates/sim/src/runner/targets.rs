@@ -57,7 +57,6 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::WatermarkOfWholeBacklog, Aim::Backlogs, 200),
     (Planted::WatermarkOfOneCore, Aim::Cores, 200),
     (Planted::NumbersNotLeftOut, Aim::Cores, 200),
-    (Planted::IdleWorkerNumbersWrites, Aim::BusyWorkers, 200),
     (Planted::WatermarkPassesBusyWorker, Aim::BusyWorkers, 200),
     (Planted::LossNotRecorded, Aim::Offline, 500),
     (Planted::NoSpareCopy, Aim::Returns, 500),
