@@ -10,7 +10,7 @@
 //! but extend no deadline. The receiver learns of it from its driver. The sender sees that its peer
 //! echoes an old announcement, although it still receives bytes.
 //!
-//! Invariant: a report changes only how long something waits. It grants no lease and proves no read.
+//! Invariant: a report changes only waiting times. It grants no lease and proves no read.
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
