@@ -113,13 +113,13 @@ fn a_node_without_the_majority_closes_only_plain_connections() {
 fn without_a_standalone_port_the_master_closes_those_of_its_main_port() {
     let mut cluster = TestCluster::start_with(3, |plan| {
         plan.has_optional_ports = false;
-        plan.flags.extend(["--shards", "2"].map(Into::into));
+        plan.flags.extend(["--shards", "2", "--cores", "2"].map(Into::into));
     });
     let reply = Socket::connect(&cluster.node(1).resp).call("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster");
     let is_named =
         |id: &u64| format!("{reply:?}").contains(cluster.node(*id).resp.rsplit(':').next().unwrap());
     let first = cluster.ids().into_iter().find(is_named).expect("a master");
-    let mut plain = client(&cluster.node(first).resp, &["SET k v"]);
+    let of_each_worker = [(); 2].map(|()| client(&cluster.node(first).resp, &["SET k v"]));
     split::isolate(&mut cluster, first);
-    assert_eq!(plain.try_reply(), None);
+    assert_eq!(of_each_worker.map(|mut plain| plain.try_reply()), [None, None]);
 }

@@ -436,9 +436,15 @@ impl Core {
         }
     }
 
-    /// The leader of the metadata group, as far as this node can tell. Ask the first worker.
+    /// The leader of the metadata group, as far as this node can tell. The first worker has the
+    /// replica; the others assume that it keeps leading while the node reaches a majority.
     pub fn metadata_leader(&self) -> Option<NodeId> {
-        self.known_leader(GroupId::METADATA)
+        match self.routing.group_leader(GroupId::METADATA) {
+            Some((_, leader)) if leader == self.me && !self.layout.is_first() => {
+                self.reaches_majority().then_some(leader)
+            }
+            _ => self.known_leader(GroupId::METADATA),
+        }
     }
 
     /// The node that Sentinel names: that leader, unless it is in another region. Then it is the
