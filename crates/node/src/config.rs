@@ -77,6 +77,8 @@ pub struct Config {
     pub snapshot_min_log_bytes: u64,
     /// The memory for replicas that catch up, on a node with little data.
     pub catch_up: CatchUpBudgets,
+    /// How long a snapshot offer waits for its turn before it is declined.
+    pub decline_snapshot_after: Duration,
     /// Bytes of the newest entries, of all shards together, that startup keeps in memory. It reads
     /// older ones a second time, applies them and drops them.
     pub startup_entry_bytes: usize,
@@ -170,6 +172,7 @@ impl Config {
             segment_sizes: SegmentSizes::default(),
             snapshot_min_log_bytes: 1024 * 1024,
             catch_up: CatchUpBudgets::default(),
+            decline_snapshot_after: Duration::from_millis(50),
             startup_entry_bytes: SegmentSizes::default().largest_bytes as usize / 2,
             expired_at_once: 64,
             bookkeeping_bytes: None,

@@ -82,6 +82,10 @@ fn stress(config: &mut Config, params: &Params, random: &mut Random) {
     config.startup_entry_bytes = params.segment_bytes as usize / 16;
     config.disk_reserve_bytes = 4 * config.segment_sizes.largest_bytes;
     config.catch_up = CatchUpBudgets::scaled(params.snapshot_log_bytes, params.shards);
+    // Snapshots are small and quick, so otherwise none would be declined.
+    if !params.seed.is_multiple_of(3) {
+        (config.catch_up.snapshot_bytes, config.decline_snapshot_after) = (0, Duration::ZERO);
+    }
     // With 0, every expiry takes the bulk path.
     config.expired_at_once = 0;
     config.expects_causal = params.has_pinned_sessions() && params.seed.is_multiple_of(2);

@@ -160,11 +160,13 @@ impl Core {
         let ops = self.transfers.expire_attempts(now, &self.snapshot_claims);
         self.housekeeping(ops);
         let may_decline = self.routing.protocol() >= DECLINES_FROM_PROTOCOL;
+        let decline_after = may_decline.then_some(self.config.decline_snapshot_after);
         for id in self.snapshot_claims.groups() {
             if self.memory.nodes.is_paused(id) && self.transfers.receives(id) && !self.is_installing(id) {
                 self.transfers.abandon_incoming(id);
             }
-            if self.is_claim_needed(id) && self.snapshot_claims.tick(id, now, may_decline, &mut self.outbox) {
+            if self.is_claim_needed(id) && self.snapshot_claims.tick(id, now, decline_after, &mut self.outbox)
+            {
                 self.request_turn(id);
             } else {
                 self.end_claim(id);

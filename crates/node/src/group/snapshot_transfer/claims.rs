@@ -17,9 +17,7 @@ use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
 use std::time::Duration;
 
-/// How long an offer waits for its turn before it is declined.
-const DECLINE_AFTER: Duration = Duration::from_millis(50);
-/// How long it waits if it cannot be declined. Its leader keeps overwritten data meanwhile.
+/// How long an offer waits if it cannot be declined. Its leader keeps overwritten data meanwhile.
 const MAX_HOLD: Duration = Duration::from_secs(2);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -120,7 +118,13 @@ impl Claims {
     }
 
     /// Sends a claim's messages that are due. Returns `false` if it has waited too long.
-    pub(crate) fn tick(&mut self, group: GroupId, now: Mono, may_decline: bool, outbox: &mut Outbox) -> bool {
+    pub(crate) fn tick(
+        &mut self,
+        group: GroupId,
+        now: Mono,
+        decline_after: Option<Duration>,
+        outbox: &mut Outbox,
+    ) -> bool {
         let Some(claim) = self.claims.get_mut(&group) else { return false };
         let is_due = now >= claim.next_keepalive;
         if is_due {
@@ -137,10 +141,10 @@ impl Claims {
         if claim.stage == Stage::Invited {
             return now - *since <= TRANSFER_TIMEOUT;
         }
-        if !may_decline {
+        let Some(decline_after) = decline_after else {
             return claim.stage == Stage::Running || now - *since <= MAX_HOLD;
-        }
-        if now - *since >= DECLINE_AFTER && (is_due || !*is_declined) {
+        };
+        if now - *since >= decline_after && (is_due || !*is_declined) {
             *is_declined = true;
             let step = SnapshotStep::Declined { transfer: offer.transfer };
             outbox.send(offer.from, Message::Snapshot { group, step });
