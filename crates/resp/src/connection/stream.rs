@@ -74,7 +74,7 @@ impl Connection {
         self.client >= ClientSide::HalfClosed
     }
 
-    /// Whether the next command would only produce a reply that nobody can receive.
+    /// Whether the next command would only produce a reply that cannot be sent.
     #[inline]
     pub(crate) fn is_head_pointless(&self) -> bool {
         self.client == ClientSide::Gone && self.head_only_reads()

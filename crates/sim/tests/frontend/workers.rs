@@ -10,7 +10,7 @@ fn two_workers() -> Node {
 }
 
 #[test]
-fn a_slow_worker_is_represented_by_figures_that_nobody_has_asked_for() {
+fn a_slow_worker_is_represented_by_its_periodic_figures() {
     let mut node = two_workers();
     let (slow, client) = (node.connect(), node.connect());
     node.call(&client, "SET b 1");
