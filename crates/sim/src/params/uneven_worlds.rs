@@ -6,7 +6,7 @@ use crate::actors::archive::{FILE_BYTES, FILES};
 use crate::faults::Kind;
 use crate::params::{Params, actor_worlds, worlds};
 use crate::world::random::Random;
-use crate::world::schedule::SECOND;
+use crate::world::schedule::{MILLISECOND, SECOND};
 
 /// The memory limit of each node, as a multiple of the lowest.
 const LIMIT_FACTORS: [u64; 5] = [1, 4, 2, 4, 3];
@@ -46,6 +46,10 @@ fn reshape(params: &mut Params, lowest_limit_bytes: u64) {
     (params.memory_limit_bytes, params.has_unequal_limits) = (Some(lowest_limit_bytes), true);
     params.actors.actors.push(Actor::Archive);
     params.actors.is_uneven = true;
+    // A cross-shard request takes four round trips if its node, the sequencer and the leaders all
+    // differ, and it first waits for the batch in progress. A shorter deadline could never be met.
+    let round_trip_ms = 3 * params.network.latency_ns / MILLISECOND;
+    params.workload.deadline_ms = params.workload.deadline_ms.max(8 * round_trip_ms);
 }
 
 impl Params {
