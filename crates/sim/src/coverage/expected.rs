@@ -194,8 +194,6 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "a write was rejected because the outcome of a batch was overdue",
         "a write with a series is returned before that; `node/tests/rules/locks.rs` has it",
     ),
-    (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
-    (Family::Messages, "shard-weights", "as usage"),
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
     (
