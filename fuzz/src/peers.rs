@@ -4,12 +4,12 @@
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapMessage};
-use node::io::Input;
 use proto::frame::{Frame, FrameError, HEADER_BYTES};
 use proto::ids::NodeId;
 use proto::log_entry::LogEntry;
 use proto::versions::Versions;
 use storage::log::SegmentSizes;
+use worker::io::Input;
 
 /// How many rounds of disk jobs may follow one input before the next arrives.
 const ROUNDS_PER_INPUT: usize = 64;

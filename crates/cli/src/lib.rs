@@ -24,6 +24,7 @@ mod export;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod import;
+mod limits;
 mod lock;
 mod manual;
 mod migrate;

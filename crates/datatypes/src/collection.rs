@@ -7,10 +7,11 @@
 //! * A reply larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the limit is
 //!   `MAX_POPPED_BYTES`, and it is checked before anything is removed.
 
+use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_SCAN_BYTES};
 use crate::report::Event;
 use crate::writer::Writer;
 use proto::glob::Pattern;
-use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES};
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
 use std::borrow::Cow;

@@ -73,6 +73,7 @@ pub mod footprint;
 pub mod growth;
 mod hashes;
 pub mod keys;
+pub mod limits;
 mod lists;
 mod long_double;
 pub mod random;

@@ -10,11 +10,12 @@
 use crate::collection::{bytes_of, expanded_bytes_of};
 use crate::compact::scan_effort;
 use crate::growth::{Growth, weigh};
+use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
 use crate::lists;
 use crate::sorted_sets::unions::members;
 use crate::work::{Combined, Task, Until, copied_by_edit, read_task, write_task};
 use bytes::Bytes;
-use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_COUNT};
+use proto::limits::MAX_SCAN_COUNT;
 use proto::ops::{BitRange, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
 use storage::state::ShardState;

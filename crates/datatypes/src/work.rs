@@ -9,6 +9,7 @@
 
 use crate::collection::{bytes_of, expanded_bytes_of, look};
 use crate::growth::bits_bytes;
+use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
 use crate::lists;
 use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
@@ -16,10 +17,7 @@ use crate::sorted_sets::unions::members;
 use crate::strings::content_of;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::{
-    MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_POPPED_BYTES, MAX_STRING_BYTES,
-    MAX_VALUE_BYTES,
-};
+use proto::limits::{MAX_COMMAND_WORK, MAX_POPPED_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
 use storage::state::{CHUNK_BYTES, Hash, ShardState, Stream};

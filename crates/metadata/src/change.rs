@@ -4,15 +4,13 @@
 //! deterministic, so every replica reaches the same outcome. `state` applies the changes.
 
 use crate::bootstrap::BootstrapNode;
+use crate::limits::{MAX_REGION_BYTES, MAX_SETTING_NAME_BYTES, MAX_SETTINGS, MAX_USERS_BYTES};
 use crate::placement::{PlannedReplica, ReplicaSet};
 use crate::state::{DecodeError, Member, decode, encode};
 use crate::users::UserChange;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId};
-use proto::limits::{
-    MAX_NODES, MAX_REGION_BYTES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES, MAX_SETTINGS,
-    MAX_USERS, MAX_USERS_BYTES, MAX_ZONE_BYTES,
-};
+use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_SETTING_VALUE_BYTES, MAX_USERS, MAX_ZONE_BYTES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

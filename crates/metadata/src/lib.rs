@@ -13,6 +13,7 @@ pub mod bootstrap;
 pub mod capacity;
 pub mod change;
 pub mod geography;
+pub mod limits;
 pub mod map;
 mod membership;
 pub mod moves;

@@ -1,6 +1,6 @@
 //! The current and target replicas of each group.
 //!
-//! A group's leader alone changes its configuration, in safe steps (`node::group::membership`). The
+//! A group's leader alone changes its configuration, in safe steps (`group::membership`). The
 //! metadata only holds the target and the configuration that the leader last reported. So stale
 //! metadata is harmless: the group follows its own log, and a leader ignores a target that does not
 //! match it.

@@ -7,10 +7,11 @@
 //! Invariant: only members have a region, and every stored name is valid.
 
 use crate::change::{ChangeOutcome, Rejection};
+use crate::limits::MAX_REGION_BYTES;
 use crate::settings::VOTER_REGIONS;
 use crate::state::MetadataState;
 use proto::ids::NodeId;
-use proto::limits::{MAX_NODES, MAX_REGION_BYTES};
+use proto::limits::MAX_NODES;
 use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,12 +6,12 @@
 //! has always been, so that there is one place to read it.
 
 use crate::change::{Change, ChangeOutcome, Rejection};
+use crate::limits::{
+    MAX_REPLACE_AFTER_MS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS, MIN_WATCH_HISTORY_BYTES,
+};
 use crate::regions;
 use crate::state::MetadataState;
-use proto::limits::{
-    MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS,
-    MIN_WATCH_HISTORY_BYTES,
-};
+use proto::limits::MAX_REPLICAS;
 use proto::migration::{self, Stage};
 use proto::span::DurationFormat;
 use std::time::Duration;

@@ -11,16 +11,14 @@
 
 use crate::address::Address;
 use crate::bootstrap::{BootstrapSet, Pattern};
+use crate::limits::{MAX_SETTING_NAME_BYTES, MAX_SETTINGS};
 use crate::map::ShardMap;
 use crate::placement::{Placement, ReplicaSet};
 use crate::regions::Regions;
 use crate::users::Users;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
-use proto::limits::{
-    MAX_METADATA_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES,
-    MAX_SETTINGS, MAX_ZONE_BYTES,
-};
+use proto::limits::{MAX_METADATA_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SETTING_VALUE_BYTES, MAX_ZONE_BYTES};
 use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

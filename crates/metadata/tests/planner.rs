@@ -4,13 +4,13 @@
 use metadata::address::Address;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::capacity::{Capacities, Capacity};
+use metadata::limits::MAX_MOVES;
 use metadata::moves::{Situation, plan};
 use metadata::placement::PlannedReplica;
 use metadata::routing::Routing;
 use metadata::settings;
 use metadata::state::{Change, ChangeOutcome, MetadataState, PROTOCOL_SETTING};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId};
-use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 

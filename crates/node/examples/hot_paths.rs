@@ -9,8 +9,8 @@ mod cluster;
 
 use cluster::Cluster;
 use cluster::lines::words;
+use coordinator::plan::plan;
 use datatypes::apply;
-use node::coordinator::plan::plan;
 use proto::command::{Command, Request};
 use proto::commands::parse_request;
 use proto::frame::Frame;

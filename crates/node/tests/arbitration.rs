@@ -8,22 +8,23 @@ mod strong_marks;
 
 use bytes::Bytes;
 #[cfg(feature = "planted")]
-use node::planted::Planted;
-use node::state_machine::arbitration::overlay::{self, OverlayRead};
-use node::state_machine::arbitration::{Verdict, strong_time};
-use node::state_machine::query::{ReadResult, answer};
-use node::state_machine::{Applied, ShardMachine, StateMachine};
+use instruments::Planted;
 use proptest::prelude::*;
 use proto::command::Command;
 use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
-use proto::limits::{MAX_CONFLICTS, SLOT_COUNT};
+use proto::limits::SLOT_COUNT;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
 use proto::outcome::{Outcome, State};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
+use shard::arbitration::overlay::{self, OverlayRead};
+use shard::arbitration::{Verdict, strong_time};
+use shard::limits::MAX_CONFLICTS;
+use shard::query::{ReadResult, answer};
+use shard::{Applied, ShardMachine, StateMachine};
 use std::collections::BTreeMap;
 
 fn write(text: &str) -> Write {

@@ -2,7 +2,6 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::io::Input;
 use proto::blocking::WaitingStep;
 use proto::command::Request;
 use proto::commands::parse_request;
@@ -11,6 +10,7 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
+use worker::io::Input;
 
 fn request(line: &str) -> Request {
     let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();

@@ -4,8 +4,7 @@
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use crate::rules::{only_without, reply_of};
-use node::io::{Busy, Input};
-use node::planted::Planted;
+use instruments::Planted;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
@@ -17,6 +16,7 @@ use proto::reply::Reply;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use worker::io::{Busy, Input};
 
 fn settled(nodes: u16, shards: u32) -> Cluster {
     settled_with(nodes, shards, Planted::Nothing)

@@ -2,12 +2,12 @@
 
 use crate::cluster::{Cluster, text};
 use metadata::{settings, state::Change};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
+use node::limits::MAX_LEADER_WAIT_MS;
 use proto::ids::{NodeId, ShardId};
-use proto::limits::MAX_LEADER_WAIT_MS;
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
 use proto::reply::Reply;
+use worker::io::Input;
 
 const RESTARTED: usize = 2;
 

@@ -3,9 +3,9 @@
 
 use crate::cluster::Cluster;
 use bytes::Bytes;
-use node::io::Input;
 use proto::reply::Reply;
 use proto::slots::slot_of;
+use worker::io::Input;
 
 /// Five nodes with 16 shards. The first node has replicas of some.
 fn cluster_of_five() -> Cluster {

@@ -1,14 +1,14 @@
 //! Wrong wall clocks: no key expires early, expiry continues, every node stays ready, and the wrong
 //! clock is reported.
 //!
-//! Several cores run in one thread, each with its own clock. `node::cluster_time` tests how the
+//! Several cores run in one thread, each with its own clock. `worker::cluster_time` tests how the
 //! time is chosen, and the simulator (`crates/sim`) adds faults.
 
 use crate::cluster::{Cluster, text};
-use node::core::Core;
-use node::event::Event;
+use node::Core;
 use proto::ids::NodeId;
 use proto::reply::Reply;
+use worker::event::Event;
 
 const HOUR_MS: i64 = 3_600_000;
 const YEARS_MS: i64 = 20 * 365 * 24 * HOUR_MS;

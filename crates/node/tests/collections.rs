@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 use datatypes::apply;
-use node::state_machine::query::read;
 use proptest::prelude::*;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -17,6 +16,7 @@ use proto::ops::{
 };
 use proto::reply::Reply;
 use proto::score::Score;
+use shard::query::read;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use storage::snapshot::{SlotAssembler, SlotPieces};

@@ -5,14 +5,13 @@
 //! messages from the loopback and reply in place of the shards.
 
 use bytes::Bytes;
+use coordinator::reads::ReadReply;
+use coordinator::write_channel::Rejection;
+use coordinator::{ClientReply, Coordinator};
 use metadata::address::Address;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
-use node::coordinator::reads::ReadReply;
-use node::coordinator::write_channel::Rejection;
-use node::coordinator::{ClientReply, Coordinator};
-use node::resources::outbox::Outbox;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{
@@ -26,6 +25,7 @@ use proto::session::{Session, TokenKey};
 use proto::tentative::{Dot, Dots, Origin, Watermark};
 use proto::time::Mono;
 use std::collections::BTreeMap;
+use worker::outbox::Outbox;
 
 const ME: NodeId = NodeId(1);
 const START: Incarnation = Incarnation(1);

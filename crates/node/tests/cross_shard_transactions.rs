@@ -3,10 +3,8 @@
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::core::Core;
-use node::group::point_in_time::PointInTimeSnapshot;
-use node::io::Input;
-use node::state_machine::StateMachine;
+use group::point_in_time::PointInTimeSnapshot;
+use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};
 use proto::database::Database;
@@ -18,10 +16,12 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
+use shard::StateMachine;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 use storage::state::Value;
+use worker::io::Input;
 
 /// Keys of four shards, the first ones of a cluster with four.
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];

@@ -4,7 +4,6 @@
 //! Each case changes one number or one length of valid tables.
 
 use crate::stored_tables::{dot, id, unhex, write};
-use node::state_machine::StateMachine;
 use proto::batch::{BatchId, BatchPart, Effect};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId, Slot};
@@ -16,6 +15,7 @@ use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Watermark};
 use proto::two_phase::{Prepare, TransactionId};
 use proto::watch::Scope;
+use shard::StateMachine;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

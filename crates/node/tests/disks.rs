@@ -1,11 +1,11 @@
 //! How a node handles full and hung disks. The simulator (`crates/sim`) adds random faults.
 
 use crate::cluster::{Cluster, text};
-use node::io::Input;
 use proto::error::ErrorKind;
 use proto::ids::{GroupId, ShardId};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use worker::io::Input;
 
 const MIB: u64 = 1 << 20;
 

@@ -4,7 +4,7 @@
 
 use crate::cluster::Cluster;
 use crate::promises::{CANDIDATE, LEADER, TIMEOUT, deliver, follower, message, outgoing};
-use node::consensus::Replica;
+use consensus::Replica;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 use std::collections::BTreeMap;

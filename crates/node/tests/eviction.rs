@@ -2,7 +2,6 @@
 
 use crate::cluster::{Cluster, text};
 use metadata::state::Change;
-use node::io::Input;
 use proto::error::ErrorKind;
 use proto::eviction::{MAXMEMORY, POLICIES, POLICY, PREFIXES};
 use proto::ids::GroupId;
@@ -10,6 +9,7 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use std::ops::Range;
+use worker::io::Input;
 
 /// About 440 values fit.
 const LIMIT_BYTES: u64 = 500_000;

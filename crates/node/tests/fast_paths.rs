@@ -15,11 +15,10 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
-use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
-use node::fast_paths::{FastPath, FastPaths};
-use node::io::Input;
-use node::marks::{self, Mark};
+use instruments::fast_paths::{FastPath, FastPaths};
+use instruments::marks::{self, Mark};
+use node::Core;
+use node::inspect::whole_node::WholeNode;
 use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, GroupId, NodeId};
 use proto::level::{Ladder, Level};
@@ -29,6 +28,7 @@ use proto::time::Now;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use worker::io::Input;
 
 const SHARDS: u32 = 2;
 /// With three replicas, some node has no replica of a shard.

@@ -1,12 +1,12 @@
 //! Forced recovery: groups that have permanently lost their quorum continue from one node's data.
 
 use crate::cluster::{Cluster, text};
+use instruments::Planted;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
-use node::planted::Planted;
+use node::Core;
 use proto::ids::{GroupId, NodeId};
 use proto::reply::Reply;
+use worker::io::Input;
 
 impl Cluster {
     fn core(&self, at: usize) -> &Core {

@@ -4,8 +4,7 @@
 //! The simulator (`crates/sim`) adds random faults. Here a failure is easy to read.
 
 use crate::cluster::{Cluster, text};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
 use proto::ids::NodeId;
@@ -13,6 +12,7 @@ use proto::level::Level;
 use proto::outcome::{Outcome, State};
 use proto::peer::Message;
 use proto::reply::Reply;
+use worker::io::Input;
 
 /// Enough rounds until every tentative write is resolved and every node has the watermarks.
 const SETTLING_ROUNDS: usize = 1_500;

@@ -7,10 +7,7 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
-use node::state_machine::arbitration::Verdict;
-use node::state_machine::{Applied, StateMachine};
+use node::Core;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
 use proto::hlc::Timestamp;
@@ -23,6 +20,9 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason};
+use shard::arbitration::Verdict;
+use shard::{Applied, StateMachine};
+use worker::io::Input;
 
 /// Enough rounds until every tentative write is resolved and every node has the watermarks.
 const SETTLING_ROUNDS: usize = 1_500;
@@ -414,7 +414,7 @@ impl Shard {
     fn get(&self, key: &str) -> Option<String> {
         let shard = self.machine.as_shard().expect("it has the expected type");
         let read = proto::ops::Read::String(StringRead::Get { key: Bytes::copy_from_slice(key.as_bytes()) });
-        match node::state_machine::query::answer(shard, 0, &read).reply {
+        match shard::query::answer(shard, 0, &read).reply {
             Reply::Bulk(bytes) => Some(String::from_utf8(bytes.to_vec()).expect("text")),
             _ => None,
         }
@@ -423,7 +423,7 @@ impl Shard {
     fn dots_of(&self, key: &str) -> Dots {
         let shard = self.machine.as_shard().expect("it has the expected type");
         let read = proto::ops::Read::String(StringRead::Get { key: Bytes::copy_from_slice(key.as_bytes()) });
-        node::state_machine::query::answer(shard, 0, &read).dots
+        shard::query::answer(shard, 0, &read).dots
     }
 }
 
@@ -564,6 +564,6 @@ fn a_hint_removes_only_the_members_that_its_holder_added() {
     assert_eq!(shard.hint(21, "SREM s mine theirs"), Verdict::Applied);
     let read = proto::ops::Read::Set(proto::ops::SetRead::Members { key: Bytes::from_static(b"s") });
     let machine = shard.machine.as_shard().expect("it has the expected type");
-    let left = format!("{:?}", node::state_machine::query::answer(machine, 0, &read).reply);
+    let left = format!("{:?}", shard::query::answer(machine, 0, &read).reply);
     assert!(left.contains("theirs") && !left.contains("mine"), "{left}");
 }

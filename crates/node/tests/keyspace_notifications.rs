@@ -3,13 +3,13 @@
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use metadata::state::Change;
-use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::key_events::SETTING;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::subscribers::Subscription;
+use worker::io::Input;
 
 /// A cluster with these event classes enabled, and a client at node 1 that subscribes to all
 /// events.

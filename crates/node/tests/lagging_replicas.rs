@@ -2,16 +2,16 @@
 
 use crate::cluster::{Cluster, text};
 use crate::remote_values::leader_of;
-use node::core::inspect::info_stats::InfoStats;
-use node::core::inspect::whole_node::WholeNode;
-use node::io::Input;
+use node::inspect::info_stats::InfoStats;
+use node::inspect::whole_node::WholeNode;
 use proto::error::ErrorKind;
 use proto::ids::NodeId;
-use proto::limits::MIN_CATCH_UP_BUDGET_BYTES;
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
 use proto::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
+use worker::io::Input;
+use worker::limits::MIN_CATCH_UP_BUDGET_BYTES;
 
 fn is_append(message: &Message) -> bool {
     matches!(message, Message::Consensus { message, .. } if message.kind == ConsensusKind::Append)

@@ -1,13 +1,13 @@
 //! A node that is removed gracefully loses no data that only it holds.
 
 use crate::cluster::{Cluster, text};
+use instruments::Planted;
 use metadata::state::{Change, ChangeOutcome};
-use node::io::Input;
-use node::planted::Planted;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use std::cell::Cell;
 use std::rc::Rc;
+use worker::io::Input;
 
 #[test]
 fn a_drained_node_stays_a_member_until_it_has_handed_over_its_writes() {

@@ -1,10 +1,10 @@
 //! A node starts from a log that is longer than its memory for entries.
 
 use crate::cluster::{Cluster, text};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::ids::{GroupId, LogIndex};
 use proto::reply::Reply;
+use worker::io::Input;
 
 const BUDGET_BYTES: usize = 20_000;
 const APPENDS: usize = 200;

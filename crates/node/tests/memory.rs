@@ -96,7 +96,7 @@ fn the_entries_for_an_absent_node_do_not_grow_with_the_number_of_shards() {
     cluster.pass(1_000);
     for core in cluster.cores.iter().flatten() {
         assert!(
-            core.tail_bytes() as u64 <= proto::limits::MIN_CATCH_UP_BUDGET_BYTES,
+            core.tail_bytes() as u64 <= worker::limits::MIN_CATCH_UP_BUDGET_BYTES,
             "{}",
             core.tail_bytes()
         );

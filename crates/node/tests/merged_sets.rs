@@ -2,11 +2,11 @@
 
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
+use coordinator::limits::{MAX_MERGED_SET_BYTES, MAX_MERGED_SETS};
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::limits::{MAX_MERGED_SET_BYTES, MAX_MERGED_SETS};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;

@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use datatypes::apply;
-use node::state_machine::query::read;
 use proptest::prelude::*;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -14,6 +13,7 @@ use proto::ops::{
     Condition, ExpireCondition, KeyRead, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write,
 };
 use proto::reply::Reply;
+use shard::query::read;
 use std::collections::BTreeMap;
 use storage::state::ShardState;
 

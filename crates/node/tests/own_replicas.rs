@@ -3,7 +3,7 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::core::disk::recovery::StartError;
+use node::disk::recovery::StartError;
 use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::ops::{Read, StringRead};
 use proto::peer::Message;
@@ -102,7 +102,7 @@ fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
 #[test]
 #[should_panic(expected = "cannot create replica 3 after")]
 fn a_replica_recreated_from_stale_metadata_is_caught() {
-    let mut cluster = Cluster::with_bug(3, 1, node::planted::Planted::LateCopyMakesReplica);
+    let mut cluster = Cluster::with_bug(3, 1, instruments::Planted::LateCopyMakesReplica);
     cluster.ready();
     cluster.kill(2);
     let (mut log, _) = third_log(&mut cluster);

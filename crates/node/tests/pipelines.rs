@@ -1,7 +1,7 @@
 //! Pipelined commands: their order, their cost and their deadlines.
 
 use crate::cluster::{Cluster, text};
-use node::core::Core;
+use node::Core;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 

@@ -2,22 +2,22 @@
 //! bug, and must then detect it.
 
 use crate::cluster::Cluster;
-use node::core::Core;
-use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
-use node::io::Input;
-use node::planted::Planted;
-use node::state_machine::arbitration::Verdict;
-use node::state_machine::{Applied, StateMachine};
+use group::point_in_time::{CapturedState, PointInTimeSnapshot};
+use instruments::Planted;
+use node::Core;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, ShardId, Slot};
-use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::log_entry::LogEntry;
 use proto::ops::{StringWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
+use shard::arbitration::Verdict;
+use shard::{Applied, StateMachine};
 use std::time::Duration;
 use storage::state::Value;
+use worker::io::Input;
+use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 
 const SHARDS: u32 = 4;
 

@@ -5,7 +5,7 @@
 //! cluster cannot produce those on demand.
 
 use bytes::Bytes;
-use node::consensus::{InitialState, RaftTimeouts, Replica, bootstrap_point};
+use consensus::{InitialState, RaftTimeouts, Replica, bootstrap_point};
 use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 
@@ -61,16 +61,16 @@ pub(crate) fn deliver(
     outgoing(replica)
 }
 
-pub(crate) fn work_of(replica: &mut Replica) -> Option<node::consensus::Work> {
-    let mut work = node::consensus::Work::default();
+pub(crate) fn work_of(replica: &mut Replica) -> Option<consensus::Work> {
+    let mut work = consensus::Work::default();
     replica.take_work(|_, _| true, &mut work).then_some(work)
 }
 
 pub(crate) type Messages = Vec<(ReplicaId, ConsensusMessage)>;
 
 /// The messages of a work: those that are sent at once, and those that wait until it is durable.
-pub(crate) fn messages_of(replica: &Replica, work: node::consensus::Work) -> (Messages, Messages) {
-    let node::consensus::LibraryWork { mut now, mut after_persist, .. } = *work.library.unwrap_or_default();
+pub(crate) fn messages_of(replica: &Replica, work: consensus::Work) -> (Messages, Messages) {
+    let consensus::LibraryWork { mut now, mut after_persist, .. } = *work.library.unwrap_or_default();
     for append in work.appends {
         let entries = replica.entries(append.entries.clone()).cloned().collect();
         now.push((append.to, ConsensusMessage { entries, ..append.message() }));

@@ -3,8 +3,8 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::core::Core;
-use node::planted::Planted;
+use instruments::Planted;
+use node::Core;
 use proto::error::ErrorKind;
 use proto::ids::{GroupId, ShardId};
 use proto::ops::{Read, StringRead};

@@ -7,7 +7,6 @@
 use crate::cluster::lines::words;
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
-use node::state_machine::{Applied, StateMachine};
 use proto::hlc::Timestamp;
 use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{Step, Transaction, Watch};
@@ -15,6 +14,7 @@ use proto::outcome::Outcome;
 use proto::quota::Quota;
 use proto::reply::Reply;
 use proto::watch::Scope;
+use shard::{Applied, StateMachine};
 use std::path::Path;
 use storage::state::{decode_item, encode_item};
 use xxhash_rust::xxh3::Xxh3;

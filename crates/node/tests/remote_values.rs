@@ -2,14 +2,14 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use node::core::inspect::whole_node::WholeNode;
-use node::resources::batch_stats::BatchStats;
+use node::inspect::whole_node::WholeNode;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::ids::{ConnectionId, NodeId};
 use proto::reply::Reply;
 use proto::resp::{Version, encode_to_bytes};
 use proto::sequencer::HOME;
+use worker::batch_stats::BatchStats;
 
 /// The leader of a key's shard.
 pub(crate) fn leader_of(cluster: &Cluster, key: &str) -> usize {

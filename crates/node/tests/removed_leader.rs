@@ -3,7 +3,7 @@
 //! The test drives bare replicas, because it must choose the moment at which one write completes.
 
 use bytes::Bytes;
-use node::consensus::{InitialState, RaftTimeouts, Reconfiguration, Replica, bootstrap_point};
+use consensus::{InitialState, RaftTimeouts, Reconfiguration, Replica, bootstrap_point};
 use proto::ids::{GroupId, ReplicaId};
 use proto::peer::{ConsensusMessage, EntryKind};
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 
 use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
-use node::core::inspect::info_stats::InfoStats;
-use node::core::inspect::whole_node::WholeNode;
+use node::inspect::info_stats::InfoStats;
+use node::inspect::whole_node::WholeNode;
 use proto::reply::Reply;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use crate::rules::only_without;
-use node::core::inspect::whole_node::WholeNode;
-use node::planted::Planted;
+use instruments::Planted;
+use node::inspect::whole_node::WholeNode;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;

@@ -3,11 +3,11 @@
 use crate::cluster::{Cluster, text};
 use metadata::state::Change;
 use metadata::users::{Rules, UserChange};
-use node::io::Input;
 use proto::ids::{ConnectionId, GroupId, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
+use worker::io::Input;
 
 /// It leads neither the metadata group nor the only shard.
 const LATE: usize = 2;

@@ -1,13 +1,13 @@
 //! A returning node with four workers needs a snapshot of every shard, and fetches them in turn.
 
 use crate::cluster::Cluster;
-use node::config::CatchUpBudgets;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, SnapshotStep};
 use proto::reply::Reply;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use worker::config::CatchUpBudgets;
 
 const SHARDS: usize = 6;
 

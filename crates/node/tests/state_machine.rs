@@ -9,10 +9,9 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
+use coordinator::plan::{Gather, gather};
 use datatypes::apply;
 use goldenscript::{Command, Context};
-use node::coordinator::plan::{Gather, gather};
-use node::state_machine::query::{needs_empty_entry, read};
 use proto::command::Command as DataCommand;
 use proto::commands;
 use proto::hlc::Timestamp;
@@ -21,6 +20,7 @@ use proto::limits::SLOT_COUNT;
 use proto::ops::{KeyRead, Read, Step, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
+use shard::query::{needs_empty_entry, read};
 use std::error::Error;
 use storage::state::ShardState;
 

@@ -3,12 +3,12 @@
 
 use crate::cluster::Cluster;
 use metadata::state::Change;
-use node::core::inspect::info_stats::InfoStats;
-use node::core::inspect::whole_node::WholeNode;
-use node::io::Input;
+use node::inspect::info_stats::InfoStats;
+use node::inspect::whole_node::WholeNode;
 use proto::ids::NodeId;
 use proto::outcome::Lookups;
 use proto::reply::Reply;
+use worker::io::Input;
 
 fn figures(cluster: &Cluster, at: usize) -> InfoStats {
     WholeNode(vec![cluster.cores[at].as_ref().expect("the node is running")]).info_stats(cluster.now)

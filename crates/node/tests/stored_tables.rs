@@ -7,8 +7,6 @@
 //! The shard's history is short and leaves something in every table. Timestamps are small numbers.
 
 use bytes::Bytes;
-use node::state_machine::arbitration::Verdict;
-use node::state_machine::{Applied, StateMachine};
 use proto::command::Command;
 use proto::commands;
 use proto::error::ErrorKind;
@@ -22,6 +20,8 @@ use proto::quota::Quota;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use proto::watch::Scope;
+use shard::arbitration::Verdict;
+use shard::{Applied, StateMachine};
 use std::fmt::Write as _;
 
 const RECORDED_1: &str = include_str!("fixtures/shard-tables-1.txt");

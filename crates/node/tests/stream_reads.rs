@@ -2,7 +2,6 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::{script, transaction, words};
-use node::io::Input;
 use proto::command::Request;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
@@ -10,6 +9,7 @@ use proto::ids::ConnectionId;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
+use worker::io::Input;
 
 /// `a` and `d` share a shard. `b` and `c` have one each.
 const STREAMS: [&str; 4] = ["a", "b", "c", "d"];

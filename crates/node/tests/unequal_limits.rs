@@ -2,8 +2,7 @@
 
 use crate::cluster::Cluster;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::error::{ErrorKind, Failure};
 use proto::eviction::POLICY;
 use proto::ids::NodeId;
@@ -11,6 +10,7 @@ use proto::outcome::Outcome;
 use proto::peer::{ConsensusKind, Message};
 use proto::reply::Reply;
 use std::ops::Range;
+use worker::io::Input;
 
 const LIMIT_BYTES: u64 = 1_000_000;
 /// The documented bound with three nodes.

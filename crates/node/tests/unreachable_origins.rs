@@ -3,18 +3,18 @@
 //! One scenario also runs with a planted bug, and must then end differently.
 
 use crate::cluster::{Cluster, text};
+use instruments::Planted;
 use metadata::state::Change;
-use node::core::inspect::whole_node::WholeNode;
-use node::io::Input;
-use node::planted::Planted;
+use node::inspect::whole_node::WholeNode;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, NodeId};
-use proto::limits::MAX_DELAYED_REPLIES;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
+use weak::limits::MAX_DELAYED_REPLIES;
+use worker::io::Input;
 
 /// The first key of this kind whose shard has replicas on these nodes, and none on the other.
 fn key_at(cluster: &Cluster, kind: &str, on: &[u64], but: u64) -> String {

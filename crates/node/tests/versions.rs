@@ -3,8 +3,7 @@
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use metadata::state::{Change, MetadataState};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::command::Request;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
@@ -16,6 +15,7 @@ use proto::reply::Reply;
 use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
+use worker::io::Input;
 
 const OLD: u8 = Versions::OURS.oldest;
 const NEW: u8 = Versions::OURS.newest;

@@ -2,12 +2,12 @@
 //! with partitions and lost messages.
 
 use crate::cluster::Cluster;
-use node::io::Input;
 use proto::ids::{ConnectionId, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use std::time::Duration;
+use worker::io::Input;
 
 fn ready(nodes: u16, shards: u32) -> Cluster {
     let mut cluster = Cluster::new(nodes, shards);
@@ -204,7 +204,7 @@ fn acks_beyond_a_quorum_succeed_despite_lost_messages() {
     let request = cluster.send(0, "WITH k causal ACKS 3 DEADLINE 9000 DO SET k v");
     cluster.lost = Some(Box::new(|message| matches!(message, Message::TentativeStored { .. })));
     rounds(&mut cluster, 1_000);
-    let held: usize = cluster.cores.iter().flatten().map(node::core::Core::held_operations).sum();
+    let held: usize = cluster.cores.iter().flatten().map(node::Core::held_operations).sum();
     assert_eq!((held, cluster.answers.contains_key(&(0, request))), (0, false));
     cluster.lost = None;
     cluster.until("it is acknowledged", |cluster| cluster.answers.contains_key(&(0, request)));

@@ -2,15 +2,14 @@
 
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
+use datatypes::limits::MAX_WATCH_VALUE_BYTES;
 use metadata::settings::WATCH_HISTORY;
 use metadata::state::Change;
-use node::io::{Busy, Input};
 use proto::command::Command;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::eviction;
 use proto::ids::{ConnectionId, GroupId, NodeId};
-use proto::limits::{DEFAULT_WATCH_HISTORY_BYTES, MAX_WATCH_VALUE_BYTES, WATCH_BACKLOG_MS};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -19,8 +18,11 @@ use proto::stream_id::StreamId;
 use proto::watch::{
     Follower, Page, PullKind, Pulled, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position,
 };
+use shard::limits::WATCH_BACKLOG_MS;
 use std::cell::Cell;
 use std::rc::Rc;
+use worker::io::{Busy, Input};
+use worker::limits::DEFAULT_WATCH_HISTORY_BYTES;
 
 fn cluster() -> Cluster {
     Cluster::new(3, 4).upgraded()

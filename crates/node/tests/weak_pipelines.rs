@@ -3,11 +3,11 @@
 use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
 use crate::pipelines::pipeline;
-use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use std::collections::BTreeMap;
+use worker::io::Input;
 
 /// A cluster in which `a`, `b` and `c` are in different shards.
 fn with_stable_reads(nodes: u16, mode: &str) -> Cluster {

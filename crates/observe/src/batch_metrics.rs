@@ -1,6 +1,5 @@
 //! The metrics about cross-shard requests.
 
-use node::resources::batch_stats::BatchStats;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -8,6 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::returned::ReturnReason;
 use std::sync::atomic::AtomicU64;
+use worker::batch_stats::BatchStats;
 
 /// A metric's name and help, and how to read it.
 type Reading<T> = (&'static str, &'static str, fn(&BatchStats) -> T);

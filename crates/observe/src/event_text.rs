@@ -1,9 +1,9 @@
 //! The log message and log level of each node event.
 
-use node::event::Event;
 use proto::ids::GroupId;
 use proto::printable::escape;
 use tracing::Level;
+use worker::event::Event;
 
 /// Returns an event's log level and message.
 pub fn describe(event: &Event) -> (Level, String) {

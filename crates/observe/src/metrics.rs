@@ -10,7 +10,6 @@ use crate::level_metrics::LevelMetrics;
 use crate::node_metrics::NodeMetrics;
 use crate::security_metrics::SecurityMetrics;
 use crate::tally::{Latencies, Tally, bounds_s};
-use node::event::Event;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -20,6 +19,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use proto::level::Level;
 use std::time::Duration;
+use worker::event::Event;
 
 /// The `outcome` label of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

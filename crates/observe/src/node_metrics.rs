@@ -1,9 +1,7 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
 use crate::batch_metrics::BatchMetrics;
-use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
-use node::stable::StableStatus;
+use node::inspect::info_stats::InfoStats;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -11,6 +9,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::ids::NodeId;
 use std::sync::atomic::AtomicU64;
+use worker::stable_cut::StableStatus;
+use worker::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);

@@ -53,6 +53,17 @@ pub enum Cause {
     Batch(Timestamp),
 }
 
+/// The keys that entries have changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Touched {
+    /// Keys that were written.
+    pub keys: Vec<Bytes>,
+    /// Keys that expired or were evicted.
+    pub expired: Vec<Bytes>,
+    /// Whether any other key may have changed too.
+    pub is_everything: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

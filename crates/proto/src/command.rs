@@ -1,7 +1,7 @@
 //! A client's data command, parsed and checked against the limits, before it is routed.
 //!
 //! The frontends build these (the Redis frontend with `commands::parse`, the HTTP frontend
-//! directly) and pass them to the core. There `node::coordinator` splits them by shard, sends the
+//! directly) and pass them to the core. There `coordinator` splits them by shard, sends the
 //! parts and gathers the replies.
 //!
 //! The frontends execute connection and server commands (PING, CLIENT, INFO, CLUSTER SLOTS…)
@@ -13,10 +13,9 @@ use crate::ids::Slot;
 use crate::level::{Ladder, Level};
 use crate::log_entry::ClientRequestId;
 use crate::ops::{
-    ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead, StringWrite, TypeFilter,
-    Watch, Write,
+    ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, ReadScope, Step, StreamWrite, StringRead, StringWrite,
+    TypeFilter, Watch, Write, scope_of, single_key,
 };
-use crate::ops::{ReadScope, scope_of, single_key};
 use crate::script::Script;
 use crate::script_calls::Detail;
 use crate::slots::slot_of;

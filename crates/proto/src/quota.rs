@@ -50,3 +50,26 @@ pub struct QuotaUse {
     /// How much of it is in use.
     pub used: Quota,
 }
+
+/// The highest probability of a false match, by the writes that it affects.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct FalseMatchRates {
+    /// It supersedes a tentative write of an origin that was out of contact.
+    pub origins: f64,
+    /// It supersedes a hint that has a request ID.
+    pub hints: f64,
+    /// It rejects a write with a new request ID.
+    pub clients: f64,
+}
+
+impl FalseMatchRates {
+    /// Each rate with the name of its field.
+    pub fn by_name(self) -> [(&'static str, f64); 3] {
+        [("origins", self.origins), ("hints", self.hints), ("clients", self.clients)]
+    }
+}
+
+/// The quota with which each of this many shards begins.
+pub fn first_quota(budget_bytes: u64, shards: usize) -> Quota {
+    Quota::of_budget(budget_bytes / (2 * shards.max(1) as u64))
+}

@@ -9,7 +9,7 @@
 //! its explanations, must be identical in all releases that can share a cluster.
 //!
 //! Invariant: [`Superseded::read`] parses everything that [`Superseded::reply`] produces.
-//! `node::state_machine::arbitration` determines which writes the log keeps, and for how long.
+//! `shard::arbitration` determines which writes the log keeps, and for how long.
 
 use crate::hlc::Timestamp;
 use crate::reply::Reply;

@@ -7,7 +7,7 @@
 //! dots, one for each origin.
 //!
 //! Invariant of [`Dots`]: sorted by origin, one number for each, none of them 0.
-//! `node::state_machine::arbitration` resolves the writes, and `node::tentative` holds them until
+//! `shard::arbitration` resolves the writes, and `weak::tentative` holds them until
 //! then.
 
 use crate::hlc::Timestamp;
@@ -344,6 +344,13 @@ pub enum SupersedeReason {
     /// The value has expired, and the origin had not seen that it got an expiry.
     MissedExpiry,
 }
+
+/// The number in the dot of a reply that reflects unresolved writes, if the command itself logged
+/// nothing. No write has this number.
+pub const NOTHING_LOGGED: u64 = 0;
+
+/// The largest number of a tentative write. A token has six bytes for it.
+pub const LAST_NUMBER: u64 = (1 << 48) - 1;
 
 #[cfg(test)]
 mod tests {

@@ -7,23 +7,23 @@
 
 use super::connection::{Awaited, Connection, Peer, Queue};
 use super::{INDEX_BITS, Mode, Port, RespFrontend};
+use crate::limits::MAX_HTTP_EXCHANGES;
 use crate::security::ClientCertificate;
 use crate::security::users::Account;
 use bytes::BytesMut;
 use core::net::SocketAddr;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::command::{Command, InSession, Request};
 use proto::commands::consistency::Consistency;
 use proto::database::Database;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, RequestId};
 use proto::level::Ladder;
-use proto::limits::MAX_HTTP_EXCHANGES;
 use proto::log_entry::ClientRequestId;
 use proto::outcome::{Achieved, Certificate, Outcome, State};
 use proto::time::Now;
 use std::sync::Arc;
+use worker::io::Input;
 
 /// The numbers of exchanges begin above those of clients.
 const FIRST_NUMBER: u64 = 1 << 40;

@@ -1,7 +1,6 @@
 //! Dispatches one command: to the core, to the connection's transaction queue, or to a handler in
 //! the frontend.
 
-use super::Sibling;
 use super::access::audit::Audited;
 use super::access::exec_aborted;
 use super::commands::transactions::Queued;
@@ -11,16 +10,14 @@ use super::commands::{
 };
 use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::ReplyTransform;
-use super::connection::rejected;
-use super::connection::rejected::Setting;
+use super::connection::rejected::{self, Setting};
 use super::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode};
 use super::node_wide::needs::Need;
 use super::state::context::Context;
 use super::state::hot_keys::HotKeys;
-use super::{RespFrontend, STOPPING, row_number};
+use super::{RespFrontend, STOPPING, Sibling, row_number};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use observe::metrics::OutcomeClass;
 use proto::command::Command;
 use proto::commands::{
@@ -32,6 +29,7 @@ use proto::script_calls::Ending;
 use proto::time::Now;
 use proto::watch::WatchRequest;
 use std::time::Duration;
+use worker::io::Input;
 
 impl RespFrontend {
     /// Starts a command. `others` is empty unless the workers are borrowed.

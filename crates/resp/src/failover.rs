@@ -9,7 +9,7 @@
 
 use super::connection::{Connection, ConnectionEnd};
 use super::{Mode, RespFrontend};
-use node::core::Core;
+use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::{Family, Row};
 use proto::level::Level;

@@ -4,11 +4,11 @@
 use crate::commands::sentinel::MasterWatch;
 use crate::security::{Security, UsersPhase};
 use crate::{RespFrontend, Sentinel};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::time::{Mono, Now};
 use std::sync::Arc;
 use std::time::Duration;
+use worker::io::Input;
 
 /// How long a node that has just started may hold back clients while the cluster upgrades to the
 /// newest protocol version that all members support. A new cluster upgrades almost immediately, and

@@ -4,7 +4,6 @@
 
 use crate::security::{Record, Security};
 use bytes::Bytes;
-use node::resources::status::Status;
 use proto::ids::NodeId;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -12,6 +11,7 @@ use scripts::CpuClock;
 use std::fmt::Debug;
 use std::io::{self, Read};
 use std::time::Duration;
+use worker::status::Status;
 
 /// The operating system and the driver of one node. The defaults describe a process that measures
 /// nothing and has no files.

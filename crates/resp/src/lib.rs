@@ -64,6 +64,7 @@ mod execution;
 mod failover;
 mod first_worker;
 mod host;
+pub mod limits;
 mod lock;
 mod node_wide;
 pub mod security;
@@ -94,6 +95,10 @@ pub use setup::NodeSetup;
 pub use siblings::{FrontendMessage, Sibling};
 pub use steps::run_parked;
 
+use crate::limits::{
+    MAX_CONNECTION_UNREAD_BYTES, MAX_CONNECTIONS, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
+    MAX_NODE_REQUEST_BYTES,
+};
 use admission::Admission;
 use commands::cluster_settings::PendingSetting;
 use commands::scripts::ScriptCache;
@@ -103,18 +108,12 @@ use connection::buffers::Buffers;
 use connection::corking::Corks;
 use connection::timeouts::Timeout;
 use connection::{Connection, ConnectionEnd, Queue, SMALL_BYTES, Share};
-use node::core::Core;
-use node::io::Input;
-use node::siblings::Layout;
+use node::Core;
 use node_wide::Parked;
 use node_wide::rounds::Rounds;
 use observe::tally::Tally;
 use proto::commands::{Row, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
-use proto::limits::{
-    MAX_CONNECTION_UNREAD_BYTES, MAX_CONNECTIONS, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
-    MAX_NODE_REQUEST_BYTES,
-};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::script_calls::ScriptCalls;
@@ -127,12 +126,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use support::Throttle;
+use worker::io::Input;
+use worker::siblings::Layout;
 
 /// The low bits of a connection ID are its index in `connections`; the high bits count all
 /// connections ever accepted.
 const INDEX_BITS: u32 = 20;
-const _: () =
-    assert!(MAX_CONNECTIONS + MAX_LINGERING + proto::limits::MAX_HTTP_EXCHANGES < (1 << INDEX_BITS) - 1);
+const _: () = assert!(MAX_CONNECTIONS + MAX_LINGERING + limits::MAX_HTTP_EXCHANGES < (1 << INDEX_BITS) - 1);
 /// How long a stopping node still replies to new commands, with `STOPPING`.
 const DRAIN_GRACE: Duration = Duration::from_millis(200);
 const STOPPING: &str = "TRYAGAIN this node is stopping; nothing was applied; retry on another node";

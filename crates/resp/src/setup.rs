@@ -8,7 +8,7 @@ use crate::state::settings::Settings;
 use crate::state::slow_log::SlowLog;
 use crate::{Buffers, ClientPorts, Host, RespFrontend, Sentinel};
 use core::net::SocketAddr;
-use node::core::Core;
+use node::Core;
 use observe::metrics::Metrics;
 use proto::limits::{DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET};
 use proto::script::Interpreter;

@@ -4,12 +4,12 @@
 //! another's clients through a [`SiblingMessage`]. `node_wide` has the commands on the whole node.
 
 use super::{AdminRequest, FaultRequest, INDEX_BITS, RespFrontend, ScriptCache, index_of};
+use crate::limits::MAX_NODE_REPLY_BYTES;
 use crate::node_wide::relayed::{Caller, Forwarded};
 use crate::node_wide::rounds::Round;
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::ids::{ConnectionId, CoreId, RequestId};
-use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::reply::Reply;
 use proto::time::Now;
 

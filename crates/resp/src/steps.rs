@@ -3,11 +3,11 @@
 
 use crate::{RespFrontend, Sibling, is_foreign};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Output;
+use node::Core;
 use proto::admin::AdminMessage;
 use proto::ids::CoreId;
 use proto::time::{Mono, Now};
+use worker::io::Output;
 
 impl RespFrontend {
     /// Reports the clients' disconnects to the core. This precedes its other inputs, so that no

@@ -5,20 +5,19 @@ use super::commands::transactions::Queued;
 use super::connection::Connection;
 use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::{Pending, ReplyTransform};
-use super::connection::replies;
-use super::connection::replies::class_of;
+use super::connection::replies::{self, class_of};
 use super::{RespFrontend, admission};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::{Meta, ParsedRequest, table};
 use proto::database::Database;
 use proto::ids::RequestId;
-use proto::limits::DEFAULT_DEADLINE_MS;
 use proto::reply::Reply;
 use proto::script_calls::Detail;
 use proto::time::Now;
+use worker::io::Input;
+use worker::limits::DEFAULT_DEADLINE_MS;
 
 impl RespFrontend {
     /// Submits a command at the linearizable level, ignoring the connection's level.

@@ -4,11 +4,11 @@
 //! once for each function, with a header that names the function, and `FCALL` runs that like a
 //! script. So a library's variables do not persist between calls.
 
+use crate::limits::LIBRARY_LOAD_BUDGET;
 use crate::machine::COMPILE_ERROR;
 use crate::{BudgetSetting, CpuClock, LuaScripts};
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::LIBRARY_LOAD_BUDGET;
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use proto::script_header::{CALL_OPTION, Header, NO_WRITES};

@@ -12,7 +12,7 @@
 //! A script has no clock, file or random source of its own. No script can block or exhaust its
 //! node: one that exceeds a limit ends with an error that it cannot catch.
 //!
-//! `node::group::scripts` provides the data, charges for commands and replicates a script's writes.
+//! `group::scripts` provides the data, charges for commands and replicates a script's writes.
 
 mod arguments;
 mod bits;
@@ -22,6 +22,7 @@ mod errors;
 mod functions;
 mod heap;
 mod json;
+mod limits;
 mod machine;
 mod msgpack;
 mod patterns;

@@ -3,8 +3,8 @@
 
 use crate::budget::{Buffer, Meter, VALUE_UNITS};
 use crate::calls::{Call, Exports, MAX_VALUES, as_number};
+use crate::limits::MAX_SCRIPT_VALUE_NESTING;
 use mlua::{Error, Lua, MultiValue, Table, Value};
-use proto::limits::MAX_SCRIPT_VALUE_NESTING;
 use rmp::{Marker, encode};
 use std::sync::Arc;
 

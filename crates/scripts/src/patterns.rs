@@ -7,8 +7,8 @@
 //! item, and backtracking need not restore captures: each is set again before it is read.
 
 use crate::budget::{Meter, Reservation};
+use crate::limits::MAX_SCRIPT_PATTERN_ITEMS;
 use mlua::Error;
-use proto::limits::MAX_SCRIPT_PATTERN_ITEMS;
 use std::ops::Range;
 
 const MAX_CAPTURES: usize = 32;

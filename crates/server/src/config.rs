@@ -1,13 +1,15 @@
 //! The options of `quartet start` and their validation.
 
 use crate::error::ServerError;
+use crate::limits::{MAX_LEVEL_PORTS, MAX_SENTINEL_NAMES};
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
-    DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CONNECTIONS, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES,
-    MAX_REPLICAS, MAX_SCRIPT_BUDGET, MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
+    DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
+    MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
 use resp::ClientPorts;
+use resp::limits::MAX_CONNECTIONS;
 pub use resp::security::ClientAuth;
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
@@ -162,7 +164,7 @@ impl Config {
             client_auth: ClientAuth::default(),
             peer_tls: None,
             audit_log: None,
-            audit_log_bytes: proto::limits::DEFAULT_AUDIT_LOG_BYTES,
+            audit_log_bytes: crate::limits::DEFAULT_AUDIT_LOG_BYTES,
             zone: None,
             region: None,
             simulated_distances: Vec::new(),

@@ -13,7 +13,6 @@ use crate::security::audit::AuditLog;
 use crate::security::locked;
 use crate::security::tls::Certificates;
 use bytes::Bytes;
-use node::resources::status::Status;
 use observe::metrics::Metrics;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -21,6 +20,7 @@ use resp::security::{NodeUsers, Record, Security, SecurityOptions};
 use resp::{CpuClock, Host, RdbContent, RdbFile, Resident};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use worker::status::Status;
 
 /// All threads of a node share it.
 #[derive(Debug)]

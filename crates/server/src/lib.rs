@@ -34,6 +34,7 @@ mod frontends;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod host;
+pub mod limits;
 mod links;
 mod os;
 mod process_status;

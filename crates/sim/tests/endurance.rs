@@ -1,6 +1,6 @@
 //! The endurance cases with their shortest outage. The soak runs all of them at full length.
 
-use node::planted::Planted;
+use instruments::Planted;
 use sim::endurance::cases::Case;
 use sim::endurance::{Endurance, OUTAGES_NS};
 use sim::runner::verdict::Failure;

@@ -1,7 +1,7 @@
 //! Simulated worlds take every fast path unless it is turned off.
 
-use node::fast_paths::FastPaths;
-use node::marks::Mark;
+use instruments::fast_paths::FastPaths;
+use instruments::marks::Mark;
 use sim::coverage::Family;
 use sim::params::Params;
 use sim::params::overrides::Overrides;

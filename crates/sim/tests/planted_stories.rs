@@ -5,7 +5,7 @@
 //! `every_bug_has_its_story`, or is in `WATCH_BUGS`.
 
 use crate::story_runner::StoryRunner;
-use node::planted::Planted;
+use instruments::Planted;
 use sim::stories::Story;
 
 /// Stories have no watchers, so a search of random worlds catches these.

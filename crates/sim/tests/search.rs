@@ -1,6 +1,6 @@
 //! The search for planted bugs, and the shrinker. The soak searches for all bugs.
 
-use node::planted::Planted;
+use instruments::Planted;
 use sim::params::overrides::Overrides;
 use sim::runner::search::{Finding, search};
 use sim::runner::shrink::shrink;

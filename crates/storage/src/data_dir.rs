@@ -4,7 +4,7 @@
 //! A node that has lost votes or acknowledged writes must not start as if it were new. The file
 //! therefore records that a WAL was created: if the WAL is missing later, that is damage and not a
 //! first start. A directory that was cleared to be rebuilt from peers has a nonce
-//! (`node::group::rebuild`). Each generation is a separate origin of tentative writes.
+//! (`group::rebuild`). Each generation is a separate origin of tentative writes.
 //! `docs/internals/formats/data-dir-state.md` describes the format.
 //!
 //! `quartet rebuild` clears a directory in three steps. It stores [`DataDirState::emptied`], whose

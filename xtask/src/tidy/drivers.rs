@@ -42,7 +42,7 @@ mod tests {
     #[test]
     fn a_further_driver_is_found() {
         assert_eq!(findings("fuzz/src/peers.rs", "let core = Core::start(config, disk, now);"), 1);
-        assert_eq!(findings("crates/sim/src/stories/mod.rs", "node::core::Core::start_all(a, b, c)"), 1);
+        assert_eq!(findings("crates/sim/src/stories/mod.rs", "node::Core::start_all(a, b, c)"), 1);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `recover`: forces recovery after permanent quorum loss.
 //!
 //! The command queries every member and reports what would be lost. With `--force`, each affected
-//! group continues from the node with the longest log. The nodes do the work (`node::core`); this
+//! group continues from the node with the longest log. The nodes do the work (`node`); this
 //! command resends its requests until they take effect.
 //!
 //! Invariant: a node counts as lost only if neither this machine nor any responding member can
@@ -13,8 +13,7 @@ use crate::connect::access::Access;
 use crate::connect::view::{ShardView, View};
 use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::time;
+use crate::terminal::{output, time};
 use quartet_client::Reply;
 use server::doctor::Voters;
 use std::collections::{BTreeMap, BTreeSet};

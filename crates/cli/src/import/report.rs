@@ -1,9 +1,9 @@
 //! The result of an import: counts, and a list of the data that could not be imported.
 
 use super::item::Issue;
+use crate::limits::MAX_IMPORT_REMARKS;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::progress::{Progress, and_libraries, keys};
-use proto::limits::MAX_IMPORT_REMARKS;
 
 /// The outcome of an import.
 #[derive(Debug, Default)]

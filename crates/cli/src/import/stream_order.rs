@@ -4,10 +4,10 @@
 //! Every source has the groups after the entries, and `commands` needs them first. So the entries
 //! of one stream are held until its end: in memory, and beyond a limit in a temporary file.
 
+use crate::limits::MAX_IMPORT_HELD_BYTES;
 use crate::terminal::exit::Failure;
 use crate::transfer::line::{self, Line};
 use crate::transfer::{Content, Kind, Part, groups};
-use proto::limits::MAX_IMPORT_HELD_BYTES;
 use proto::stream_id::StreamId;
 use rdb::Counters;
 use std::fs::File;

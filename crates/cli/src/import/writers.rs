@@ -12,9 +12,10 @@
 use super::commands::{self, Step};
 use super::item::Subject;
 use super::report::Report;
+use crate::limits::MAX_IMPORT_WAITING_BYTES;
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Content, Part};
-use proto::limits::{MAX_IMPORT_WAITING_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
 use quartet_client::{Answer, Bytes, Error, ErrorKind};

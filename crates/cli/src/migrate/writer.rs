@@ -12,10 +12,9 @@ use super::rejected;
 use super::target::{Executed, Target, select};
 use super::translate::{failure_of, keys_of};
 use crate::import::commands::Step;
+use crate::limits::{MAX_MIGRATION_BATCH_BYTES, MAX_MIGRATION_BATCH_COMMANDS};
 use crate::terminal::exit::{Exit, Failure};
-use proto::limits::{
-    MAX_COMMAND_BYTES, MAX_MIGRATION_BATCH_BYTES, MAX_MIGRATION_BATCH_COMMANDS, MAX_TRANSACTION_COMMANDS,
-};
+use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use quartet_client::{Bytes, Reply};
 use std::hash::{BuildHasher, RandomState};
 

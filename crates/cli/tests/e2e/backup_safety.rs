@@ -8,7 +8,6 @@ use crate::support::single::Node;
 use crate::support::socket::until;
 use crate::transfer_formats::comparable;
 use proto::ids::{LogIndex, ShardId};
-use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use server::backup::{Files, MANIFEST, checksum};
@@ -18,6 +17,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use storage::snapshot::{self, SnapshotWriter};
+use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 
 /// A backup of format 1 without settings, as the first releases write it. It never changes.
 fn stored() -> PathBuf {

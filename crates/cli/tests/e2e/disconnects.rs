@@ -2,8 +2,8 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
-use proto::limits::MAX_CONNECTION_REQUEST_BYTES;
 use proto::reply::Reply;
+use resp::limits::MAX_CONNECTION_REQUEST_BYTES;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::{TIMEOUT, web};
-use proto::limits::MAX_OVERFLOW_CONNECTIONS;
+use server::limits::MAX_OVERFLOW_CONNECTIONS;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use tls::blocking::Stream;

@@ -3,8 +3,10 @@
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
 use crate::support::web;
-use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_NODE_REPLY_BYTES, MAX_SCRIPT_BUDGET};
+use datatypes::limits::MAX_COMBINED_ELEMENTS;
+use proto::limits::MAX_SCRIPT_BUDGET;
 use proto::reply::Reply;
+use resp::limits::MAX_NODE_REPLY_BYTES;
 use std::time::{Duration, Instant};
 
 /// The term of every shard, as node 1 has it.

@@ -1,7 +1,7 @@
 //! Sets and reads the expiry of hash fields. An expiry at or before the entry's timestamp deletes
 //! the field immediately.
 //!
-//! `state_machine::expiring` removes fields when they are due.
+//! `shard::expiring` removes fields when they are due.
 
 use super::{DELETE, SET};
 use crate::collection::{bounded_pops, bulk, look};

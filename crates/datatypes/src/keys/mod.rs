@@ -7,12 +7,13 @@ pub(crate) mod footprint;
 mod scan;
 
 use crate::collection::bounded;
+use crate::limits::MAX_WATCH_VALUE_BYTES;
 use crate::report::{Event, Transfer};
 use crate::strings::{content, holds, integer_in};
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::{MAX_COPIED_BYTES, MAX_WATCH_VALUE_BYTES};
+use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{ItemPart, KeyRead, KeyWrite};
 use proto::reply::Reply;
 use proto::sequencer::Excerpt;

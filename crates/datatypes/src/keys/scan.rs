@@ -1,10 +1,10 @@
 //! Keyspace commands: KEYS, SCAN, RANDOMKEY and the keys of a slot.
 
+use crate::limits::MAX_SCAN_BYTES;
 use bytes::Bytes;
 use proto::database::{Database, plain};
 use proto::glob::Pattern;
 use proto::ids::Slot;
-use proto::limits::MAX_SCAN_BYTES;
 use proto::ops::{KeySpaceRead, TypeFilter};
 use proto::reply::Reply;
 use storage::state::{Cursor, ItemRef, ShardState};

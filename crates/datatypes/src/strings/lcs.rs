@@ -1,7 +1,7 @@
 //! LCS: the longest common subsequence of two strings, by dynamic programming. The traceback
 //! matches Redis's, because it is visible in the reply to IDX.
 
-use proto::limits::MAX_LCS_CELLS;
+use crate::limits::MAX_LCS_CELLS;
 use proto::reply::Reply;
 
 /// The error for strings of these lengths, if their table would be too large.

@@ -16,9 +16,10 @@
 use super::pattern::Pattern;
 use super::set::{BootstrapNode, BootstrapSet};
 use crate::address::Address;
+use crate::limits::MAX_BOOTSTRAP_MESSAGE_BYTES;
 use bytes::Bytes;
 use proto::ids::{ClusterId, LogIndex, NodeId};
-use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES};
+use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_NODES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

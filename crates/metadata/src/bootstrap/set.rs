@@ -5,10 +5,11 @@
 
 use super::pattern::Pattern;
 use crate::address::Address;
+use crate::limits::MAX_BOOTSTRAP_MESSAGE_BYTES;
 use crate::state::DecodeError;
 use bytes::Bytes;
 use proto::ids::{ClusterId, NodeId};
-use proto::limits::{MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
+use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

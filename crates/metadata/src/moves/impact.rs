@@ -2,7 +2,7 @@
 //!
 //! The prediction applies the change to a clone of the metadata and runs the planner on the result.
 //! It depends on one node's view, so it guards against mistakes but is not a safety rule. Those are
-//! in `node::group::membership`.
+//! in `group::membership`.
 
 use super::obstacles::{MAKE_ROOM, groups};
 use super::repair::{Shortage, Target};

@@ -17,8 +17,8 @@
 use super::balance::Exchange;
 use super::loads::Host;
 use super::{Planner, name};
+use crate::limits::MAX_MOVES;
 use proto::ids::{GroupId, NodeId};
-use proto::limits::MAX_MOVES;
 use std::cmp::Reverse;
 
 /// In case 1, the target's new load is at most this share of the source's former one.

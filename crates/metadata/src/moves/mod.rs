@@ -2,7 +2,7 @@
 //!
 //! The plan is a pure function of the metadata and the nodes' reports. The metadata group's leader
 //! computes it periodically and proposes the resulting changes. The leader of each group performs
-//! the move (`node::group::membership`).
+//! the move (`group::membership`).
 //!
 //! 1. A group gets the configured number of voters, on nodes that accept replicas (`repair`). A
 //!    lost node's replica is replaced, never just removed.
@@ -30,12 +30,12 @@ pub use obstacles::obstacles;
 
 use crate::capacity::{Budget, Capacities};
 use crate::change::Change;
+use crate::limits::MAX_MOVES;
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::MetadataState;
 use loads::Loads;
 use pools::Pools;
 use proto::ids::{GroupId, NodeId, ReplicaId};
-use proto::limits::MAX_MOVES;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the nodes, as the planning node sees it.

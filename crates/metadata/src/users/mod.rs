@@ -11,7 +11,8 @@ mod proposal;
 pub use proposal::{Difference, Edit, Progress, Proposal};
 
 use crate::change::{ChangeOutcome, Rejection};
-use proto::limits::{MAX_RECENT_USER_CHANGES, MAX_USERS, MAX_USERS_BYTES};
+use crate::limits::{MAX_RECENT_USER_CHANGES, MAX_USERS_BYTES};
+use proto::limits::MAX_USERS;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -156,7 +156,8 @@ impl Proposal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::limits::{MAX_RECENT_USER_CHANGES, MAX_USERS};
+    use crate::limits::MAX_RECENT_USER_CHANGES;
+    use proto::limits::MAX_USERS;
 
     fn proposal(id: u64, edit: Edit) -> Proposal {
         Proposal::new(edit, id, User::unrestricted(DEFAULT_USER, Some(b"sesame")))

@@ -10,16 +10,13 @@ pub(crate) mod lines;
 mod workers;
 
 use bytes::Bytes;
+use instruments::Planted;
+use instruments::fast_paths::FastPaths;
 use metadata::address::Address;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::state::MetadataState;
-use node::config::Config;
-use node::core::Core;
-use node::core::disk::recovery::StartError;
-use node::event::Event;
-use node::fast_paths::FastPaths;
-use node::io::{Input, Output};
-use node::planted::Planted;
+use node::Core;
+use node::disk::recovery::StartError;
 use proto::changed_keys::Change;
 use proto::command::Request;
 use proto::conflict_record::ConflictRecord;
@@ -37,6 +34,9 @@ use std::collections::{BTreeMap, VecDeque};
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::{Disk, DiskError, DiskOp, Lane};
 use storage::identity::Identity;
+use worker::config::Config;
+use worker::event::Event;
+use worker::io::{Input, Output};
 
 /// An in-memory data directory, with an optional file size limit.
 #[derive(Clone, Default)]

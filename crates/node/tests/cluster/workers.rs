@@ -1,9 +1,9 @@
 //! Nodes with several workers. In each round, the further workers run after the first ones.
 
 use super::Cluster;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::ids::CoreId;
+use worker::io::Input;
 
 /// A worker other than the first of its node.
 pub(super) struct Worker {

@@ -3,8 +3,8 @@
 use super::{A, B, CLIENT, each_leads_its_shard, group, is_outcome, story};
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
-use node::core::inspect::whole_node::WholeNode;
-use node::planted::Planted;
+use instruments::Planted;
+use node::inspect::whole_node::WholeNode;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::error::ErrorKind;

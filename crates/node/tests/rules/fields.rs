@@ -5,12 +5,12 @@ use super::offline::{AWAY, HOME, LIMIT_BYTES, cut_off, delete_many, heal, pipeli
 use super::{is_outcome, only_without};
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
-use node::planted::Planted;
-use node::state_machine::ShardMachine;
+use instruments::Planted;
 use proto::command::Request;
 use proto::hlc::Timestamp;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use shard::ShardMachine;
 
 /// The keys `a` and `b` are in different shards.
 fn two_shards(planted: Planted) -> Cluster {

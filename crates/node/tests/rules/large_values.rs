@@ -4,14 +4,14 @@ use super::{A, B, CLIENT, after, each_leads_its_shard, group, in_the_end, is_new
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::{Bytes, BytesMut};
-use node::io::Input;
-use node::planted::Planted;
+use group::limits::MAX_SPLIT_WRITE_BYTES;
+use instruments::Planted;
 use proto::batch::{BatchId, BatchPart, Effect, StagedChunk, StagedValue};
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::limits::{DEFAULT_DEADLINE_MS, MAX_COPIED_BYTES, MAX_SPLIT_WRITE_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_COPIED_BYTES, MAX_VALUE_BYTES};
 use proto::log_entry::LogEntry;
 use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
@@ -22,6 +22,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use storage::disk::Disk;
 use storage::state::{Blob, Collection, Item, List, ListEnd, encode_chunk, encode_item};
+use worker::io::Input;
+use worker::limits::DEFAULT_DEADLINE_MS;
 
 const ELEMENT_BYTES: usize = 100_000;
 /// Enough for four chunks.

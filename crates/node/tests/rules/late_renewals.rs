@@ -3,7 +3,7 @@
 use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, has_write_from, heal, lose_from, records_with};
 use super::only_without;
 use crate::cluster::Cluster;
-use node::planted::Planted;
+use instruments::Planted;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::peer::Message;
 use proto::reply::Reply;

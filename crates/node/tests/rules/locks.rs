@@ -4,7 +4,7 @@ use super::batches::BOTH;
 use super::{A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send_losing, story};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use node::planted::Planted;
+use instruments::Planted;
 use proto::command::Request;
 use proto::commands::parse;
 use proto::hlc::Timestamp;

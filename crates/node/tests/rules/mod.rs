@@ -19,8 +19,7 @@ mod stored_transactions;
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
-use node::planted::Planted;
-use node::state_machine::StateMachine;
+use instruments::Planted;
 use proto::command::Request;
 use proto::ids::{ConnectionId, GroupId, ShardId, Slot};
 use proto::log_entry::LogEntry;
@@ -28,6 +27,7 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
+use shard::StateMachine;
 
 /// The nodes, and the shards that they lead.
 const B: usize = 0;

@@ -3,13 +3,12 @@
 use super::only_without;
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
-use node::planted::Planted;
+use instruments::Planted;
 use proto::command::Request;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId};
 use proto::level::{Ladder, Level};
-use proto::limits::MAX_SPARE_COPY_BYTES;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -18,6 +17,7 @@ use proto::superseded::Superseded;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use weak::limits::MAX_SPARE_COPY_BYTES;
 
 /// A node of the majority, and the node that is cut off.
 pub(super) const HOME: usize = 0;

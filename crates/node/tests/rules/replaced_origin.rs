@@ -3,12 +3,13 @@
 use super::offline::{heal, pass_first_write, records_with};
 use super::{group, only_without};
 use crate::cluster::Cluster;
-use node::io::Input;
-use node::planted::Planted;
+use instruments::Planted;
+use metadata::limits::MIN_REPLACE_AFTER_MS;
 use proto::conflict_record::Loss;
-use proto::limits::{MAX_SUMMARY_QUERY_BYTES, MIN_REPLACE_AFTER_MS};
 use proto::peer::Message;
 use proto::reply::Reply;
+use weak::limits::MAX_SUMMARY_QUERY_BYTES;
+use worker::io::Input;
 
 /// The origin has returned without a replica, and its renewals of these sets are still unresolved.
 /// Their committed TTL was `ttl_ms`. Returns another node and the origin.

@@ -4,17 +4,17 @@ use super::locks::{commit_without_outcome, request};
 use super::{A, B, CLIENT, each_leads_its_shard, in_the_end, is_outcome, reply_of, story};
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
-use node::planted::Planted;
+use instruments::Planted;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::level::Level;
-use proto::limits::MAX_WRITE_CHANNEL_WINDOW;
 use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
+use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
 
 /// Appends to `a`, and needs the sequencer.
 fn leaving_script() -> Request {
@@ -142,7 +142,9 @@ fn a_returned_pop_is_repeated_unless_its_client_has_gone() {
         let pop = cluster.send(CLIENT, "BLPOP a 0");
         cluster.pass(200);
         if has_gone {
-            cluster.inputs.push_back((CLIENT, node::io::Input::StopWaiting { connection: ConnectionId(1) }));
+            cluster
+                .inputs
+                .push_back((CLIENT, worker::io::Input::StopWaiting { connection: ConnectionId(1) }));
         }
         cluster.lost = None;
         assert_eq!(cluster.reply_to(CLIENT, pop) == Reply::NilArray, has_gone);

@@ -4,7 +4,7 @@ use super::only_without;
 use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use crate::remote_values::{fill, leader_of, remote_keys, settled};
-use node::planted::Planted;
+use instruments::Planted;
 use proto::command::Request;
 use proto::peer::Message;
 use proto::reply::Reply;

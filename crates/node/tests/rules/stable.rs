@@ -6,11 +6,9 @@
 use super::{A, B, each_leads_its_shard, group, is_outcome, only_without, reply_of};
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
+use instruments::Planted;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
-use node::planted::Planted;
-use node::stable::{RestartCause, StableStatus};
+use node::Core;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
@@ -20,6 +18,8 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use worker::io::Input;
+use worker::stable_cut::{RestartCause, StableStatus};
 
 /// The node that is cut off.
 const AWAY: usize = 1;

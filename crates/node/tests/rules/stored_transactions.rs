@@ -6,8 +6,7 @@
 use super::{A, B, CLIENT, after, group, in_the_end, is_news, only_without, story};
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
-use node::io::Input;
-use node::planted::Planted;
+use instruments::Planted;
 use proto::commands::parse;
 use proto::frame::Frame;
 use proto::hlc::Timestamp;
@@ -19,6 +18,7 @@ use proto::peer::{ForwardedWrite, Message};
 use proto::reply::Reply;
 use proto::two_phase::{Commit, Prepare, TransactionId, TwoPhaseStep};
 use proto::versions::Versions;
+use worker::io::Input;
 
 const COORDINATOR: NodeId = NodeId(CLIENT as u64 + 1);
 const POSITION: ChannelPosition = ChannelPosition {

@@ -2,7 +2,7 @@
 //!
 //! An operation is a command after parsing and routing. Its keys are in one shard, its options are
 //! typed, and its bytes are within the limits. The coordinator makes several operations of a
-//! command over several shards (`node::coordinator`).
+//! command over several shards (`coordinator`).
 //!
 //! A relative expiry stays relative here. The state machine adds it to the entry's commit
 //! timestamp, so no node's own clock decides when a key expires. (A tentative write is the
@@ -60,7 +60,9 @@ pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
 pub use revisions::Flag;
-pub use scope::{ReadScope, WriteScope, scope_of, single_key};
+pub use scope::{
+    ReadScope, WriteScope, has_keys, keys_of_read, keys_of_step, keys_of_write, scope_of, single_key,
+};
 pub use selections::{Center, GeoQuery, SelectionRead, SelectionWrite, Shape, SortQuery};
 pub use sets::{ElementScan, SetOperation, SetRead, SetWrite};
 pub use sorted_sets::{

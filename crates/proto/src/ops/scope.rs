@@ -1,6 +1,6 @@
 //! The keys that an operation accesses.
 
-use super::{Read, Write};
+use super::{Read, SelectionWrite, Step, Write};
 use bytes::Bytes;
 
 /// The part of the state that a read accesses.
@@ -84,4 +84,35 @@ pub fn scope_of(read: &Read) -> ReadScope<'_> {
 /// The key of a write of one key; `None` for all others.
 pub fn single_key(write: &Write) -> Option<&Bytes> {
     for_type!(Write, write, write => write.scope().single_key())
+}
+
+/// The keys that a read accesses; `None` for a keyspace read.
+pub fn keys_of_read(read: &Read) -> Option<Vec<&Bytes>> {
+    match scope_of(read) {
+        ReadScope::Keys(keys) => Some(keys.iter().collect()),
+        ReadScope::Pair(first, second) => Some(vec![first, second]),
+        ReadScope::KeySpace => None,
+    }
+}
+
+/// Whether a read accesses given keys, as opposed to the keyspace.
+pub fn has_keys(read: &Read) -> bool {
+    !matches!(scope_of(read), ReadScope::KeySpace)
+}
+
+/// The keys that an operation accesses; `None` if it may access keys that it does not name.
+pub fn keys_of_step(step: &Step) -> Option<Vec<&Bytes>> {
+    match step {
+        Step::Read(read) => keys_of_read(read),
+        Step::Write(write) => keys_of_write(write),
+        Step::Publish(_) => Some(Vec::new()),
+    }
+}
+
+/// The keys that a write accesses; `None` if it may access keys that it does not name.
+pub fn keys_of_write(write: &Write) -> Option<Vec<&Bytes>> {
+    match write {
+        Write::Selection(SelectionWrite::Sorted { query, .. }) if query.reads_other_keys() => None,
+        _ => Some(write.scope().keys()).filter(|keys| !keys.is_empty()),
+    }
 }

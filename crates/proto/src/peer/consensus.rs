@@ -4,7 +4,7 @@ use crate::ids::{LogIndex, NodeId, ReplicaId, Term};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The kinds of Raft messages. Some never travel between nodes, and `node::consensus` rejects those
+/// The kinds of Raft messages. Some never travel between nodes, and `consensus` rejects those
 /// (`docs/internals/consensus.md`, rule 7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[allow(missing_docs)] // Raft's own names

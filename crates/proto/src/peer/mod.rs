@@ -1,7 +1,7 @@
 //! The messages between the nodes of a bootstrapped cluster (`docs/internals/protocol.md`,
 //! *Messages*).
 //!
-//! The types are Quartet's own, not those of the Raft library. `node::consensus` validates and
+//! The types are Quartet's own, not those of the Raft library. `consensus` validates and
 //! translates them (`docs/internals/consensus.md`, rule 7), so no byte from the network reaches a
 //! generated parser.
 //!
@@ -32,8 +32,7 @@ use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId};
 use crate::lifetime::{Supplied, ValuesReport};
 use crate::log_entry::ClientRequestId;
-use crate::ops::Step;
-use crate::ops::{Read, Write};
+use crate::ops::{Read, Step, Write};
 use crate::outcome::{Lookups, Outcome, State};
 use crate::quota::{Quota, QuotaUse};
 use crate::sequencer::{BatchMessage, SequencerReply};

@@ -33,7 +33,7 @@ pub enum SnapshotStep {
         slots: Vec<(Slot, u128)>,
         /// Bytes of everything that is not in slots.
         tables_bytes: u64,
-        /// The group's rebuilt replicas (`node::group::rebuild`), encoded. A replica that is being
+        /// The group's rebuilt replicas (`group::rebuild`), encoded. A replica that is being
         /// rebuilt takes the snapshot only if these name it.
         rebuilds: Bytes,
     },

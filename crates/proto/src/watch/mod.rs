@@ -6,6 +6,8 @@
 //! * `pull`: the messages by which a node gets changes from a shard's leader.
 //! * `follower`: the client's side, with listing and resuming. `event`: what it reports.
 
+use std::time::Duration;
+
 mod change;
 mod event;
 mod follower;
@@ -32,3 +34,6 @@ pub const RENEWAL_MS: u64 = 10 * 60_000;
 /// A recording lasts at least this long after its renewal, even if other scopes need its room. This
 /// is part of the log's semantics.
 pub const UNUSED_MS: u64 = 3 * RENEWAL_MS;
+
+/// How long a leader holds a pull for which it has no changes.
+pub const HOLD: Duration = Duration::from_millis(800);

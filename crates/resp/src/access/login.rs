@@ -9,7 +9,7 @@ use crate::security::users::{Account, LOCKED, LoginError};
 use crate::state::context::Context;
 use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::acl::DEFAULT_USER;
 use proto::reply::Reply;
 use proto::time::Now;

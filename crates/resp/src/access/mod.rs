@@ -17,8 +17,7 @@ use crate::lock::locked;
 use crate::security::users::log::Context;
 use crate::security::users::{Account, LOCKED};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::acl::{Denial, Rights};
 use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_command, resolve};
 use proto::database::Database;
@@ -26,6 +25,7 @@ use proto::reply::Reply;
 use proto::time::Now;
 use proto::watch::{WatchRequest, WatchTarget};
 use std::sync::Arc;
+use worker::io::Input;
 
 impl Connection {
     /// The permissions of its user, unless everything is allowed.

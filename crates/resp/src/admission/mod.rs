@@ -45,15 +45,14 @@ pub(super) mod port;
 pub(super) mod rejected_client;
 pub(super) mod scheduling;
 
+use crate::limits::{MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_READ_AHEAD_BYTES};
 use proto::error::{ErrorKind, Failure};
 use proto::ids::NodeId;
 use proto::level::Level;
-use proto::limits::{
-    DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS, MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES,
-    MAX_DEADLINE_MS, MAX_NODES, MAX_READ_AHEAD_BYTES,
-};
+use proto::limits::{MAX_DEADLINE_MS, MAX_NODES};
 use proto::time::Mono;
 use std::time::Duration;
+use worker::limits::{DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS};
 
 /// Commands that one connection starts before the next is served.
 pub(crate) const COMMANDS_PER_VISIT: usize = 16;

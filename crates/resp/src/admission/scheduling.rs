@@ -17,9 +17,9 @@ use super::{
 };
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
+use crate::limits::MAX_NODE_REQUEST_BYTES;
 use crate::{ConnectionRef, RespFrontend};
-use node::core::Core;
-use proto::limits::MAX_NODE_REQUEST_BYTES;
+use node::Core;
 use proto::time::Now;
 use std::sync::atomic::Ordering;
 

@@ -3,12 +3,12 @@
 
 use crate::connection::Connection;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::limits::MAX_RELAYED_COMMAND_BYTES;
 use crate::node_wide::relayed::Caller;
 use crate::siblings::SiblingMessage;
 use crate::{Gathered, RespFrontend};
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
-use proto::limits::MAX_RELAYED_COMMAND_BYTES;
 use proto::reply::Reply;
 use proto::time::Mono;
 

@@ -13,17 +13,17 @@
 use crate::state::context::Context;
 use crate::support::backups::{self, next_bytes};
 use bytes::Bytes;
-use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
-use node::io::Input;
+use group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
-use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::reply::Reply;
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 use storage::snapshot::SnapshotWriter;
+use worker::io::Input;
+use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 
 /// How far in the future a backup's timestamp is, so that all nodes are notified in time.
 const LEAD_TIME: Duration = Duration::from_millis(500);

@@ -5,11 +5,11 @@ use crate::connection::dispatch::Dispatch;
 use crate::security::users::UserTable;
 use crate::{RespFrontend, Sibling};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use worker::io::Input;
 
 pub(super) const NO_SUCH_CLIENT: &str = "ERR No such client";
 

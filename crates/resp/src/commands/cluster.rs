@@ -8,7 +8,7 @@ use crate::state::context::Context;
 use bytes::Bytes;
 use metadata::Member;
 use metadata::routing::SlotRange;
-use node::core::Core;
+use node::Core;
 use proto::commands::{ClusterCommand, help};
 use proto::ids::{ClusterId, NodeId};
 use proto::limits::SLOT_COUNT;

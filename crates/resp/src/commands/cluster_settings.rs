@@ -8,20 +8,20 @@ use super::node_scope;
 use crate::RespFrontend;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::{Awaited, Connection};
+use crate::limits::MAX_CLUSTER_NAME_BYTES;
 use crate::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::eviction;
 use proto::ids::{ConnectionId, RequestId};
 use proto::key_events::{self, KeyEvents};
-use proto::limits::MAX_CLUSTER_NAME_BYTES;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use worker::io::Input;
 
 /// After this time the client gets `UNKNOWN`.
 const SETTING_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,7 +10,7 @@ use crate::connection::{Awaited, Connection};
 use crate::state::hot_keys::Report;
 use crate::{Port, RespFrontend, Sibling};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::acl::Rights;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, table};
 use proto::reply::Reply;

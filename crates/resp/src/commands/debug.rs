@@ -1,10 +1,10 @@
 //! DEBUG RELOAD and DEBUG SLEEP, for tests. Both stall all workers of the node, so they need
 //! `--allow-faults`.
 
+use crate::limits::MAX_DEBUG_SLEEP_MS;
 use crate::{Host, Shared, Sibling};
 use bytes::Bytes;
-use node::core::Core;
-use proto::limits::MAX_DEBUG_SLEEP_MS;
+use node::Core;
 use proto::reply::Reply;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! DUMP and RESTORE: values in Redis's serialization format.
 //!
-//! `node::state_machine::dump` encodes values, and `node::restore` decodes them. RESTORE becomes a
+//! `shard::dump` encodes values, and `shard::restore` decodes them. RESTORE becomes a
 //! transaction that requires an absent key. Inside MULTI that condition must not affect the other
 //! commands, so it becomes a script.
 
@@ -9,15 +9,15 @@ use crate::connection::Connection;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
-use node::core::Core;
-use node::restore::{self, BUSY, Restore};
-use node::state_machine::dump;
+use node::Core;
 use proto::command::Command;
 use proto::commands::{PayloadCommand, SizeLimit, parse_in};
 use proto::hlc::Timestamp;
 use proto::ops::Watch;
 use proto::reply::Reply;
 use proto::time::Now;
+use shard::dump;
+use shard::restore::{self, BUSY, Restore};
 
 const AS_SCRIPT: [&str; 3] = ["EVAL", "return redis.pcall('restore', KEYS[1], unpack(ARGV))", "1"];
 

@@ -3,7 +3,7 @@
 //! Fields that do not apply are omitted, unless a widely used client waits for them or fails
 //! without them. Those have the value that Redis reports for an unused feature (no eviction, no
 //! Redis replicas, no fork, no RDB file). All other fields are measured, and describe only this
-//! node (`node::core::inspect::info_stats`).
+//! node (`node::inspect::info_stats`).
 
 use super::cluster_settings;
 use super::connection_commands::REDIS_VERSION;
@@ -11,11 +11,11 @@ use crate::lock::locked;
 use crate::state::context::Context;
 use crate::{Host, NodeFigures, Resident};
 use bytes::Bytes;
-use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::{BookkeepingStatus, Status};
+use node::inspect::info_stats::InfoStats;
 use proto::level::Level;
 use proto::reply::Reply;
 use std::fmt::Write;
+use worker::status::{BookkeepingStatus, Status};
 
 const DATABASES: [&str; 16] = [
     "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11", "db12", "db13",

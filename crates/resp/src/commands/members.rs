@@ -12,11 +12,11 @@ use bytes::Bytes;
 use metadata::moves;
 use metadata::placement::ReplicaSet;
 use metadata::state::MetadataState;
-use node::core::Core;
-use node::io::Input;
-use node::resources::status::Status;
+use node::Core;
 use proto::ids::GroupId;
 use proto::reply::Reply;
+use worker::io::Input;
+use worker::status::Status;
 
 const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";
 
@@ -50,7 +50,7 @@ pub fn settings(core: &Core) -> serde_json::Value {
         "replicas": core.metadata().map.replication_factor,
         "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
         "stable_reads": core.metadata().stable_reads().name(),
-        "watch_history_bytes": core.metadata().watch_history_bytes().unwrap_or(proto::limits::DEFAULT_WATCH_HISTORY_BYTES),
+        "watch_history_bytes": core.metadata().watch_history_bytes().unwrap_or(worker::limits::DEFAULT_WATCH_HISTORY_BYTES),
         "voter_regions": core.metadata().listed_voter_regions().collect::<Vec<_>>(),
         "eviction": super::cluster_settings::of_eviction(core),
     })

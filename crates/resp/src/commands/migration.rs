@@ -11,8 +11,7 @@ use crate::connection::pipeline::ReplyTransform;
 use crate::state::context::Context;
 use bytes::Bytes;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::command::Command;
 use proto::commands::number::parse_u64;
 use proto::commands::parse_in;
@@ -20,6 +19,7 @@ use proto::database::Database;
 use proto::migration::SETTING;
 use proto::reply::Reply;
 use proto::time::Now;
+use worker::io::Input;
 
 const SYNTAX: &str = "ERR syntax error; this command is for `quartet migrate`";
 

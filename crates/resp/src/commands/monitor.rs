@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::{Host, RespFrontend, SiblingMessage, index_of};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use node::core::Core;
+use node::Core;
 use proto::commands::Row;
 use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};

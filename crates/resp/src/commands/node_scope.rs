@@ -10,7 +10,7 @@ use crate::Mode;
 use crate::connection::Connection;
 use crate::connection::pipeline::ReplyTransform;
 use crate::failover::Usage;
-use node::core::Core;
+use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::number::parse_u64;
 use proto::ids::{NodeId, Slot};

@@ -4,12 +4,12 @@
 //! deadline. Commands that have already started complete. Every worker has a copy of the pause.
 
 use crate::connection::{Connection, ParsedCommand};
+use crate::limits::MAX_CLIENT_PAUSE_MS;
 use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, inner_command, resolve};
-use proto::limits::MAX_CLIENT_PAUSE_MS;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::time::Duration;

@@ -7,18 +7,18 @@
 use super::node_scope;
 use crate::connection::subscriptions::Kind;
 use crate::connection::{Connection, Queue};
+use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
 use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::commands::{ConnectionCommand, Family, Row, SubscriptionCommand};
 use proto::ids::ConnectionId;
-use proto::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::subscribers::Subscription;
 use proto::time::{Mono, Now};
 use std::time::Duration;
+use worker::io::Input;
 
 /// How long a message is held behind a blocking command. If that command caused the message, its
 /// reply is imminent and must be sent first.

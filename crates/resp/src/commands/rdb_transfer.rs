@@ -8,7 +8,7 @@ use crate::connection::{Connection, Queue};
 use crate::security::users::log::Context;
 use crate::{RdbContent, RdbFile, RespFrontend, index_of};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::commands::resolve;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};

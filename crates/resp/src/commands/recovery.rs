@@ -11,12 +11,12 @@ use crate::state::context::Context;
 use crate::support::Voters;
 use bytes::Bytes;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
-use node::io::Input;
-use node::resources::status::NodeStatus;
 use proto::ids::{GroupId, NodeId, ShardId};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use worker::io::Input;
+use worker::status::NodeStatus;
 
 const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
 /// A node that has just started is not yet connected to all running members. They reconnect within

@@ -1,13 +1,13 @@
 //! QUARTET REPLICA: a key as this node's replica holds it, with its unresolved writes and
 //! conflicts. `/admin/replicas` collects this from every replica.
 
+use crate::limits::{MAX_SHOWN_ITEMS, MAX_SHOWN_VALUE_BYTES};
 use crate::support::{Text, json_of};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::command::Command;
 use proto::commands::parse_in;
 use proto::database::{Database, plain};
-use proto::limits::{MAX_SHOWN_ITEMS, MAX_SHOWN_VALUE_BYTES};
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::superseded::Superseded;

@@ -16,8 +16,7 @@ use crate::security::users::Account;
 use crate::state::client_cache::Mode;
 use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::commands::consistency::Consistency;
 use proto::commands::{ConnectionCommand, Family, Row, TrackingCommand};
 use proto::database::Database;
@@ -29,6 +28,7 @@ use proto::subscribers::Subscription;
 use proto::time::Now;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use worker::io::Input;
 
 /// The plain values of a session.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,22 +13,22 @@ use super::functions;
 use super::transactions::Queued;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::pipeline::ReplyTransform;
-use crate::connection::replies;
-use crate::connection::{Awaited, Connection, ParsedCommand, Progress};
+use crate::connection::{Awaited, Connection, ParsedCommand, Progress, replies};
+use crate::limits::MAX_SHARED_SCRIPT_BYTES;
 use crate::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::admin::AdminMessage;
 use proto::command::{Command, Request};
 use proto::commands::{Meta, ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
-use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SHARED_SCRIPT_BYTES};
+use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
 use proto::ops::{Condition, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::time::Now;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use worker::io::Input;
 
 /// Deletes the stored scripts and keeps the function libraries.
 const FORGET: &str = r"

@@ -14,11 +14,10 @@
 //! clients that check that.
 
 use crate::Port;
-use crate::lock::Mutex;
-use crate::lock::locked;
+use crate::lock::{Mutex, locked};
 use bytes::Bytes;
 use metadata::Address;
-use node::core::Core;
+use node::Core;
 use proto::commands::{Family, Row, SentinelCommand};
 use proto::ids::NodeId;
 use proto::reply::Reply;

@@ -5,20 +5,20 @@
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
 use crate::connection::{Connection, Queue};
+use crate::limits::MAX_TRACKED_KEYS;
 use crate::state::client_cache::{Invalidation, Mode, Readiness};
 use crate::{INDEX_BITS, RespFrontend, Sibling, SiblingMessage, client_id, index_of};
 use bytes::Bytes;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::changed_keys::Change;
 use proto::commands::TrackingCommand;
 use proto::commands::number::parse_i64;
 use proto::ids::ConnectionId;
-use proto::limits::MAX_TRACKED_KEYS;
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::time::Now;
 use std::collections::BTreeSet;
+use worker::io::Input;
 
 /// The channel on which RESP2 clients receive redirected invalidations.
 const CHANNEL: &str = "__redis__:invalidate";

@@ -16,11 +16,11 @@ use crate::connection::{Awaited, Connection};
 use crate::security::users::log::Context;
 use crate::{RespFrontend, Sibling};
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::command::{Command, Request};
-use proto::commands::resolve;
 use proto::commands::{
     ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, SizeLimit, TransactionCommand,
+    resolve,
 };
 use proto::database::{Database, plain};
 use proto::hlc::Timestamp;

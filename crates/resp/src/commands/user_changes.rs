@@ -7,20 +7,20 @@
 use crate::RespFrontend;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::{Awaited, Connection};
+use crate::limits::MAX_PENDING_USER_CHANGES;
 use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::acl::{DEFAULT_USER, User, check_name, file};
 use proto::commands::{AclCommand, resolve};
 use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
-use proto::limits::MAX_PENDING_USER_CHANGES;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use worker::io::Input;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a change is proposed again, in case the metadata leader has changed.

@@ -11,7 +11,7 @@ use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::connection::pipeline::ReplyTransform;
 use crate::security::users::log::Context;
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use observe::metrics::OutcomeClass;
 use proto::command::Command;
 use proto::commands::number::parse_u64;

@@ -9,10 +9,10 @@
 
 use super::waiting::Wait;
 use super::{Awaited, Connection, SMALL_BYTES};
+use crate::limits::MAX_CONNECTION_REQUEST_BYTES;
 use bytes::Bytes;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::RequestId;
-use proto::limits::MAX_CONNECTION_REQUEST_BYTES;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 

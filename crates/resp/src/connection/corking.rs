@@ -10,8 +10,8 @@
 //! `pipeline` keeps the replies in order.
 
 use super::{Connection, Queue};
+use crate::limits::MAX_CORKED_BYTES;
 use crate::{ConnectionRef, RespFrontend, index_of};
-use proto::limits::MAX_CORKED_BYTES;
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -12,6 +12,7 @@ use super::reply_buffer::ReplyBuffer;
 use crate::calls::InnerCalls;
 use crate::commands::functions::Listing;
 use crate::commands::{dump_restore, node_scope};
+use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use bytes::Bytes;
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
@@ -20,7 +21,6 @@ use proto::database::Database;
 use proto::error::ErrorKind;
 use proto::ids::{NodeId, RequestId, Slot};
 use proto::level::Level;
-use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::resp::Version;
@@ -125,7 +125,7 @@ impl HiddenKeys {
 impl ReplyTransform {
     pub(crate) fn apply(self, reply: Reply) -> Reply {
         match (self, reply) {
-            (ReplyTransform::Dumped, reply) => node::state_machine::dump::dumped(reply),
+            (ReplyTransform::Dumped, reply) => shard::dump::dumped(reply),
             (_, reply) if reply.is_error() => reply,
             (ReplyTransform::Replace(reply), _) => reply,
             (ReplyTransform::WaitAof, others) => Reply::Array(vec![Reply::Int(1), others]),

@@ -9,14 +9,14 @@ use crate::state::command_stats::CommandStats;
 use crate::state::context::{Counts, Shared};
 use crate::state::latency::Latency;
 use crate::{Host, Resident};
-use node::core::Core;
-use node::core::inspect::figures::CoreFigures;
-use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::Status;
+use node::Core;
+use node::inspect::figures::CoreFigures;
+use node::inspect::info_stats::InfoStats;
 use proto::ids::{CoreId, NodeId};
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, OnceLock};
+use worker::status::Status;
 
 /// The figures of one frontend, or their sums.
 #[derive(Clone, Copy, Debug, Default)]

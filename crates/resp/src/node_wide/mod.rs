@@ -19,7 +19,7 @@ use crate::siblings::SiblingMessage;
 use crate::{ConnectionRef, RespFrontend, Sibling, index_of};
 use figures::{ListedClient, NodeFigures, WorkerFigures};
 use needs::Need;
-use node::core::Core;
+use node::Core;
 use proto::ids::CoreId;
 use proto::time::Now;
 use relayed::Forwarded;

@@ -4,7 +4,7 @@ use super::rounds::Detail;
 use crate::RespFrontend;
 use crate::connection::Connection;
 use bytes::Bytes;
-use node::core::Core;
+use node::Core;
 use proto::commands::{
     ClusterCommand, ConnectionCommand, Family, Row, ServerCommand, TrackingCommand, TransactionCommand,
 };

@@ -6,9 +6,9 @@
 //! Invariant: at most one question to each sibling is unanswered, however long that takes. The
 //! queues have at most one entry for each connection and relayed command, and one for the driver.
 
-use node::siblings::Layout;
 use proto::ids::CoreId;
 use std::collections::VecDeque;
+use worker::siblings::Layout;
 
 /// What the siblings post.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,11 @@
 //! Invariant: no record contains a password or its hash.
 
 use crate::Host;
+use crate::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
 use bytes::Bytes;
 use core::net::SocketAddr;
 use proto::acl::{User, check_name, file, redact};
 use proto::commands::{AclCommand, Categories, Family, Row, ServerCommand};
-use proto::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use serde::Serialize;

@@ -3,9 +3,9 @@
 //! A command's time runs from its admission to its completion, as in SLOWLOG. Commands that the
 //! frontend answers itself, and the wait of a blocking command, count as taking no time.
 
+use crate::limits::MAX_ERROR_CODES;
 use bytes::Bytes;
 use proto::commands::{Row, table};
-use proto::limits::MAX_ERROR_CODES;
 use proto::reply::Reply;
 use proto::script_calls::{Ending, error_code};
 use std::collections::BTreeMap;

@@ -20,16 +20,16 @@ use crate::state::trace::Trace;
 use crate::{Buffers, Host, NodeSetup, Port, Sentinel, Sibling};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use node::core::Core;
-use node::core::inspect::info_stats::InfoStats;
-use node::core::inspect::whole_node::WholeNode;
-use node::io::Input;
+use node::Core;
+use node::inspect::info_stats::InfoStats;
+use node::inspect::whole_node::WholeNode;
 use observe::metrics::Metrics;
 use proto::ids::CoreId;
 use proto::level::Level;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::sync::{Arc, MutexGuard};
+use worker::io::Input;
 
 /// The counters of INFO, since the start.
 #[derive(Clone, Copy, Debug, Default)]

@@ -7,13 +7,12 @@
 
 use super::settings::Settings;
 use crate::connection::Connection;
-use crate::lock::Mutex;
-use crate::lock::locked;
+use crate::limits::MAX_SLOW_COMMANDS;
+use crate::lock::{Mutex, locked};
 use bytes::Bytes;
 use core::net::SocketAddr;
 use proto::commands::number::parse_i64;
 use proto::commands::{AclCommand, Family, Row, ServerCommand};
-use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
 use std::sync::Arc;

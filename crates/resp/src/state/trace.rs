@@ -4,13 +4,12 @@
 //! its sending by the frame's name, which both ends derive from the header. Announcements,
 //! heartbeats and other periodic messages are left out, because they would hide the rest.
 
+use crate::limits::{MAX_TRACE_RECORDS, MAX_TRACE_TEXT_BYTES};
 use bytes::Bytes;
-use node::event::Event;
-use node::kinds::MessageKind;
+use instruments::kinds::MessageKind;
 use observe::event_text::describe;
 use proto::frame::Frame;
 use proto::ids::NodeId;
-use proto::limits::{MAX_TRACE_RECORDS, MAX_TRACE_TEXT_BYTES};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::printable::escape;
@@ -18,6 +17,7 @@ use proto::time::{Mono, Now};
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::time::Duration;
+use worker::event::Event;
 
 /// One traced event.
 #[derive(Debug, Serialize)]

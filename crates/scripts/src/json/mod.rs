@@ -8,8 +8,8 @@ mod encode;
 
 use crate::budget::Meter;
 use crate::calls::{Call, Exports};
+use crate::limits::MAX_SCRIPT_VALUE_NESTING;
 use mlua::{IntoLua, Lua, Table, Value};
-use proto::limits::MAX_SCRIPT_VALUE_NESTING;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The field of a metatable that marks its tables as arrays.

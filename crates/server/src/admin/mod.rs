@@ -24,15 +24,17 @@ mod turn;
 pub(crate) use resp::AdminRequest as Request;
 
 use crate::doctor::{CATCH_UP, Survey};
+use crate::limits::{MAX_DOCTOR_REQUESTS, MAX_RELAY_WAIT_MS};
 use bytes::Bytes;
 use fan_out::FanOuts;
 use policy::{Caller, authorize};
 use proto::admin::AdminMessage;
 use proto::commands::Row;
 use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::limits::{MAX_ADMIN_MESSAGES, MAX_DOCTOR_REQUESTS, MAX_RELAY_WAIT_MS, MAX_RELAYED_COMMANDS};
+use proto::limits::MAX_RELAYED_COMMANDS;
 use proto::reply::Reply;
 use proto::time::Mono;
+use resp::limits::MAX_ADMIN_MESSAGES;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -3,13 +3,13 @@
 use super::{Admin, Client, Host, Request};
 use crate::workers::Worker;
 use bytes::Bytes;
-use node::io::Input;
 use proto::admin::AdminMessage;
 use proto::commands::Row;
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::reply::Reply;
 use proto::time::Now;
 use resp::Relayer;
+use worker::io::Input;
 
 struct NodeHost<'a> {
     first: &'a mut Worker,

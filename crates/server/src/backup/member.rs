@@ -5,7 +5,6 @@
 
 use super::source::SourceError;
 use proto::hlc::Timestamp;
-use proto::limits::BACKUP_LEASE_MS;
 use proto::reply::Reply;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -13,6 +12,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use worker::limits::BACKUP_LEASE_MS;
 
 const RENEW_INTERVAL: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
 

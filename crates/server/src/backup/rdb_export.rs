@@ -5,7 +5,6 @@
 
 use super::source::{Place, Source, SourceError};
 use super::{Files, ReadOnly, ShardFile, described};
-use node::state_machine::dump;
 use proto::database::{Database, LIBRARIES, plain};
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
@@ -13,6 +12,7 @@ use proto::slots::slot_of;
 use rdb::file::{FileWriter, Server};
 use rdb::output::ValueType;
 use rdb::{BackLength, Dialect};
+use shard::dump;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::RangeInclusive;

@@ -4,7 +4,6 @@
 //! collection add its elements to whatever the key holds, and set no expiry of the key.
 
 use bytes::Bytes;
-use node::state_machine::dump;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::database::plain;
 use proto::limits::MAX_VALUE_BYTES;
@@ -12,6 +11,7 @@ use proto::ops::{
     BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
+use shard::dump;
 use storage::state::{TextRef, Value, decode_item};
 
 /// A command of a restored collection ends after this many arguments or bytes.

@@ -1,6 +1,6 @@
 //! The conflict file: this node's complete records of acknowledged writes that did not take effect.
 //!
-//! The core produces the records (`node::io::Output::Conflicts`). Nothing in the node reads them
+//! The core produces the records (`worker::io::Output::Conflicts`). Nothing in the node reads them
 //! back, so no failure of this file stops it. `docs/internals/formats/conflicts.md` has the format.
 //!
 //! * `queue`: the records on their way from the event loop, and the threads that wait for them.

@@ -1,7 +1,7 @@
 //! The records between the event loop, which never waits, and the thread that writes them.
 //!
 //! The disk threads wait here before their jobs, so that a record is durable before its source is
-//! removed (rule 8 in `node::io`). They do not wait while the file cannot be written: truncating
+//! removed (rule 8 in `worker::io`). They do not wait while the file cannot be written: truncating
 //! the log is how a full disk recovers. The records then stay here until a retry succeeds.
 //!
 //! Invariant: the records, including those that are being written, exceed
@@ -9,17 +9,17 @@
 
 use super::segment::Series;
 use super::status::count_dropped;
+use crate::limits::MAX_QUEUED_CONFLICT_BYTES;
 use crate::security::locked;
-use node::io::record_weight_bytes;
 use observe::metrics::Metrics;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::ids::{ClusterId, NodeId};
-use proto::limits::MAX_QUEUED_CONFLICT_BYTES;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use worker::io::record_weight_bytes;
 
 /// Records by series, oldest first.
 pub(super) type Records = [VecDeque<ConflictRecord>; 2];

@@ -4,9 +4,9 @@
 //! next is written, and a segment is never continued after a restart or a failed write. So only its
 //! last batch can be torn, and any other invalid batch is damage.
 
+use crate::limits::MAX_CONFLICT_PAGE_BYTES;
 use bytes::{Buf, Bytes};
 use proto::conflict_record::{ConflictRecord, Loss};
-use proto::limits::MAX_CONFLICT_PAGE_BYTES;
 use std::fmt;
 use storage::disk::{Disk, DiskError};
 

@@ -7,6 +7,7 @@ use super::status::Counts;
 use super::writer::Writer;
 use super::*;
 use crate::disk::DataDirDisk;
+use crate::limits::{MAX_CONFLICT_PAGE_BYTES, MAX_QUEUED_CONFLICT_BYTES};
 use bytes::Bytes;
 use observe::metrics::Metrics;
 use proto::command::Command;
@@ -15,13 +16,14 @@ use proto::conflict_record::{ConflictRecord, Loss};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
-use proto::limits::{DISK_RESERVE_BYTES, MAX_CONFLICT_PAGE_BYTES, MAX_QUEUED_CONFLICT_BYTES, SLOT_COUNT};
+use proto::limits::SLOT_COUNT;
 use proto::ops::Write;
 use proto::tentative::{Dot, Origin, SupersedeReason};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::state::{Item, ShardState, encode_item};
+use worker::limits::DISK_RESERVE_BYTES;
 
 const FIRST: &str = "conflicts-lost-0000000001.qc";
 

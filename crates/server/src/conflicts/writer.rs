@@ -11,13 +11,14 @@ use super::queue::{ConflictQueue, Records};
 use super::segment::{Series, Stored};
 use super::status::count_dropped;
 use crate::disk::{DataDirDisk, free_bytes};
+use crate::limits::{MAX_CONFLICT_FILE_BYTES, MAX_CONFLICT_PAGE_BYTES};
 use proto::conflict_record::ConflictRecord;
-use proto::limits::{DISK_RESERVE_BYTES, MAX_CONFLICT_FILE_BYTES, MAX_CONFLICT_PAGE_BYTES};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use storage::disk::Disk;
+use worker::limits::DISK_RESERVE_BYTES;
 
 /// The time between two rounds, unless a thread waits for the records.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@
 //! point is safe: the directory is first marked, and the next start moves the remaining files
 //! before anything else.
 //!
-//! `node::group::rebuild` rebuilds the replicas.
+//! `group::rebuild` rebuilds the replicas.
 
 use crate::disk::DataDirDisk;
 use crate::disk::lock::DataDirLock;

@@ -4,10 +4,10 @@
 use super::finding::{Finding, Kind, node_list};
 use super::status::{GroupId, LargeSlot, Replica, Status};
 use super::survey::Survey;
-use node::siblings::Layout;
 use proto::ids::CoreId;
-use proto::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
 use proto::versions::Versions;
+use worker::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
+use worker::siblings::Layout;
 
 /// Memory is low from this share of the limit on.
 const LOW_MEMORY_PERCENT: u64 = 90;

@@ -5,7 +5,7 @@
 
 use serde::Deserialize;
 
-/// The cluster as one node sees it. See `node::resources::status` for the fields.
+/// The cluster as one node sees it. See `worker::status` for the fields.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Status {
     pub cluster: String,

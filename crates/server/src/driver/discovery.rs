@@ -12,11 +12,11 @@ use crate::links::Links;
 use metadata::Address;
 use metadata::bootstrap::{BootstrapMessage, BootstrapNode, Stage};
 use metadata::state::{Change, ChangeOutcome};
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use std::time::Duration;
+use worker::io::Input;
 
 /// Interval between connection attempts while no majority is reachable.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,11 +3,11 @@
 use super::Driver;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, FaultMessage};
-use node::stable::StableStatus;
 use proto::commands::{parse_request, resolve};
 use proto::reply::Reply;
 use proto::time::Mono;
 use resp::Relayer;
+use worker::stable_cut::StableStatus;
 
 impl Driver {
     /// Sends fault commands to the nodes, and their results to the clients.

@@ -32,13 +32,13 @@ use crate::workers::{Worker, WorkerThreads};
 use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
 use mio::Token;
-use node::io::{Busy, Input, Output};
 use not_ready::Unready;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use resp::FirstWorker;
 use runtime::{LINKS, RESP, Runtime, SIGNALS};
 use std::time::Duration;
+use worker::io::{Busy, Input, Output};
 
 /// How long the core may take to transfer its leaderships and fsync.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,11 +4,11 @@
 //! The first line is logged after four seconds, to allow for elections. Then one follows every ten
 //! seconds: often enough to be near the end of the log, but not enough to fill a disk.
 
-use node::core::Core;
-use node::resources::status::Status;
+use node::Core;
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::time::Duration;
+use worker::status::Status;
 
 /// How often readiness is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,11 +7,11 @@
 //! before any request is sent, so an invalid command has no effect.
 
 use super::{Delay, Direction, FaultRequest};
+use crate::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
 use bytes::Bytes;
 use metadata::geography::Geography;
 use metadata::regions;
 use proto::ids::NodeId;
-use proto::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
 use proto::reply::Reply;
 use proto::span::DurationFormat;
 use std::collections::BTreeSet;

@@ -4,8 +4,8 @@
 //! other node. To cut a direction that is cut, or to heal one that is whole, changes nothing, so
 //! orders may be repeated. Bounded by `MAX_FAULT_CUTS`.
 
+use crate::limits::MAX_FAULT_CUTS;
 use proto::ids::NodeId;
-use proto::limits::MAX_FAULT_CUTS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use utoipa::ToSchema;

@@ -5,8 +5,8 @@
 //! `links::delay_queue` holds the frames.
 
 use super::Direction;
+use crate::limits::{MAX_FAULT_DELAY_MS, MAX_FAULT_DELAYS};
 use proto::ids::NodeId;
-use proto::limits::{MAX_FAULT_DELAY_MS, MAX_FAULT_DELAYS};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Delays a partition until the earlier writes are in the cut of every node (`node::stable`).
+//! Delays a partition until the earlier writes are in the cut of every node (`weak::stable`).
 //!
 //! An isolated node serves new sessions from its cut, which is slightly old. Without the delay, a
 //! script that writes a key and then isolates a node would get other results than a person who
@@ -7,7 +7,7 @@
 //! Invariant: commands leave in the order of their arrival.
 
 use super::FaultCommand;
-use proto::limits::MAX_FAULT_COMMANDS;
+use crate::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
 use std::collections::VecDeque;
 use std::time::Duration;

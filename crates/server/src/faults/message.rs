@@ -17,9 +17,9 @@
 //! * A message that does not parse closes the connection.
 
 use super::{Delay, Direction};
+use crate::limits::MAX_FAULT_MESSAGE_BYTES;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::admin::AdminMessage;
-use proto::limits::MAX_FAULT_MESSAGE_BYTES;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8; 4] = b"QTO2";
@@ -155,10 +155,10 @@ mod tests {
     #[test]
     fn the_fullest_tables_fit_into_a_message() {
         let id = NodeId(u64::MAX);
-        let ms = proto::limits::MAX_FAULT_DELAY_MS;
+        let ms = crate::limits::MAX_FAULT_DELAY_MS;
         let known = ActiveFaults {
-            cuts: vec![Direction { from: id, to: id }; proto::limits::MAX_FAULT_CUTS],
-            delays: vec![Delay { nodes: [id, id], ms }; proto::limits::MAX_FAULT_DELAYS],
+            cuts: vec![Direction { from: id, to: id }; crate::limits::MAX_FAULT_CUTS],
+            delays: vec![Delay { nodes: [id, id], ms }; crate::limits::MAX_FAULT_DELAYS],
         };
         let message = FaultMessage::Reply { number: u64::MAX, answer: FaultReply::Applied(known) };
         assert!(message.encode().len() <= HEADER_BYTES + MAX_FAULT_MESSAGE_BYTES);

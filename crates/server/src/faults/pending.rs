@@ -16,9 +16,9 @@
 
 use super::command::{FaultCommand, FaultError, FaultErrorKind, Plan};
 use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
+use crate::limits::MAX_FAULT_COMMANDS;
 use metadata::geography::Geography;
 use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -7,15 +7,14 @@
 //! [`Playground`] does no I/O. `driver::faults` connects it to the links and to the core.
 
 use crate::frontends::http::Completion;
+use crate::limits::{MAX_FAULT_COMMANDS, MAX_FAULT_MESSAGE_BYTES};
 use bytes::Bytes;
 use proto::admin::AdminMessage;
 use proto::ids::NodeId;
-use proto::limits::{MAX_FAULT_COMMANDS, MAX_FAULT_MESSAGE_BYTES};
 use proto::outcome::{Outcome, State};
 use proto::reply::Reply;
 use proto::time::Mono;
-use resp::support::error_reply;
-use resp::support::json_of;
+use resp::support::{error_reply, json_of};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{Receiver, Sender};

@@ -8,8 +8,8 @@
 use super::cuts::Cuts;
 use super::delays::Delays;
 use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
+use crate::limits::MAX_FAULT_PAUSE_MS;
 use proto::ids::NodeId;
-use proto::limits::MAX_FAULT_PAUSE_MS;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub(crate) struct FaultView {
 pub(crate) struct StatusWithFaults<'a> {
     /// From the core.
     #[serde(flatten)]
-    pub status: &'a node::resources::status::Status,
+    pub status: &'a worker::status::Status,
     /// From the driver.
     pub faults: FaultView,
     /// From the driver.

@@ -11,10 +11,10 @@
 use super::dialled::State;
 use super::{LinkEvent, Links, Outgoing, Target};
 use crate::faults::{FaultMessage, FaultReply, FaultRequest, Faults};
+use crate::limits::MAX_FAULT_COMMANDS;
 use bytes::Bytes;
 use metadata::Address;
 use proto::ids::NodeId;
-use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
 use std::time::Duration;
 

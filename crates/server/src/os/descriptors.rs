@@ -5,8 +5,8 @@
 //! If the limit is too low for that, clients get half.
 
 use crate::disk::MAX_OPEN_FILES;
+use crate::limits::MAX_OVERFLOW_CONNECTIONS;
 use crate::links::Links;
-use proto::limits::MAX_OVERFLOW_CONNECTIONS;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Ports, clocks, pipes, name lookups, `/proc`.
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn the_node_reserves_its_descriptors_up_to_half_of_the_limit() {
-        assert!(max_clients_within(u64::MAX, 1) > proto::limits::MAX_CONNECTIONS);
+        assert!(max_clients_within(u64::MAX, 1) > resp::limits::MAX_CONNECTIONS);
         let max_clients = max_clients_within(4096, 1);
         assert!(max_clients + max_clients / 10 + RESERVED <= 4096 && max_clients > 2_900, "{max_clients}");
         assert_eq!(max_clients_within(4096, 12), max_clients - 30);

@@ -8,10 +8,9 @@ mod removal;
 pub(crate) mod stored_settings;
 
 use crate::config::Config;
-use crate::disk::DataDirDisk;
 use crate::disk::lock::DataDirLock;
-use crate::disk::rebuild;
 use crate::disk::threads::DiskThreads;
+use crate::disk::{DataDirDisk, rebuild};
 use crate::driver::Driver;
 use crate::driver::discovery::Discovery;
 use crate::driver::runtime::Runtime;
@@ -21,7 +20,7 @@ use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
-use node::core::Core;
+use node::Core;
 use proto::ids::{Incarnation, NodeId};
 use proto::level::Level;
 use resp::{NodeSetup, RespFrontend};
@@ -219,7 +218,7 @@ fn start_cores(
     set: BootstrapSet,
     member: Member,
 ) -> Result<Vec<Core>, ServerError> {
-    let mut settings = node::config::Config::new(identity, set, member, crate::os::random::number());
+    let mut settings = worker::config::Config::new(identity, set, member, crate::os::random::number());
     // The initial members have the node ids from 1, in the order of the set.
     settings.initial_versions = (1..)
         .zip(&settings.bootstrap_set.members)

@@ -6,8 +6,8 @@
 
 use crate::disk::{free_bytes, private};
 use bytes::Bytes;
-use node::core::Core;
-use node::group::point_in_time::StoredFile;
+use group::point_in_time::StoredFile;
+use node::Core;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::time::Mono;

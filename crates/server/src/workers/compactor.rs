@@ -2,7 +2,7 @@
 //!
 //! Once a second, each worker compares the resident memory of the process with the size of the
 //! node's data. If it is much larger, and something has changed since the last pass, the worker
-//! compacts its shards in short steps (`node::core::compaction`).
+//! compacts its shards in short steps (`node::compaction`).
 //!
 //! The allocator returns empty pages only while it is in use, so an idle worker prompts it.
 //!
@@ -10,8 +10,8 @@
 //! memory again. A pass therefore pauses huge pages until the data has outgrown its earlier size.
 
 use crate::os::memory;
-use node::core::Core;
-use node::core::compaction::CompactionCursor;
+use node::Core;
+use node::compaction::CompactionCursor;
 use proto::time::Mono;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

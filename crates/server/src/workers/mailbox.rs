@@ -4,14 +4,14 @@
 //! is over its limit.
 
 use crate::frontends::redis::AcceptedClient;
+use crate::limits::MAX_CORE_QUEUE_BYTES;
 use mio::Waker;
-use node::siblings::messages::WorkerBatch;
 use proto::ids::CoreId;
-use proto::limits::MAX_CORE_QUEUE_BYTES;
 use resp::FrontendMessage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use worker::siblings::messages::WorkerBatch;
 
 /// A message between worker threads.
 pub(crate) enum ThreadMessage {

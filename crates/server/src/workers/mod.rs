@@ -24,7 +24,7 @@ use crate::frontends::redis::{ClientSockets, Listener};
 use crate::os::poller::Poller;
 use mailbox::{Mailbox, ThreadMessage};
 use mio::{Events, Poll, Token, Waker};
-use node::core::Core;
+use node::Core;
 use observe::metrics::Metrics;
 use proto::ids::CoreId;
 use resp::{Port, RespFrontend};

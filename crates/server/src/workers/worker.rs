@@ -7,11 +7,11 @@ use crate::driver::runtime::Runtime;
 use crate::driver::watchdog::Watched;
 use crate::frontends::redis::ClientSockets;
 use crate::os::clock::Clock;
-use node::core::Core;
-use node::io::{Busy, Input, Output};
+use node::Core;
 use proto::time::{Mono, Now};
 use resp::{RespFrontend, Sibling};
 use std::mem::ManuallyDrop;
+use worker::io::{Busy, Input, Output};
 
 /// The state that one worker thread owns.
 pub(crate) struct Worker {

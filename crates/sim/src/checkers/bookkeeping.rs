@@ -10,8 +10,8 @@
 use crate::runner::verdict::Failure;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{World, id_of};
+use group::limits::{BOOKKEEPING_SHARE, MAX_BOOKKEEPING_BYTES};
 use proto::ids::GroupId;
-use proto::limits::{BOOKKEEPING_SHARE, MAX_BOOKKEEPING_BYTES};
 use proto::quota::Quota;
 use std::collections::BTreeMap;
 

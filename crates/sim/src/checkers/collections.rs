@@ -1,7 +1,7 @@
 //! A reference model of sets, lists and hashes, computed from the log by the documented rules: add
 //! wins, pushes count once, strong wins, newest wins (`docs/internals/protocol.md`, *Arbitration*).
 //!
-//! It cross-checks `node::state_machine::arbitration`, which must discard old metadata. The model
+//! It cross-checks `shard::arbitration`, which must discard old metadata. The model
 //! keeps every add of a member with its dot and time, and the newest writes of every field. It
 //! accepts the verdict on each tentative write, and detects assignments that took effect although
 //! they should have lost, as well as contents that do not match the adds, pushes and assignments.
@@ -17,12 +17,12 @@ use super::precedence::{follows, is_blind_hint};
 use super::used_ids::{Attempt, UsedIds};
 use crate::checkers::excuses::Excuse;
 use bytes::Bytes;
-use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::ops::{End, HashWrite, KeyWrite, ListWrite, SetWrite, Write};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
+use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The write that put a member in: a tentative one, with its dot, or a strong one.

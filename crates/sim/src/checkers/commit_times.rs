@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use checker::{History, OpName};
-use node::group::applied_entry::AppliedEntry;
+use group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;

@@ -17,14 +17,14 @@ use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::is_offline_key;
 use crate::world::id_of;
 use bytes::Bytes;
-use node::core::Core;
-use node::group::applied_entry::AppliedEntry;
-use node::state_machine::arbitration::Verdict;
+use group::applied_entry::AppliedEntry;
+use node::Core;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{ListWrite, Read, SetWrite, Step, StreamRead, StreamWrite, Transaction, Write, single_key};
 use proto::reply::Reply;
+use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One shard, up to the newest entry that any replica has applied.

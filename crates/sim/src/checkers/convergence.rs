@@ -12,7 +12,7 @@ use crate::world::cores::Node;
 use crate::world::schedule::MILLISECOND;
 use crate::world::wires::PIECE_NS;
 use crate::world::{World, id_of, number_of};
-use node::consensus::View;
+use consensus::View;
 use proto::ids::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 

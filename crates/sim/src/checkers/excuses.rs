@@ -4,7 +4,7 @@
 //! [`Excuse::applies`], which counts the case. Batches print the counts, so an excuse that empties
 //! its check is visible. `docs/internals/simulator.md` lists them.
 //!
-//! The counts belong to the thread, as in `node::marks`, because a run has one thread.
+//! The counts belong to the thread, as in `instruments::marks`, because a run has one thread.
 //!
 //! Invariant: counting does not change the run.
 

@@ -15,12 +15,12 @@ use crate::workload::operations::in_history;
 use crate::world::id_of;
 use crate::world::schedule::Instant;
 use checker::{Ending, Fate};
-use node::group::applied_entry::{AppliedEntry, Decision};
-use node::state_machine::arbitration::Verdict;
+use group::applied_entry::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;
 use proto::tentative::{Dot, Origin, SupersedeReason};
+use shard::arbitration::Verdict;
 use std::collections::BTreeMap;
 
 /// Counts of verdicts, in the order of [`NAMES`].

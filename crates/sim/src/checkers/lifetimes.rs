@@ -19,13 +19,13 @@ use crate::workload::offline::elements::{
     Element, elements_in, elements_of, elements_of_item, is_offline_key,
 };
 use bytes::Bytes;
-use node::group::applied_entry::{AppliedEntry, Decision};
-use node::state_machine::arbitration::Verdict;
+use group::applied_entry::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
+use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, Value};
 

@@ -2,7 +2,7 @@
 
 use crate::runner::verdict::Failure;
 use crate::world::id_of;
-use node::consensus::View;
+use consensus::View;
 use proto::ids::{GroupId, Term};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 
 use crate::runner::verdict::Failure;
 use crate::world::id_of;
-use node::consensus::View;
+use consensus::View;
 use proto::ids::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 

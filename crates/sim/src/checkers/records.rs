@@ -11,10 +11,10 @@ use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::{Element, elements_of, elements_of_item, is_offline_key};
 use crate::world::id_of;
 use bytes::Bytes;
-use node::group::applied_entry::{AppliedEntry, Decision};
-use node::state_machine::arbitration::Verdict;
+use group::applied_entry::{AppliedEntry, Decision};
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::tentative::Dot;
+use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::decode_item;
 

@@ -3,12 +3,12 @@
 
 use super::lifetimes::Contents;
 use super::used_ids::Attempt;
-use node::group::applied_entry::{AppliedEntry, Decision};
-use node::state_machine::arbitration::Verdict;
+use group::applied_entry::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::lifetime::{Found, Supplied};
 use proto::ops::{KeyWrite, Write};
 use proto::tentative::{Dot, Operation};
+use shard::arbitration::Verdict;
 use std::fmt;
 
 /// The copy of the value in a write's entry.

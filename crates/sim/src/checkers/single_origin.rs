@@ -14,14 +14,14 @@ use super::resolved::Supply;
 use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
-use node::state_machine::arbitration::Verdict;
-use node::state_machine::query;
 use proto::command::Command;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_SPARE_COPY_BYTES;
 use proto::reply::Reply;
 use proto::tentative::Dot;
+use shard::arbitration::Verdict;
+use shard::query;
 use storage::state::{Item, ShardState, encode_item};
+use weak::limits::MAX_SPARE_COPY_BYTES;
 
 const INVARIANT: &str = "a key with one origin behaves as on one server";
 /// How far a hybrid clock can be ahead of all wall clocks, in milliseconds.

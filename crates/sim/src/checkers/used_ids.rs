@@ -1,9 +1,9 @@
 //! A model of the request IDs that one shard's log has used. Unlike the shard, it forgets none.
 
-use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Operation, SupersedeReason};
+use shard::arbitration::Verdict;
 use std::collections::BTreeSet;
 
 /// What a resolved tentative write is, according to its request ID.

@@ -204,12 +204,12 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "an entry repeated a write that was applied",
-        "a leader proposes nothing that its log has; the tests of `node::state_machine::dedup` have it",
+        "a leader proposes nothing that its log has; the tests of `shard::dedup` have it",
     ),
     (
         Family::Branches,
         "an entry came from an earlier incarnation of its coordinator",
-        "a leader accepts nothing of an earlier start; the tests of `node::state_machine::dedup` have it",
+        "a leader accepts nothing of an earlier start; the tests of `shard::dedup` have it",
     ),
     (
         Family::Branches,

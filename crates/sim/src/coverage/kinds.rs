@@ -3,15 +3,15 @@
 
 use crate::faults;
 use crate::world::network::Shape;
-use node::event::Event as Observation;
-use node::kinds;
-use node::kinds::MessageKind;
+use instruments::kinds;
+use instruments::kinds::MessageKind;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
 use proto::ops::{Read, Write};
 use proto::outcome::{Achieved, Outcome, State};
 use proto::peer::Message;
+use worker::event::Event as Observation;
 
 /// The name of a fault in traces and tables.
 pub fn fault_name(kind: faults::Kind) -> &'static str {

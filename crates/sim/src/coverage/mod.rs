@@ -3,7 +3,7 @@
 //!
 //! A batch without a snapshot transfer proves nothing about snapshot transfers. So the simulator
 //! counts faults, partition shapes, frame outcomes, messages, events, replies, operations by level,
-//! verdicts on tentative writes, and protocol branches (`node::marks`). `kinds` generates the lists
+//! verdicts on tentative writes, and protocol branches (`instruments::marks`). `kinds` generates the lists
 //! from exhaustive matches, so none can be missed. `expected` lists the kinds that a batch may
 //! miss, with reasons.
 //!
@@ -16,14 +16,14 @@ use crate::checkers::excuses::ExcuseCounts;
 use crate::checkers::{VERDICTS, Verdicts};
 use crate::faults;
 use crate::world::network::Shape;
+use instruments::kinds::MessageKind;
+use instruments::marks::Mark;
 use kinds::{CommandKind, EventKind, FaultKind, ReplyKind, ShapeKind};
-use node::event::Event as Observation;
-use node::kinds::MessageKind;
-use node::marks::Mark;
 use proto::command::Command;
 use proto::level::Level;
 use proto::outcome::{Achieved, Outcome};
 use std::fmt;
+use worker::event::Event as Observation;
 
 pub use kinds::{FrameOutcome, Incident, fault_name, message_name};
 
@@ -170,7 +170,7 @@ impl Coverage {
     /// Adds everything that the cores and checkers of this thread have counted since the last call.
     pub fn take_marks(&mut self) {
         self.excuses.merge(&ExcuseCounts::take());
-        let (branches, messages) = node::marks::take();
+        let (branches, messages) = instruments::marks::take();
         branches.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Branches, at, count));
         messages.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Messages, at, count));
     }

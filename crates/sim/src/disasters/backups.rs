@@ -16,17 +16,17 @@ use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
+use group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use metadata::map::ShardPlacement;
-use node::core::disk::restore::empty_shard;
-use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
-use node::io::Input;
-use node::state_machine::{StateMachine, query};
+use node::disk::restore::empty_shard;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
-use proto::ops::{Read, StringRead};
+use proto::ops::{Read, StringRead, keys_of_read};
 use proto::reply::Reply;
+use shard::{StateMachine, query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use worker::io::Input;
 
 /// How far in the future the backup's timestamp is, so that all nodes receive the request in time.
 const LEAD: Duration = Duration::from_millis(500);
@@ -201,7 +201,7 @@ impl World {
         let (at, now) = (in_progress.backup.at, self.now());
         let machines: Vec<_> = in_progress.backup.machines().collect();
         let read = |read: &Read| {
-            let slot = proto::slots::slot_of(query::keys_of(read)?.first()?);
+            let slot = proto::slots::slot_of(keys_of_read(read)?.first()?);
             let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
             Some(query::read(&machine.as_shard()?.state, at.wall_ms(), read).reply)
         };

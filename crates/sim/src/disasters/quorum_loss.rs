@@ -12,9 +12,9 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
 use crate::world::{World, id_of};
 use metadata::state::Change;
-use node::io::Input;
 use proto::ids::{GroupId, NodeId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
+use worker::io::Input;
 
 /// After this long every leader has noticed that its followers are gone, in nanoseconds.
 const NOTICED_AFTER_NS: u64 = 3 * SECOND;

@@ -194,7 +194,7 @@ mod tests {
             assert_eq!(world.workload.stats.drills.large_values, 1);
             world.failure.map(|failure| failure.invariant)
         };
-        assert_eq!(failure(proto::limits::MAX_SMALL_VALUE_BYTES), None);
+        assert_eq!(failure(worker::limits::MAX_SMALL_VALUE_BYTES), None);
         assert_eq!(failure(2 * ELEMENTS * ELEMENT_BYTES), Some(INVARIANT));
     }
 }

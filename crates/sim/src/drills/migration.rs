@@ -12,9 +12,9 @@ use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use metadata::Change;
-use node::io::Input;
 use proto::migration::{SETTING, Stage};
 use proto::reply::Reply;
+use worker::io::Input;
 
 const INVARIANT: &str = "nothing expires during a migration, and everything that is due after it";
 const ATTEMPTS: usize = 100;

@@ -1,7 +1,7 @@
 //! The table of endurance cases, and the mechanisms that each must reach.
 
 use crate::world::schedule::MILLISECOND;
-use node::marks::Mark;
+use instruments::marks::Mark;
 
 /// Loads, budgets and link rates are this many times smaller than in a real cluster.
 pub(super) const SCALE: u64 = 16;

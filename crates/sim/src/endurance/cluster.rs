@@ -14,12 +14,12 @@ use crate::world::machine::Machine;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{World, id_of};
 use metadata::state::{Change, ChangeOutcome};
-use node::io::Input;
-use node::stable::StableStatus;
 use proto::level::Level;
 use proto::slots::slot_of;
 use std::rc::Rc;
 use std::time::Duration;
+use worker::io::Input;
+use worker::stable_cut::StableStatus;
 
 /// The end of a state whose end is not known yet.
 pub(super) const FOREVER: Instant = Instant(u64::MAX / 2);

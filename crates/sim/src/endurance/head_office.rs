@@ -14,9 +14,9 @@ use crate::world::machine::Crash;
 use crate::world::{bootstrap, id_of};
 use metadata::settings::{self, REPLACE_AFTER, STABLE_READS};
 use metadata::state::Change;
-use node::stable::StableStatus;
 use proto::level::Level::{self, Causal, Eventual, Linearizable, Sequential};
 use std::ops::Range;
+use worker::stable_cut::StableStatus;
 
 /// The region of each node. The last shop has two.
 const REGIONS: [usize; 9] = [0, 0, 0, 1, 2, 3, 4, 5, 5];

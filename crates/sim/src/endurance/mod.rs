@@ -29,9 +29,9 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::timing::Timing;
 use cases::{Case, Fault, SCALE};
 use cluster::Cluster;
-use node::config::CatchUpBudgets;
-use proto::limits::MIN_CATCH_UP_BUDGET_BYTES;
 use std::ops::RangeInclusive;
+use worker::config::CatchUpBudgets;
+use worker::limits::MIN_CATCH_UP_BUDGET_BYTES;
 
 /// How long an outage lasts by default, after the failover.
 pub const DEFAULT_OUTAGE_NS: u64 = 180 * SECOND;

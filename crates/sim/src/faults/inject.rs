@@ -9,7 +9,7 @@ use crate::world::machine::Program;
 use crate::world::network::{PartitionId, Shape};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
-use node::io::Input;
+use worker::io::Input;
 
 /// The minimum downtime of an origin that crashes after replying, in nanoseconds.
 const BACK_AT_ONCE_NS: u64 = 20 * MILLISECOND;

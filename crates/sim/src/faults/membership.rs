@@ -13,18 +13,17 @@ use crate::coverage::Incident;
 use crate::disasters::Disaster;
 use crate::params::Params;
 use crate::runner::verdict::Failure;
-use crate::world::bootstrap;
 use crate::world::cores::Node;
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::{Event, World, id_of};
+use crate::world::{Event, World, bootstrap, id_of};
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::state::{Change, MetadataState};
-use node::io::Input;
 use proto::ids::{Incarnation, LogIndex, NodeId};
 use std::fmt;
 use storage::identity::Identity;
+use worker::io::Input;
 
 /// The membership changes of a world.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

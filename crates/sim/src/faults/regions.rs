@@ -7,9 +7,9 @@ use crate::world::schedule::MILLISECOND;
 use crate::world::{Event, World};
 use metadata::settings::{self, VOTER_REGIONS};
 use metadata::state::{ChangeOutcome, MetadataState};
-use node::io::Input;
 use proto::ids::NodeId;
 use std::fmt;
+use worker::io::Input;
 
 const POLL_NS: u64 = 400 * MILLISECOND;
 

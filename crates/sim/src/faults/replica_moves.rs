@@ -2,16 +2,16 @@
 //!
 //! In half of the worlds the cluster plans moves by itself, and is also asked at random times to
 //! move a replica to another node, possibly one that had it before. Not here: how the cores carry
-//! out a move (`node::group::membership`).
+//! out a move (`group::membership`).
 
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
 use metadata::placement::{Placement, PlannedReplica};
 use metadata::state::Change;
-use node::io::Input;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::fmt;
+use worker::io::Input;
 
 /// The replica move parameters of a world.
 #[derive(Clone, Copy, Debug)]

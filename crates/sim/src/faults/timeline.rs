@@ -136,7 +136,7 @@ impl World {
             && cores().all(|core| core.is_some_and(|it| it.is_ready()))
             && self.wires.backlog_ns() <= PIECE_NS;
         timeline.faultless.observe(now, is_faultless);
-        let is_newest = |core: &node::core::Core| core.routing().protocol() == Versions::OURS.newest;
+        let is_newest = |core: &node::Core| core.routing().protocol() == Versions::OURS.newest;
         if cores().all(|node| node.is_some_and(|it| it.is_ready() && it.cores().all(is_newest))) {
             // Each shard changes its rules with a log entry.
             let at = now.after(timeline.travel_ns + 200 * MILLISECOND);

@@ -33,7 +33,7 @@ use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use node::fast_paths::{FastPath, FastPaths};
+use instruments::fast_paths::{FastPath, FastPaths};
 use std::fmt;
 
 /// Small budgets for each shard. With the largest, a few histories and replies fit. With the
@@ -303,7 +303,7 @@ impl Params {
             drills: Vec::new(),
             administrators: 0,
             chunks_all_values: draw.chance(1, 8),
-            small_value_bytes: *draw.pick(&[0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES]),
+            small_value_bytes: *draw.pick(&[0, 0, 40, worker::limits::MAX_SMALL_VALUE_BYTES]),
             budget_per_shard_bytes: draw.chance(1, 7).then(|| *draw.pick(&BUDGET_PER_SHARD_BYTES)),
             offline: None,
             endurance: None,

@@ -13,7 +13,7 @@ use crate::params::Params;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use clap::builder::PossibleValue;
 use clap::{Args, Command, FromArgMatches, ValueEnum};
-use node::fast_paths::FastPath;
+use instruments::fast_paths::FastPath;
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -12,9 +12,9 @@ use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::NetworkParams;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::timing::{EXACT_JOB_NS, EXACT_NOTICE_NS};
-use node::fast_paths::FastPaths;
-use proto::limits::{DEFAULT_DEADLINE_MS, MAX_SMALL_VALUE_BYTES};
+use instruments::fast_paths::FastPaths;
 use storage::log::SegmentSizes;
+use worker::limits::{DEFAULT_DEADLINE_MS, MAX_SMALL_VALUE_BYTES};
 
 /// How long a frame is on its way by default, in nanoseconds.
 pub(crate) const LATENCY_NS: u64 = MILLISECOND;

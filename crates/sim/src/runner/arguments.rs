@@ -13,7 +13,7 @@ use clap::builder::PossibleValue;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, ValueEnum};
 #[cfg(feature = "planted")]
-use node::planted::Planted;
+use instruments::Planted;
 use std::ffi::OsString;
 use std::path::PathBuf;
 

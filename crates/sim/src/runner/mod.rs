@@ -129,14 +129,14 @@ pub struct Options {
     pub endurance: Option<Endurance>,
     /// The bug that is planted.
     #[cfg(feature = "planted")]
-    pub planted: node::planted::Planted,
+    pub planted: instruments::Planted,
 }
 
 impl Options {
     /// Whether no option changes the worlds or the cores.
     pub fn is_general(&self) -> bool {
         #[cfg(feature = "planted")]
-        let is_planted = self.planted != node::planted::Planted::Nothing;
+        let is_planted = self.planted != instruments::Planted::Nothing;
         #[cfg(not(feature = "planted"))]
         let is_planted = false;
         self.aim.is_none() && self.endurance.is_none() && self.max_cores.is_none() && !is_planted
@@ -149,8 +149,7 @@ impl Options {
             self.endurance.map(Endurance::arguments),
             self.aim.map(|aim| format!(" --aim {aim}")),
             #[cfg(feature = "planted")]
-            (self.planted != node::planted::Planted::Nothing)
-                .then(|| format!(" --planted {:?}", self.planted)),
+            (self.planted != instruments::Planted::Nothing).then(|| format!(" --planted {:?}", self.planted)),
         ];
         arguments.into_iter().flatten().collect()
     }

@@ -6,7 +6,7 @@ use crate::runner::batch::run_seeds;
 use crate::runner::targets::Target;
 use crate::runner::verdict::Failure;
 use crate::runner::{Options, RunResult, run};
-use node::planted::Planted;
+use instruments::Planted;
 
 /// The result of a search.
 #[derive(Debug)]

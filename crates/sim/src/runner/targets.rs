@@ -6,7 +6,7 @@
 //! bug needs many seeds, make its conditions more frequent in its kind of world.
 
 use crate::params::aims::Aim;
-use node::planted::Planted;
+use instruments::Planted;
 
 /// Each bug, with its kind of world and its budget of seeds.
 const TARGETS: &[(Planted, Aim, u64)] = &[

@@ -2,17 +2,16 @@
 //!
 //! Invariant: an unknown word is an error and is never ignored.
 
-use super::Cluster;
-use super::syntax;
+use super::{Cluster, syntax};
 use crate::params::scripted::LATENCY_NS;
 use crate::world::id_of;
 use crate::world::rules::RuleAction;
 use bytes::Bytes;
 use metadata::state::Change;
-use node::io::Input;
 use proto::frame::Frame;
 use proto::ids::{GroupId, LogIndex, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage, Message};
+use worker::io::Input;
 
 /// How many keys `fill` and `empty` put into one request.
 const KEYS_PER_REQUEST: usize = 20;

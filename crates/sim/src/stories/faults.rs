@@ -2,15 +2,14 @@
 //!
 //! Invariant: nothing here is random.
 
-use super::Cluster;
-use super::syntax;
+use super::{Cluster, syntax};
 use crate::faults::disk;
 use crate::world::disk::SimDisk;
 use crate::world::machine::Crash;
 use crate::world::schedule::MILLISECOND;
 use crate::world::timing::EXACT_JOB_NS;
-use node::io::Input;
 use storage::disk::Disk;
+use worker::io::Input;
 
 impl Cluster {
     /// `crash 2 power`

@@ -6,8 +6,8 @@
 use super::Cluster;
 use crate::world::happenings::Happening;
 use crate::world::schedule::Instant;
-use node::event::Event as Observation;
 use proto::ids::{GroupId, Term};
+use worker::event::Event as Observation;
 
 impl Cluster {
     /// Notes something that the reader of the story should see.

@@ -3,20 +3,18 @@
 //!
 //! Invariant: waiting prints no elections or transfers, because their order depends on the plan.
 
-use super::Cluster;
-use super::syntax;
+use super::{Cluster, syntax};
 use crate::faults::membership::store_welcome;
-use crate::world::bootstrap;
-use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::world::{bootstrap, id_of};
 use metadata::bootstrap::BootstrapNode;
 use metadata::moves::obstacles;
 use metadata::placement::Placement;
 use metadata::state::Change;
-use node::core::Core;
-use node::io::Input;
-use node::stable::StableStatus;
+use node::Core;
 use std::collections::BTreeMap;
+use worker::io::Input;
+use worker::stable_cut::StableStatus;
 
 /// How long the operator waits for anything, in nanoseconds. Far less than the default time until
 /// a node counts as lost.

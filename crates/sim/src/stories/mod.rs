@@ -67,13 +67,13 @@ pub struct Line<'a> {
 pub struct Story {
     cluster: Option<Cluster>,
     #[cfg(feature = "planted")]
-    planted: node::planted::Planted,
+    planted: instruments::Planted,
 }
 
 impl Story {
     /// A story of nodes that have this bug. It must fail, or differ from its recording.
     #[cfg(feature = "planted")]
-    pub fn with(planted: node::planted::Planted) -> Story {
+    pub fn with(planted: instruments::Planted) -> Story {
         Story { cluster: None, planted }
     }
 

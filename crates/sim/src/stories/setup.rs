@@ -11,12 +11,12 @@ use crate::params::Params;
 use crate::world::World;
 use crate::world::schedule::MILLISECOND;
 use metadata::bootstrap::Pattern;
-use node::config::CatchUpBudgets;
 use proto::limits::MAX_CORES;
 use proto::versions::Versions;
 use resp::Port;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use worker::config::CatchUpBudgets;
 
 /// The size of log segments. It is small, so that a story can fill them.
 pub(super) const SEGMENT_BYTES: u64 = 64 * 1024;

@@ -3,7 +3,7 @@
 
 use crate::world::rules::MessageFilter;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use node::kinds::MessageKind;
+use instruments::kinds::MessageKind;
 
 /// The keyword that matches all kinds of messages.
 const ALL: &str = "all";

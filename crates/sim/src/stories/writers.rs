@@ -3,14 +3,13 @@
 //!
 //! Invariant: the output has no count that depends on timing, unless writes have failed.
 
-use super::Cluster;
-use super::{output, syntax};
+use super::{Cluster, output, syntax};
 use crate::workload::bulk::{Bulk, BulkWriter};
 use crate::world::World;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use proto::level::Level;
-use proto::limits::DEFAULT_DEADLINE_MS;
 use std::collections::BTreeMap;
+use worker::limits::DEFAULT_DEADLINE_MS;
 
 /// The time between two writes of a `load`, in nanoseconds, unless the reply takes longer.
 const LOAD_INTERVAL_NS: u64 = 20 * MILLISECOND;

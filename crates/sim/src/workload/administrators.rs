@@ -16,8 +16,8 @@ use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of, number_of};
 use metadata::state::Change;
 use metadata::users::{Edit, Progress, Proposal};
-use node::io::Input;
 use proto::acl::{DEFAULT_USER, User};
+use worker::io::Input;
 
 /// How often the server proposes a pending change again, and when it replies UNKNOWN.
 const REPEAT_INTERVAL_NS: u64 = 500 * MILLISECOND;

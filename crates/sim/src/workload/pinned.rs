@@ -16,7 +16,7 @@ use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World, id_of, number_of};
-use node::core::Core;
+use node::Core;
 use proto::database::Database;
 use proto::error::ErrorKind;
 use proto::ids::NodeId;

@@ -1,7 +1,7 @@
 //! A client's request IDs. Until all shards have a quota, it changes its name before later writes
 //! displace the reply to a weak write that may be resolved again.
 
-use proto::limits::MAX_REPLIES_PER_CLIENT;
+use shard::limits::MAX_REPLIES_PER_CLIENT;
 
 #[derive(Debug, Default)]
 pub(super) struct RequestIds {

@@ -81,11 +81,11 @@ impl World {
                 watcher.received.presents.push((certificate.as_of, now));
             }
             #[cfg(feature = "planted")]
-            let reply =
-                match self.planted.is(node::planted::Planted::ListingWithoutReplay) && name == "XRANGE" {
-                    true => &proto::reply::Reply::Array(Vec::new()),
-                    false => reply,
-                };
+            let reply = match self.planted.is(instruments::Planted::ListingWithoutReplay) && name == "XRANGE"
+            {
+                true => &proto::reply::Reply::Array(Vec::new()),
+                false => reply,
+            };
             let events = watcher.follower.handle(reply.clone(), Some(position::after(certificate.as_of)));
             let invalid =
                 |reply| Failure::safety("replies are valid", format!("watcher {client} got {reply:?}"));

@@ -14,10 +14,9 @@ use super::random::Random;
 use super::slow_commands::{LongTurn, Timed, time_for};
 use crate::clients::sockets::SocketId;
 use bytes::BytesMut;
-use node::core::Core;
-use node::core::inspect::whole_node::WholeNode;
-use node::group::applied_entry::AppliedEntry;
-use node::io::{Busy, Input, Output};
+use group::applied_entry::AppliedEntry;
+use node::Core;
+use node::inspect::whole_node::WholeNode;
 use proto::ids::CoreId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -26,6 +25,7 @@ use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
+use worker::io::{Busy, Input, Output};
 
 /// All cores of a node, as the checkers see them.
 pub type Node = WholeNode<Core>;

@@ -8,30 +8,28 @@
 //! Invariant: a core sees only its own machine's clocks, and never the result of an earlier
 //! process's disk job. A frame, however, may reach a later process than the one it was sent to.
 
-use crate::coverage::FrameOutcome;
-use crate::coverage::Incident;
+use crate::coverage::{FrameOutcome, Incident};
 use crate::runner::verdict::Failure;
 use crate::trace::describe;
-use crate::world::bootstrap;
 use crate::world::happenings::Happening;
 use crate::world::machine::{Crash, Process, Program, lane_index};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::wires::Piece;
-use crate::world::{Event, World, id_of, number_of};
+use crate::world::{Event, World, bootstrap, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
     BootstrapMessage, BootstrapRound, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
 };
-use node::core::Core;
-use node::event::Event as Observation;
-use node::io::{Input, Output};
+use node::Core;
 use proto::conflict_record::ConflictRecord;
 use proto::sequencer::HOME;
 use proto::time::Mono;
 use storage::disk::DiskJob;
 use storage::identity::Identity;
+use worker::event::Event as Observation;
+use worker::io::{Input, Output};
 
 /// The tick interval during bootstrap, in nanoseconds.
 const BOOTSTRAP_TICK_NS: u64 = 100 * MILLISECOND;

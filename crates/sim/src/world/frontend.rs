@@ -5,8 +5,7 @@
 
 use crate::clients::sockets::SocketId;
 use bytes::{Buf, BytesMut};
-use node::core::Core;
-use node::io::Output;
+use node::Core;
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::script_calls::ScriptCalls;
@@ -15,6 +14,7 @@ use resp::{Peer, Port, Readiness, RespFrontend, Transport};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
+use worker::io::Output;
 
 /// The most that one read returns.
 const READ_BYTES: usize = 16 * 1024;

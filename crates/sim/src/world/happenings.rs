@@ -3,8 +3,8 @@
 //! Invariant: recording does not change the run. Nothing is kept until a reader asks for it.
 
 use crate::world::{Event, World};
-use node::event::Event as Observation;
 use std::collections::VecDeque;
+use worker::event::Event as Observation;
 
 /// One entry of the list. Nodes are numbered from 0.
 pub(crate) enum Happening {

@@ -10,7 +10,7 @@ use crate::faults::Victim;
 use crate::world::machine::Program;
 use crate::world::timing::LinkChange;
 use crate::world::{Event, World, id_of};
-use node::io::Input;
+use worker::io::Input;
 
 impl World {
     /// The number of the peer's process to which `at` should have a link.

@@ -14,10 +14,10 @@ use crate::world::random::Random;
 use crate::world::schedule::Instant;
 use crate::world::wires::Connection;
 use metadata::bootstrap::BootstrapRound;
-use node::io::Input;
 use proto::time::Now;
 use std::collections::VecDeque;
 use storage::disk::{DiskJob, DiskOp, Lane};
+use worker::io::Input;
 
 /// What a process runs: the bootstrap protocol or a core.
 pub enum Program {
@@ -227,7 +227,7 @@ impl Machine {
     /// If one is violated.
     pub fn check_invariants(&self) {
         if let Some(node) = self.core() {
-            node.cores().for_each(node::core::Core::check_invariants);
+            node.cores().for_each(node::Core::check_invariants);
         }
     }
 

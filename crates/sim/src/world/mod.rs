@@ -1,6 +1,6 @@
 //! The simulated world: machines, the network, clients, and the event loop.
 //!
-//! Like the real driver (`node::io`), the world batches a core's inputs, flushes once, and carries
+//! Like the real driver (`worker::io`), the world batches a core's inputs, flushes once, and carries
 //! out the outputs in order. This file has the shared state and the loop.
 //!
 //! * `schedule`, `random`: virtual time and the random generator. `timing`: drawn or exact delays.
@@ -73,11 +73,11 @@ use crate::world::wires::Wires;
 use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
-use node::io::{Busy, Input, Output};
 use proto::ids::{NodeId, RequestId};
 use proto::tentative::Dot;
 use std::cell::RefCell;
 use std::rc::Rc;
+use worker::io::{Busy, Input, Output};
 
 /// More events than this in one virtual second indicate a message storm. A busy world has a few
 /// thousand.
@@ -220,7 +220,7 @@ pub struct World {
     pub(crate) owed: Vec<Dot>,
     pub(crate) failure: Option<Failure>,
     #[cfg(feature = "planted")]
-    pub(crate) planted: node::planted::Planted,
+    pub(crate) planted: instruments::Planted,
 }
 
 impl World {
@@ -285,7 +285,7 @@ impl World {
             tasks: Tasks::default(),
             params,
             #[cfg(feature = "planted")]
-            planted: node::planted::Planted::default(),
+            planted: instruments::Planted::default(),
         };
         if world.params.workload.checks_expiry || world.params.max_cores > 1 {
             world.checkers.expect_times_by_shard();

@@ -15,10 +15,10 @@ use crate::world::schedule::{Instant, SECOND};
 use crate::world::settings::Tuning;
 use crate::world::timing::Timing;
 use crate::world::{World, bootstrap, id_of};
-use node::config::Config;
-use node::core::Core;
+use node::Core;
 use proto::time::Now;
 use resp::RespFrontend;
+use worker::config::Config;
 
 /// How long a cluster may take to come up, in nanoseconds.
 const STARTUP_TIMEOUT_NS: u64 = 20 * SECOND;

@@ -7,9 +7,9 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::{World, bootstrap};
 use metadata::bootstrap::BootstrapSet;
-use node::config::{CatchUpBudgets, Config};
 use std::time::Duration;
 use storage::identity::Identity;
+use worker::config::{CatchUpBudgets, Config};
 
 /// How the nodes of a world differ from production, beyond the world's parameters.
 pub(crate) enum Tuning {

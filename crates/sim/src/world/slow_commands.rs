@@ -13,7 +13,6 @@
 
 use super::host::SimHost;
 use bytes::Bytes;
-use node::io::Output;
 use proto::commands::number::parse_u64;
 use proto::level::milliseconds;
 use proto::limits::MAX_BUSY_MS;
@@ -22,6 +21,7 @@ use proto::script::{Budget, Data, Interpreter, Script};
 use proto::time::Mono;
 use std::sync::Arc;
 use std::time::Duration;
+use worker::io::Output;
 
 /// The interval of the watchdog. Its first notice follows its second check.
 const NOTICE_INTERVAL: Duration = Duration::from_millis(40);

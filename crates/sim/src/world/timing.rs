@@ -12,7 +12,7 @@ use crate::world::machine::Machine;
 use crate::world::network::Network;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use node::core::Core;
+use node::Core;
 use proto::time::Now;
 use storage::disk::{DiskJob, DiskOp};
 

@@ -3,7 +3,7 @@
 use super::*;
 use proto::command::InSession;
 use proto::error::ErrorKind;
-use proto::limits::{MAX_CONNECTION_UNREAD_BYTES, MAX_HTTP_EXCHANGES};
+use resp::limits::{MAX_CONNECTION_UNREAD_BYTES, MAX_HTTP_EXCHANGES};
 use resp::{ExchangeRequest, ExchangeResult, Replies, Responder};
 
 /// Where a result arrives. The client has gone when only the frontend holds it.

@@ -6,7 +6,7 @@ mod exchanges;
 mod statistics;
 mod workers;
 
-use node::planted::Planted;
+use instruments::Planted;
 use proto::ids::ConnectionId;
 use resp::{Peer, Port, Readiness, Transport};
 use sim::params::Params;

@@ -50,7 +50,7 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
     node.call(&slow, "SET slow:1s:{b} 1");
     let argv = ["QUARTET", "WHERE", "b"].map(bytes::Bytes::from);
     let rejected = node.0.with_frontend(0, |frontend, core, now| {
-        for number in 0..=proto::limits::MAX_ADMIN_MESSAGES as u64 {
+        for number in 0..=resp::limits::MAX_ADMIN_MESSAGES as u64 {
             let (from, row) =
                 (resp::Relayer::Admin(core.node(), number), proto::commands::resolve(&argv).unwrap());
             frontend.begin_relayed(from, row, &argv, core, now);

@@ -12,7 +12,7 @@
 //! scored member         | score (f64 le) | name
 //! ```
 //!
-//! `node::state_machine::arbitration` holds the arbitration metadata of elements.
+//! `shard::arbitration` holds the arbitration metadata of elements.
 
 use super::packed::{Names, Row, SharesNames};
 use super::piece::Piece;

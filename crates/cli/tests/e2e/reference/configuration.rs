@@ -3,7 +3,8 @@
 
 use super::{assert_generated, cell};
 use clap::{Arg, ArgAction};
-use proto::limits::{MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MIN_REPLACE_AFTER_MS};
+use metadata::limits::{MAX_REPLACE_AFTER_MS, MIN_REPLACE_AFTER_MS};
+use proto::limits::MAX_REPLICAS;
 
 const PAGE: &str = "reference/configuration.md";
 

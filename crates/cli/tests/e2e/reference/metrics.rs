@@ -1,13 +1,13 @@
 //! Generates the table of `docs/reference/metrics.md` from the text that `/metrics` serves.
 
 use super::{assert_generated, cell};
-use node::event::Event;
 use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::ids::NodeId;
 use proto::level::Level;
 use std::fmt::Write;
 use std::time::Duration;
+use worker::event::Event;
 
 /// A scrape with a sample in every family, because only samples show the label names.
 fn scrape() -> String {

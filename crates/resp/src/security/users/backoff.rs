@@ -8,8 +8,8 @@
 //! Repeating a wrong password is not a guess. Such an attempt waits for one interval on its own, so
 //! clients with an outdated password do not take the turns of those with the new one.
 
+use crate::limits::{MAX_LOGIN_DELAY_MS, MAX_LOGIN_SOURCES, MAX_UNDELAYED_LOGIN_FAILURES};
 use core::net::{IpAddr, Ipv6Addr};
-use proto::limits::{MAX_LOGIN_DELAY_MS, MAX_LOGIN_SOURCES, MAX_UNDELAYED_LOGIN_FAILURES};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

@@ -1,7 +1,7 @@
 //! `ACL LOG`: this node's recent denials and failed logins, newest first. Repetitions share an
 //! entry.
 
-use proto::limits::MAX_ACL_LOG_ENTRIES;
+use crate::limits::MAX_ACL_LOG_ENTRIES;
 use proto::reply::Reply;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,12 +3,12 @@
 use super::Account;
 use super::backoff::Attempt;
 use super::log::Context;
+use crate::limits::MAX_LOGIN_WAIT_MS;
 use crate::lock::locked;
 use crate::security::Security;
 use crate::security::audit::{Event, Record};
 use core::net::SocketAddr;
 use proto::acl::Denial;
-use proto::limits::MAX_LOGIN_WAIT_MS;
 use proto::printable::escape;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,9 @@
 //! The keys that a command reads and writes, as far as its arguments show them.
 
 use bytes::Bytes;
-use node::state_machine::{arbitration, query};
 use proto::command::Command;
 use proto::database::Database;
-use proto::ops::{KeyWrite, Read, Step, Write};
+use proto::ops::{KeyWrite, Read, Step, Write, keys_of_read};
 
 /// One effect of a command on a client-side cache. Keys have their stored names.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,7 +69,7 @@ pub(super) fn of(command: &Command) -> Vec<Access> {
 }
 
 fn of_read(read: &Read) -> Vec<Access> {
-    query::keys_of(read).into_iter().flatten().filter(is_of_clients).cloned().map(Access::Read).collect()
+    keys_of_read(read).into_iter().flatten().filter(is_of_clients).cloned().map(Access::Read).collect()
 }
 
 fn written_by(step: &Step) -> Vec<Access> {
@@ -81,12 +80,7 @@ fn of_write(write: &Write) -> Vec<Access> {
     match write {
         Write::Key(KeyWrite::FlushDatabase { database: Database::SCRIPTS }) => Vec::new(),
         Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) => vec![Access::Flush],
-        _ => arbitration::keys_of(write)
-            .into_iter()
-            .filter(is_of_clients)
-            .cloned()
-            .map(Access::Write)
-            .collect(),
+        _ => write.scope().keys().into_iter().filter(is_of_clients).cloned().map(Access::Write).collect(),
     }
 }
 

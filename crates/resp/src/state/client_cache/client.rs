@@ -12,6 +12,7 @@
 use super::accesses::{self, Access};
 use super::own_writes::OwnWrites;
 use super::{Commit, Feed, Invalidation, Mode, Readers, Readiness};
+use crate::limits::MAX_KEPT_INVALIDATIONS;
 use bytes::Bytes;
 use proto::changed_keys::Cause;
 use proto::command::Command;
@@ -20,12 +21,12 @@ use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, RequestId};
 use proto::level::Level;
-use proto::limits::{MAX_KEPT_INVALIDATIONS, MAX_TRACKED_OWN_WRITES};
 use proto::outcome::{Achieved, Outcome};
 use proto::slots::slot_of;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use worker::limits::MAX_TRACKED_OWN_WRITES;
 
 /// How long the reply of a script waits for the feed. After that the whole cache is invalidated.
 const FEED_TIMEOUT: Duration = Duration::from_secs(1);

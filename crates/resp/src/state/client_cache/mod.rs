@@ -22,7 +22,7 @@ mod tests;
 
 use bytes::Bytes;
 use client::Client;
-use node::core::Core;
+use node::Core;
 use proto::changed_keys::Change;
 use proto::command::Command;
 use proto::database::Database;

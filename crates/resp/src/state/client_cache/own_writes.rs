@@ -8,9 +8,9 @@ use super::{Commit, Feed};
 use bytes::Bytes;
 use proto::changed_keys::Cause;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_TRACKED_OWN_WRITES;
 use proto::outcome::{Achieved, WrittenKey};
 use std::collections::{BTreeMap, VecDeque};
+use worker::limits::MAX_TRACKED_OWN_WRITES;
 
 /// The writes that are recognised. A forgotten one only causes a redundant invalidation.
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a key's sum is never too high, and is exact since the key was last dropped.
 
-use proto::limits::MAX_HOT_KEY_BYTES;
+use crate::limits::MAX_HOT_KEY_BYTES;
 use std::collections::BTreeMap;
 
 /// The memory of a candidate without its key.

@@ -1,8 +1,9 @@
 //! The options of `HOTKEYS START`.
 
+use crate::limits::MAX_HOT_KEYS;
 use bytes::Bytes;
 use proto::commands::number::parse_u64;
-use proto::limits::{MAX_HOT_KEYS, SLOT_COUNT};
+use proto::limits::SLOT_COUNT;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

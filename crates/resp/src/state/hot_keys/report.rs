@@ -1,9 +1,10 @@
 //! The results of one or more workers, and the reply of `HOTKEYS GET`.
 
 use super::options::Options;
+use crate::limits::MAX_HOT_KEYS;
 use proto::acl::Rights;
 use proto::database::{Database, plain};
-use proto::limits::{MAX_HOT_KEYS, SLOT_COUNT};
+use proto::limits::SLOT_COUNT;
 use proto::reply::Reply;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;

@@ -6,8 +6,7 @@ use crate::faults::{FaultClient, FaultCommand, FaultError, FaultErrorKind, Repor
 use crate::host::ProcessHost;
 use bytes::Bytes;
 use mio::Waker;
-use node::core::Core;
-use node::io::Input;
+use node::Core;
 use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::command::Request;
@@ -18,8 +17,7 @@ use proto::limits::{DEFAULT_MAX_CLIENTS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use resp::security::Security;
-use resp::security::{LOCKED, UsersPhase};
+use resp::security::{LOCKED, Security, UsersPhase};
 use resp::support::cluster_changes::{self, Accepted, Rejected};
 use resp::support::{class_of, cluster_name, members};
 use resp::{ExchangeRequest, ExchangeResult, NodeFigures, RespFrontend, Responder, foreign_connection};
@@ -28,6 +26,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::sync::oneshot;
+use worker::io::Input;
 
 /// Calls that wait for the loop. A connection has one, one for each member, or a few for the
 /// details of a listing.

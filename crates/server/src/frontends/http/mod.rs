@@ -123,7 +123,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         watchdog,
         is_local,
         bodies,
-        responses: Arc::new(Semaphore::new(proto::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
+        responses: Arc::new(Semaphore::new(crate::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
         streams,
         conflicts,
         conflict_readers,

@@ -9,6 +9,7 @@
 
 use super::opening::{Incoming, Opened};
 use super::problem::Problem;
+use crate::limits::MAX_OVERFLOW_CONNECTIONS;
 use crate::security::locked;
 use axum::Router;
 use axum::http::StatusCode;
@@ -18,7 +19,6 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use observe::metrics::Metrics;
-use proto::limits::MAX_OVERFLOW_CONNECTIONS;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;

@@ -9,11 +9,11 @@
 mod file;
 
 use crate::error::ServerError;
+use crate::limits::{MAX_AUDIT_LINES_PER_USER, MAX_AUDIT_QUEUE, MAX_AUDIT_REPEATED};
 use crate::os::clock;
 use file::AuditFile;
 use observe::metrics::Metrics;
 use proto::ids::NodeId;
-use proto::limits::{MAX_AUDIT_LINES_PER_USER, MAX_AUDIT_QUEUE, MAX_AUDIT_REPEATED};
 use resp::security::Record;
 use serde::Serialize;
 use std::collections::HashMap;

@@ -9,9 +9,9 @@
 
 use super::{Certificates, ClientCertificate, configs, inspect};
 use crate::config::TlsMode;
+use crate::limits::MAX_TLS_HANDSHAKE_MS;
 use crate::os::clock::Clock;
 use crate::security::locked;
-use proto::limits::MAX_TLS_HANDSHAKE_MS;
 use resp::support::Throttle;
 use rustls::ServerConfig;
 use std::io::{self, ErrorKind};

@@ -17,8 +17,8 @@ use crate::clients::call::Call;
 use crate::world::{World, id_of};
 use proto::ids::GroupId;
 use proto::level::Level;
-use proto::limits::MAX_SPARE_COPY_BYTES;
 use std::collections::VecDeque;
+use weak::limits::MAX_SPARE_COPY_BYTES;
 
 /// Large values begin with these sizes. The second one grows past the limit of a spare copy.
 const LARGE_BYTES: [usize; 3] =

@@ -15,9 +15,9 @@ use crate::world::cores::Node;
 use crate::world::{World, number_of};
 use proto::ids::GroupId;
 use proto::level::Level;
-use proto::limits::MAX_REPLIES_PER_CLIENT;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Origin};
+use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::collections::BTreeSet;
 
 /// The keys get new names after this many turns of a client, so that values stay small.

@@ -29,7 +29,6 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
 use contention::Contention;
-use node::io::Input;
 use proto::command::Command;
 use proto::ops::Read;
 use proto::outcome::Outcome;
@@ -37,6 +36,7 @@ use proto::reply::Reply;
 use requests::{Checked, Draw};
 use resp::Port;
 use std::collections::VecDeque;
+use worker::io::Input;
 
 pub(crate) use requests::number;
 

@@ -8,8 +8,9 @@ use super::requests::{Checked, Draw, Received, for_each, number, require};
 use super::{Ledger, State};
 use crate::clients::call::Call;
 use crate::workload::lua::{script, work};
-use proto::limits::{MAX_BATCH_SCRIPT_UNITS, MAX_UNCONFIRMED_UNITS};
+use group::limits::MAX_UNCONFIRMED_UNITS;
 use proto::reply::Reply;
+use sequencer::limits::MAX_BATCH_SCRIPT_UNITS;
 
 const INVARIANT: &str = "a transaction loses no concurrent write";
 const TALLIES: [&str; 2] = ["{a}tally", "{b}tally"];

@@ -1,0 +1,22 @@
+//! The limits that this crate enforces. The unit is bytes unless the name has another one.
+
+/// Bytes that `quartet import` has read and not yet written. At this limit it pauses reading. A
+/// single part of a key can exceed it.
+pub(crate) const MAX_IMPORT_WAITING_BYTES: usize = 64 * 1024 * 1024;
+/// Skipped items that `quartet import` lists at the end. It only counts the rest.
+pub(crate) const MAX_IMPORT_REMARKS: usize = 1_000;
+/// Entries of one stream that `quartet import` holds in memory until it has read the stream's
+/// consumer groups. Further entries go to a temporary file.
+pub(crate) const MAX_IMPORT_HELD_BYTES: usize = 64 * 1024 * 1024;
+/// The commands in one transaction of a migration, unless one of the source's has more.
+pub(crate) const MAX_MIGRATION_BATCH_COMMANDS: usize = 2_000;
+/// Their bytes.
+pub(crate) const MAX_MIGRATION_BATCH_BYTES: usize = 2 * 1024 * 1024;
+/// The keys that `migrate verify` leaves to `finish`. With more, it fails.
+pub(crate) const MAX_MIGRATION_UNCHECKED_KEYS: usize = 100_000;
+/// The differing keys after which it stops.
+pub(crate) const MAX_MIGRATION_DIFFERENCES: usize = 100;
+/// Full copies in a row that may be lost before the follower has caught up.
+pub(crate) const MAX_MIGRATION_COPIES: u32 = 3;
+/// Databases that `quartet import` tries with SELECT on a running server, or replays from an AOF.
+pub(crate) const MAX_IMPORT_DATABASES: u64 = 4_096;

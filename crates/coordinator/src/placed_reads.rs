@@ -1,0 +1,88 @@
+//! Linearizable reads that are pipelined between two writes to the same shard.
+//!
+//! A leader serves a linearizable read without the log, once the preceding writes are applied. The
+//! connection's next write can arrive before that. Making it wait would cost a consensus round for
+//! each switch from reading to writing. Sending it could expose it to the read, and a read that is
+//! lost in a failover could then never be served correctly.
+//!
+//! So if a read is still waiting for earlier writes when the next write arrives, the coordinator
+//! withdraws the read and gives it a sequence number in the write channel, between the two writes.
+//! It becomes a log entry that changes nothing and is served when it is applied
+//! (`docs/internals/decisions/0043`).
+//!
+//! Invariants: a read is either in the write channel or in the read queue (`connections`).
+//! Everything behind it in the channel arrived after it.
+
+use crate::Coordinator;
+use crate::in_flight::PartOperation;
+use crate::plan::{Gather, Operation};
+use crate::write_channel::{PartId, WriteChannel};
+use instruments::impossible;
+use instruments::marks::{Mark, reached};
+use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId};
+use proto::log_entry::EntryAction;
+use proto::outcome::Outcome;
+
+impl Coordinator {
+    /// Before a strong write, moves the reads that wait for an earlier write into the write
+    /// channel.
+    pub(crate) fn place_reads(&mut self, id: ConnectionId, next: &[(GroupId, Operation)]) {
+        for (group, _) in next {
+            let Some(connection) = self.connections.get(&id) else { return impossible() };
+            let reads = connection.reads_between_writes(*group);
+            let fit = self.channels.get(group).is_some_and(|channel| channel.has_room_for(reads.len()));
+            if fit && reads.iter().all(|read| self.may_be_placed(*read)) {
+                reads.into_iter().for_each(|read| self.place(id, *group, read));
+            }
+        }
+    }
+
+    /// Whether this sequence number of a write channel belongs to a pending read.
+    pub fn reads_at(&self, group: GroupId, number: u64) -> bool {
+        self.channels.get(&group).is_some_and(|channel| channel.is_read(number))
+    }
+
+    /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
+    /// with dots waits at the leader, and the next write waits for its reply.
+    fn may_be_placed(&mut self, read: PartId) -> bool {
+        self.promote(read.flight);
+        let Some(flight) = self.in_flight.get_mut(&read.flight) else { return impossible() };
+        self.watermarks.fold_session(&mut flight.session);
+        debug_assert!(
+            flight.parts.len() == 1 && flight.later.is_empty(),
+            "a read of several shards follows a write"
+        );
+        flight.session.dots.is_empty() && !matches!(flight.gather, Gather::Scan { .. })
+    }
+
+    fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
+        let part = &mut flight.parts[waiter.part];
+        let PartOperation::Read { read, id: asked, .. } = &part.what else { return impossible() };
+        self.reads.forget(*asked);
+        self.unsent.insert(group);
+        let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
+        let added = channel.add(waiter, EntryAction::from_read(read), None, Timestamp::ZERO, flight.until);
+        match added {
+            Ok(number) => {
+                reached(Mark::ReadPlacedBetweenWrites);
+                (part.what, part.early) = (PartOperation::Placed(number), None);
+                if let Some(connection) = self.connections.get_mut(&id) {
+                    connection.is_placed(group, waiter, number);
+                    channel.join_series(connection.series_in(group));
+                }
+            }
+            Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),
+        }
+    }
+}
+
+/// The error when the log has passed the read's position and its reply was lost.
+pub(crate) fn lost() -> Failure {
+    Failure::new(
+        ErrorKind::Retry,
+        "the reply to this read was lost in a failover, and later pipelined writes may have changed the data; the read had no effect: retry it",
+    )
+}

@@ -1,0 +1,64 @@
+//! The keys that a planned request declares.
+
+use crate::plan::Operation;
+use bytes::Bytes;
+use proto::ids::GroupId;
+use proto::log_entry::EntryAction;
+use proto::ops::{keys_of_read, keys_of_step, keys_of_write};
+use proto::script::{Part, Program};
+use proto::sequencer::CrossShardRequest;
+
+/// Something that a request may access.
+#[derive(Clone, Copy)]
+pub(super) enum Access<'a> {
+    Key(&'a [u8]),
+    /// Any key of this shard.
+    Shard(GroupId),
+    /// Any key of any shard, as a script that declares none.
+    Anything,
+}
+
+/// Visits what the operation for a group may access, including the keys that it watches.
+pub(super) fn visit(group: GroupId, operation: &Operation, visitor: &mut dyn FnMut(Access<'_>)) {
+    let shard = Access::Shard(group);
+    match operation {
+        Operation::Read(read) => visit_keys(keys_of_read(read), shard, visitor),
+        Operation::Write(write) => visit_keys(keys_of_write(write), shard, visitor),
+        Operation::Together(EntryAction::Together(transaction)) => {
+            transaction.watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
+            transaction.steps.iter().for_each(|step| visit_keys(keys_of_step(step), shard, visitor));
+        }
+        Operation::Together(EntryAction::Run(program)) => visit_program(program, visitor),
+        Operation::Together(EntryAction::Sequence { request, .. }) => match &**request {
+            CrossShardRequest::Program(program) => visit_program(program, visitor),
+            CrossShardRequest::Steps { watches, steps } => {
+                watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
+                steps
+                    .iter()
+                    .for_each(|(of, step)| visit_keys(keys_of_step(step), Access::Shard(*of), visitor));
+            }
+        },
+        Operation::Together(_) => visitor(shard),
+    }
+}
+
+fn visit_program(program: &Program, visitor: &mut dyn FnMut(Access<'_>)) {
+    program.watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
+    for part in &program.parts {
+        match part {
+            Part::Step(step) => visit_keys(keys_of_step(step), Access::Anything, visitor),
+            Part::Script(script) if script.keys.is_empty() => visitor(Access::Anything),
+            Part::Script(script) => {
+                script.keys.iter().for_each(|key| visitor(Access::Key(&script.database.stored(key))));
+            }
+            Part::ListReads | Part::ListCalls(_) => {}
+        }
+    }
+}
+
+fn visit_keys(keys: Option<Vec<&Bytes>>, otherwise: Access<'_>, visitor: &mut dyn FnMut(Access<'_>)) {
+    match keys {
+        Some(keys) => keys.into_iter().for_each(|key| visitor(Access::Key(key))),
+        None => visitor(otherwise),
+    }
+}

@@ -1,0 +1,296 @@
+//! Routes and retries the reads of this node's clients.
+//!
+//! A linearizable read goes to the leader. Any other read goes to the nearest replica (`nearest`).
+//! That replica may be partitioned from the leader, so that its safe time does not advance. If it
+//! does not reply, the coordinator tries the other replicas in turn. The first reply is used and
+//! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
+//! that replica.
+
+use crate::nearest::next_replica;
+use crate::out_of_reach::Rejections;
+use crate::precedence::remove_covered;
+use crate::write_channel::PartId;
+use maps::IdMap;
+use metadata::routing::Routing;
+use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::ops::Read;
+use proto::outcome::{Lookups, Outcome, State};
+use proto::peer::{Message, ReadRequirement};
+use proto::session::Session;
+use proto::tentative::{Dots, Watermark};
+use proto::time::Mono;
+use std::time::Duration;
+use worker::outbox::Outbox;
+use worker::resend_timer::ResendTimer;
+use worker::round_trips::MIN_REQUEST_TIMEOUT;
+
+/// The delay before resending a rejected read.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// A replica's reply to a read.
+#[derive(Debug)]
+pub struct ReadReply {
+    /// The result.
+    pub outcome: Outcome,
+    /// The commit timestamp and dots that cover everything in the reply.
+    pub observed: Session,
+    /// Whether the reply reflects only committed data.
+    pub state: State,
+    /// An upper bound on the age of the state that was read, in milliseconds.
+    pub age_ms: u64,
+    /// The keys that it looked up.
+    pub lookups: Lookups,
+}
+
+#[derive(Debug)]
+struct PendingRead {
+    part: PartId,
+    group: GroupId,
+    read: Read,
+    demand: ReadRequirement,
+    deadline: Mono,
+    /// The only replica that may serve the read, if there is one.
+    only: Option<NodeId>,
+    target: Option<NodeId>,
+    timer: ResendTimer,
+    rejections: Rejections,
+}
+
+/// The pending reads of this node's clients.
+#[derive(Debug, Default)]
+pub struct PendingReads {
+    reads: IdMap<u64, PendingRead>,
+    /// The numbers of the reads to send, in any order and possibly repeated.
+    unsent: Vec<u64>,
+    newest: u64,
+}
+
+impl PendingReads {
+    /// Queues a read for the next `send` and returns its number.
+    pub fn ask(
+        &mut self,
+        part: PartId,
+        group: GroupId,
+        read: Read,
+        demand: ReadRequirement,
+        deadline: Mono,
+    ) -> u64 {
+        let (only, target, timer) = (None, None, ResendTimer::default());
+        self.insert(PendingRead {
+            part,
+            group,
+            read,
+            demand,
+            deadline,
+            only,
+            target,
+            timer,
+            rejections: Rejections::default(),
+        })
+    }
+
+    /// Queues a read that only `node` may serve.
+    pub(crate) fn ask_of(
+        &mut self,
+        node: NodeId,
+        part: PartId,
+        group: GroupId,
+        read: Read,
+        demand: ReadRequirement,
+        deadline: Mono,
+    ) -> u64 {
+        let id = self.ask(part, group, read, demand, deadline);
+        self.reads[&id].only = Some(node);
+        id
+    }
+
+    fn insert(&mut self, read: PendingRead) -> u64 {
+        self.newest += 1;
+        self.unsent.push(self.newest);
+        self.reads.insert(self.newest, read);
+        self.newest
+    }
+
+    /// The part that waits for a pending read.
+    pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {
+        self.reads.get(&id).map(|read| read.part)
+    }
+
+    /// A pending read.
+    pub(crate) fn read_of(&self, id: u64) -> Option<&Read> {
+        self.reads.get(&id).map(|pending| &pending.read)
+    }
+
+    /// Removes a completed or abandoned read. Returns its part.
+    pub fn forget(&mut self, id: u64) -> Option<PartId> {
+        self.reads.swap_remove(&id).map(|read| read.part)
+    }
+
+    /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
+    pub fn folded(&mut self, watermark: &Watermark) {
+        for (id, read) in &mut self.reads {
+            let (ReadRequirement::Everything { dots, .. }
+            | ReadRequirement::EverythingAt { dots, .. }
+            | ReadRequirement::UpTo { dots, .. }) = &mut read.demand
+            else {
+                continue;
+            };
+            let before = dots.len();
+            dots.retain(|dot| dot.origin != watermark.origin || dot.number > watermark.number);
+            if dots.len() < before {
+                if let ReadRequirement::UpTo { at, .. } = &mut read.demand {
+                    *at = watermark.at.max(*at);
+                }
+                (read.target, read.timer) = (None, ResendTimer::default());
+                self.unsent.push(*id);
+            }
+        }
+    }
+
+    /// Sends a read again without these dots, if it waits for any of them.
+    pub(super) fn forget_dots(&mut self, id: u64, forgotten: &Dots) {
+        let Some(read) = self.reads.get_mut(&id) else { return };
+        let (ReadRequirement::Everything { dots, .. }
+        | ReadRequirement::EverythingAt { dots, .. }
+        | ReadRequirement::UpTo { dots, .. }
+        | ReadRequirement::AtCut { session: Session { dots, .. }, .. }) = &mut read.demand
+        else {
+            return;
+        };
+        let before = dots.len();
+        remove_covered(dots, forgotten);
+        if dots.len() < before {
+            (read.target, read.timer) = (None, ResendTimer::default());
+            self.unsent.push(id);
+        }
+    }
+
+    /// Sends the unsent reads whose target is reachable.
+    pub fn send(&mut self, incarnation: Incarnation, now: Mono, routing: &Routing, outbox: &mut Outbox) {
+        if self.unsent.is_empty() {
+            return;
+        }
+        self.unsent.sort_unstable();
+        self.unsent.dedup();
+        self.unsent.retain(|&id| {
+            let Some(read) = self.reads.get_mut(&id) else { return false };
+            let target = match (read.only, &read.demand) {
+                (Some(only), _) => Some(only),
+                (None, demand) if demand.is_linearizable() => {
+                    routing.group_leader(read.group).map(|(_, leader)| leader)
+                }
+                (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
+            };
+            let Some(target) = target.filter(|target| read.timer.is_due(now) && outbox.reaches(*target))
+            else {
+                return true;
+            };
+            let timeout = match read.demand {
+                ReadRequirement::Nothing { max_staleness_ms: None } => {
+                    outbox.round_trips().reply_timeout(target)
+                }
+                _ => outbox.round_trips().request_timeout(target),
+            };
+            // Only a leader has no alternative. Its silence is more likely overload than loss.
+            match read.target.replace(target) == Some(target)
+                && read.only.is_none()
+                && read.demand.is_linearizable()
+            {
+                true => read.timer.back_off(now, timeout),
+                false => read.timer.start(now, timeout),
+            }
+            // The replica can drop the read after this time, because the coordinator resends it.
+            let until = if read.only.is_some() { read.deadline.min(read.timer.due()) } else { read.deadline };
+            let message = Message::ForwardRead {
+                group: read.group,
+                id,
+                incarnation,
+                demand: read.demand.clone(),
+                deadline_ms: u64::try_from((until - now).as_millis()).unwrap_or(u64::MAX),
+                read: read.read.clone(),
+            };
+            outbox.send(target, message);
+            false
+        });
+    }
+
+    /// Marks reads for resending if they have timed out or their leader has changed.
+    pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
+        for (id, read) in &mut self.reads {
+            let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
+            let follows_leader = read.demand.is_linearizable();
+            let leader_changed = follows_leader && leader.is_some() && leader != read.target;
+            if read.target.is_some() && leader_changed && read.only.is_none() {
+                read.timer = ResendTimer::default();
+            }
+            if read.target.is_some() && read.timer.is_due(now) {
+                self.unsent.push(*id);
+            }
+        }
+    }
+
+    /// Resends the reads that this node was sent, at the next tick.
+    pub(crate) fn link_broke(&mut self, node: NodeId) {
+        for read in self.reads.values_mut().filter(|read| read.target == Some(node)) {
+            read.timer = ResendTimer::default();
+        }
+    }
+
+    /// Delays resending reads to a node whose replies are held up. One of them may be the cause.
+    pub(crate) fn postpone_resends(&mut self, node: NodeId, now: Mono) {
+        for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
+            read.timer.postpone(now + MIN_REQUEST_TIMEOUT);
+        }
+    }
+
+    /// Sets a later deadline. The replica drops the read at the earlier one, so the read must be
+    /// sent again in time, however far its timer has backed off.
+    pub(crate) fn extend(&mut self, id: u64, deadline: Mono, now: Mono) {
+        if let Some(read) = self.reads.get_mut(&id) {
+            read.deadline = deadline;
+            read.timer.expire_by(now + MIN_REQUEST_TIMEOUT.max((deadline - now) / 2));
+        }
+    }
+
+    /// Records that a replica cannot catch up with a read. Returns the waiting part if no other
+    /// replica is left to ask.
+    pub(super) fn refused(
+        &mut self,
+        from: NodeId,
+        id: u64,
+        routing: &Routing,
+        outbox: &Outbox,
+    ) -> Option<PartId> {
+        let read =
+            self.reads.get_mut(&id).filter(|read| read.only.is_none() && !read.demand.is_linearizable())?;
+        read.rejections.add(from, read.group, routing, outbox).then_some(read.part)
+    }
+
+    /// Handles a node's rejection of a read.
+    pub fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
+        if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
+            if read.demand.is_linearizable() {
+                read.target = None;
+            }
+            read.timer.start(now, RETRY_DELAY);
+            self.unsent.push(id);
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl PendingReads {
+    /// Returns the number of reads that do not belong to a WAIT.
+    pub(super) fn check_invariants(&self, waits: &super::wait_command::Waits) -> usize {
+        let mut waiters = 0;
+        for (id, read) in &self.reads {
+            assert!(*id <= self.newest, "a read's number is reused");
+            assert!(read.target.is_some() || self.unsent.contains(id), "a read will never be sent");
+            match read.only {
+                Some(_) => assert!(waits.contains(read.part.flight), "a read has outlived its WAIT"),
+                None => waiters += 1,
+            }
+        }
+        waiters
+    }
+}

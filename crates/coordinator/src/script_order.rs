@@ -1,0 +1,74 @@
+//! Orders a connection's direct scripts with its requests to other shards.
+//!
+//! A script may turn out to need keys that it has not declared. It then goes to the sequencer, and
+//! would run after the requests that have started in other shards meanwhile.
+
+use crate::plan::Operation;
+use proto::ids::GroupId;
+
+/// How a request whose scripts may turn out to need other shards is ordered with later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ScriptOrder {
+    /// Requests to other shards may start beside it.
+    Concurrent,
+    /// They wait until it has completed.
+    HoldsOtherShards,
+}
+
+/// The groups at which a connection's scripts have started since its writes there were last
+/// complete. There is at most one entry for each.
+#[derive(Debug, Default)]
+pub(crate) struct ScriptsInFlight(Vec<AtGroup>);
+
+#[derive(Debug)]
+struct AtGroup {
+    group: GroupId,
+    holds_other_shards: bool,
+    /// The number of the newest request that has started at another group.
+    overtaken_by: u64,
+}
+
+impl ScriptsInFlight {
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Records that a script has started at this group.
+    pub(crate) fn begin(&mut self, group: GroupId, order: ScriptOrder) {
+        let holds_other_shards = order == ScriptOrder::HoldsOtherShards;
+        match self.0.iter_mut().find(|known| known.group == group) {
+            Some(known) => known.holds_other_shards |= holds_other_shards,
+            None => self.0.push(AtGroup { group, holds_other_shards, overtaken_by: 0 }),
+        }
+    }
+
+    /// Records that the connection's writes at this group are complete.
+    #[inline]
+    pub(super) fn end(&mut self, group: GroupId) {
+        if !self.is_empty() {
+            self.0.retain(|known| known.group != group);
+        }
+    }
+
+    /// Records that the request with this number has started at a group.
+    pub(crate) fn overtake(&mut self, group: GroupId, flight: u64) {
+        self.0.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = flight);
+    }
+
+    /// Whether a request to another shard has started after the script with this number.
+    pub(crate) fn is_overtaken(&self, group: GroupId, flight: u64) -> bool {
+        self.0.iter().any(|known| known.group == group && known.overtaken_by > flight)
+    }
+
+    /// Whether these operations must wait for a script in another shard.
+    pub(crate) fn hold_back(&self, operations: &[(GroupId, Operation)]) -> bool {
+        let mut holding = self.0.iter().filter(|known| known.holds_other_shards);
+        holding.any(|known| operations.iter().any(|(group, _)| *group != known.group))
+    }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn groups(&self) -> impl Iterator<Item = GroupId> {
+        self.0.iter().map(|known| known.group)
+    }
+}

@@ -1,0 +1,106 @@
+//! The pulls of one feed, one probe or the lookouts that wait for replies: it sends them to the
+//! shards' leaders, repeats them, and notices a shard that stays silent.
+
+use maps::SmallMap;
+use metadata::routing::Routing;
+use proto::ids::{GroupId, NodeId, Term};
+use proto::limits::{MAX_BUSY_MS, MAX_WATCH_SILENCE_MS};
+use proto::peer::Message;
+use proto::time::Mono;
+use proto::watch::{HOLD, Pull, PullId, PullKind, Scope};
+use std::time::Duration;
+use worker::outbox::Outbox;
+use worker::resend_timer::ResendTimer;
+
+/// The shards that have keys of a scope.
+pub(super) fn groups_of(scope: &Scope, routing: &Routing) -> Vec<GroupId> {
+    match scope.slot() {
+        Some(slot) => vec![routing.shard_of(slot).group()],
+        None => routing.map().shards.iter().map(|placement| placement.shard.group()).collect(),
+    }
+}
+
+/// At most one open pull for each shard.
+#[derive(Debug, Default)]
+pub(super) struct Exchange(SmallMap<GroupId, OpenPull>);
+
+#[derive(Debug)]
+struct OpenPull {
+    kind: PullKind,
+    /// Since when the shard owes a reply.
+    since: Mono,
+    /// The time since then in which a node was running a slow command.
+    excused: Duration,
+    /// The leader that it was last sent to, and when to send it again.
+    sent: Option<((Term, NodeId), ResendTimer)>,
+}
+
+impl Exchange {
+    /// The open pull of a shard.
+    pub(super) fn open_pull(&self, group: GroupId) -> Option<PullKind> {
+        self.0.get(&group).map(|open| open.kind)
+    }
+
+    /// Opens a pull, unless one is open. A pull that wants a time replaces one that the leader
+    /// holds.
+    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, since: Mono) {
+        match self.0.get_mut(&group) {
+            Some(open) if open.kind.is_held() && !kind.is_held() => (open.kind, open.sent) = (kind, None),
+            Some(_) => {}
+            None => drop(self.0.insert(group, OpenPull { kind, since, excused: Duration::ZERO, sent: None })),
+        }
+    }
+
+    /// Records a shard's reply.
+    pub(super) fn close(&mut self, group: GroupId) {
+        self.0.remove(&group);
+    }
+
+    /// Frees the memory of an exchange without pulls.
+    pub(super) fn shrink(&mut self) {
+        if self.0.is_empty() {
+            self.0 = SmallMap::new();
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Gives the shards more time, because a node is busy.
+    pub(super) fn excuse(&mut self, span: Duration) {
+        for open in self.0.values_mut() {
+            open.excused = (open.excused + span).min(Duration::from_millis(MAX_BUSY_MS));
+        }
+    }
+
+    /// A shard that has not replied in time.
+    pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
+        let limit = Duration::from_millis(MAX_WATCH_SILENCE_MS);
+        self.0.iter().find(|(_, open)| now - open.since >= limit + open.excused).map(|(group, _)| *group)
+    }
+
+    /// Sends the pulls that are new or overdue, or whose leader has changed.
+    pub(super) fn send(
+        &mut self,
+        (id, scope): (PullId, &Scope),
+        now: Mono,
+        routing: &Routing,
+        outbox: &mut Outbox,
+    ) {
+        for (&group, open) in &mut self.0 {
+            let Some(leader) = routing.group_leader(group) else { continue };
+            if open.sent.is_some_and(|(to, timer)| to == leader && !timer.is_due(now)) {
+                continue;
+            }
+            let is_held = open.sent.is_none() && open.kind.is_held();
+            let timeout =
+                outbox.round_trips().request_timeout(leader.1) + if is_held { HOLD } else { Duration::ZERO };
+            open.sent = Some((leader, ResendTimer::started(now, timeout)));
+            outbox.send(
+                leader.1,
+                Message::Pull { group, id, pull: Pull { scope: scope.clone(), kind: open.kind } },
+            );
+        }
+    }
+}

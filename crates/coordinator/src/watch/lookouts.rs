@@ -1,0 +1,129 @@
+//! A lookout is the one pull by which a worker follows a shard for all feeds that sleep there.
+//!
+//! The leader reports the keys that change under any recorded scope, so it keeps no state for the
+//! sleepers, and a new leader needs none.
+//!
+//! Invariant: a feed that sleeps in a shard has no change there between its own position and the
+//! lookout's. A feed falls asleep only at or after the lookout's position, and is woken by a key of
+//! its scope before that position advances.
+
+use super::WatchContext;
+use super::exchange::Exchange;
+use bytes::Bytes;
+use maps::SmallMap;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::time::Mono;
+use proto::watch::{PullId, PullKind, Scope};
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::time::Duration;
+
+/// The number in the pulls of lookouts. Feeds and probes have greater ones.
+const NUMBER: u64 = 0;
+
+#[derive(Debug, Default)]
+pub(super) struct Lookouts {
+    all: SmallMap<GroupId, Lookout>,
+    exchange: Exchange,
+    /// Whether there may be a pull to open or to repeat.
+    is_dirty: bool,
+}
+
+#[derive(Debug, Default)]
+struct Lookout {
+    /// The leader has reported all keys up to this time.
+    reached: Timestamp,
+    sleepers: usize,
+    /// The time that the waiters need.
+    wanted: Timestamp,
+    /// The feeds that wait for the next reply.
+    waiters: BTreeSet<u64>,
+}
+
+impl Lookouts {
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// The time up to which no sleeper has a change.
+    pub(super) fn reached(&self, group: GroupId) -> Timestamp {
+        self.all.get(&group).map_or(Timestamp::ZERO, |lookout| lookout.reached)
+    }
+
+    /// Adds a sleeper that has all changes up to this time, unless the lookout has passed it.
+    pub(super) fn admit(&mut self, group: GroupId, reached: Timestamp) -> bool {
+        self.is_dirty |= !self.all.contains_key(&group);
+        let lookout = self.all.entry(group).or_insert_with(|| Lookout { reached, ..Lookout::default() });
+        lookout.sleepers += usize::from(reached >= lookout.reached);
+        reached >= lookout.reached
+    }
+
+    /// Removes a sleeper. A lookout without any ends with its next reply.
+    pub(super) fn leave(&mut self, group: GroupId) {
+        self.all.get_mut(&group).into_iter().for_each(|lookout| lookout.sleepers -= 1);
+    }
+
+    /// Requests that a shard reaches a time for a sleeping feed.
+    pub(super) fn want(&mut self, group: GroupId, time: Timestamp, feed: u64) {
+        let Some(lookout) = self.all.get_mut(&group) else { return };
+        self.is_dirty |= time > lookout.wanted;
+        lookout.wanted = lookout.wanted.max(time);
+        lookout.waiters.insert(feed);
+    }
+
+    /// Whether a reply that begins at this time is the next one.
+    pub(super) fn awaits(&self, group: GroupId, after: Timestamp) -> bool {
+        self.all.get(&group).is_some_and(|lookout| lookout.reached == after)
+    }
+
+    /// Takes the time of a reply whose feeds have been woken. Returns the feeds that waited for it.
+    pub(super) fn advance(&mut self, group: GroupId, up_to: Timestamp) -> BTreeSet<u64> {
+        self.exchange.close(group);
+        self.is_dirty = true;
+        let Some(lookout) = self.all.get_mut(&group).filter(|lookout| lookout.sleepers > 0) else {
+            self.all.remove(&group);
+            return BTreeSet::new();
+        };
+        (lookout.reached, lookout.wanted) = (lookout.reached.max(up_to), Timestamp::ZERO);
+        take(&mut lookout.waiters)
+    }
+
+    pub(super) fn excuse(&mut self, span: Duration) {
+        self.exchange.excuse(span);
+    }
+
+    /// Lets lost pulls be repeated. Returns a shard that has not replied in time. The caller must
+    /// end its sleepers, and then call `advance`.
+    pub(super) fn check(&mut self, now: Mono) -> Option<GroupId> {
+        self.is_dirty = true;
+        self.exchange.silent_group(now)
+    }
+
+    /// Sends the pulls that are due.
+    pub(super) fn pull(&mut self, ctx: &mut WatchContext<'_>) {
+        if !take(&mut self.is_dirty) {
+            return;
+        }
+        for (&group, Lookout { reached, wanted, .. }) in &self.all {
+            let kind = PullKind::Keys { after: *reached, wanted: (wanted > reached).then_some(*wanted) };
+            self.exchange.open(group, kind, ctx.now);
+        }
+        let id = PullId { incarnation: ctx.incarnation, number: NUMBER };
+        self.exchange.send((id, &Scope::Prefix(Bytes::new())), ctx.now, ctx.routing, ctx.outbox);
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Lookouts {
+    /// `sleepers` has the shard of each sleeping pair.
+    pub(super) fn check_invariants(&self, sleepers: impl Iterator<Item = GroupId>) {
+        let mut uncounted: SmallMap<GroupId, usize> =
+            self.all.iter().map(|(id, it)| (*id, it.sleepers)).collect();
+        for group in sleepers {
+            let count = uncounted.get_mut(&group).filter(|count| **count > 0);
+            *count.expect("no lookout would wake a feed") -= 1;
+        }
+        assert!(uncounted.values().all(|count| *count == 0), "a lookout counts a feed that is awake");
+    }
+}

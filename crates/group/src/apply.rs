@@ -1,0 +1,182 @@
+//! Applies committed entries to the state machine and distributes the results.
+//!
+//! After about a second of estimated work, a group leaves its remaining entries to the next flush.
+//! So a replica that catches up on slow commands still serves requests and writes snapshots.
+
+use crate::applied_entry::{AppliedEntry, KeyAfterEntry};
+use crate::state_digests::EVERY_ENTRIES;
+use crate::{Group, GroupContext};
+use bytes::Bytes;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::changed_keys::{Cause, Touched};
+use proto::entry_run;
+use proto::ids::{LogIndex, Term};
+use proto::log_entry::LogEntry;
+use proto::peer::{ConsensusEntry, EntryKind};
+use shard::batch::BatchProgress;
+use shard::{Applied, ShardMachine, StateMachine};
+use std::ops::Range;
+
+/// The work after which a group pauses (`datatypes::replay_cost`). That is long enough for the
+/// driver to report the worker as busy, so that requests behind the entries do not time out.
+const WORK_PER_FLUSH: u64 = 1_000_000_000;
+/// The work of building values from one byte of an entry. It only frees deleted data, because the
+/// other limits count these bytes directly.
+const WORK_PER_ENTRY_BYTE: u64 = 8;
+
+/// Where an entry is in the log.
+#[derive(Clone, Copy)]
+struct Place {
+    index: LogIndex,
+    term: Term,
+    /// Its position in its run.
+    offset: u32,
+}
+
+impl Group {
+    /// Applies the Raft entries with these indexes.
+    pub(super) fn apply(&mut self, committed: Range<u64>, ctx: &mut GroupContext<'_>) {
+        if committed.is_empty() {
+            return;
+        }
+        let superseded =
+            |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration.superseded());
+        let superseded_before = superseded(self);
+        self.machine.set_key_events(ctx.key_events);
+        self.machine.follow(ctx.tentative.interest_in(self.id));
+        let mut last = self.applied;
+        let work_before = self.applied_work;
+        for index in committed {
+            // A node must not serve an older state than before its restart.
+            if self.applied_work - work_before > WORK_PER_FLUSH && index > self.committed_at_start.0 {
+                self.replica.0.pause_applying(LogIndex(index));
+                self.postponed = true;
+                break;
+            }
+            let entry = self.replica.0.entries(index..index + 1).next().expect("the range has one entry");
+            let (index, term) = (entry.index, entry.term);
+            let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
+            let source = if change.is_none() { entry.data.clone() } else { Bytes::new() };
+            let mut place = Place { index, term, offset: 0 };
+            entry_run::entries(&source).for_each(|mut entry| {
+                self.apply_entry(place, entry.as_mut(), ctx);
+                place.offset += 1;
+            });
+            if let StateMachine::Shard(shard) = &mut self.machine {
+                self.applied_work = self.applied_work.saturating_add(shard.state.take_work());
+                shard.state.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
+            }
+            if let Some(change) = change {
+                self.replica.0.apply_configuration_change(&change);
+            }
+            if index.0.is_multiple_of(EVERY_ENTRIES) {
+                self.hashed.push((index, self.machine.digest()));
+            }
+            last = (index, term);
+        }
+        self.applied = last;
+        let (expired, evicted) = (self.machine.take_expired(), self.machine.take_evicted());
+        let dropped_replies = self.machine.take_dropped_replies();
+        ctx.conflict_records.append(&mut self.machine.take_conflict_records());
+        if self.led.is_some() {
+            ctx.memory.dropped_replies += dropped_replies;
+            self.expired_keys += expired;
+            ctx.memory.evicted_keys += evicted;
+            self.superseded_writes += superseded(self).saturating_sub(superseded_before);
+        }
+        self.growing.applied(Some(last.0), ctx.memory);
+        self.growing.count(self.machine.allocated_bytes(), ctx.memory);
+        self.count_for_followers(ctx.memory);
+        ctx.clock.merge_committed(self.machine.last());
+        self.replica.0.applied(last.0, last.1);
+    }
+
+    /// At startup, takes the next entries from the WAL, and applies and drops the committed ones.
+    pub fn replay(&mut self, entries: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
+        if let Some(recorded) = self.recorded.as_mut().filter(|recorded| recorded.is_empty()) {
+            recorded.push(AppliedEntry::restored(self.id, self.applied.0, self.applied.1));
+        }
+        let committed = self.replica.0.replay(entries);
+        self.apply(committed, ctx);
+        self.replica.0.compact(self.view().applied);
+    }
+
+    /// Ends the replay. `rest` are the remaining entries in the WAL.
+    pub fn finish_replay(&mut self, rest: Vec<ConsensusEntry>) {
+        self.replica.0.finish_replay(self.applied, rest);
+        assert_eq!(self.view().last, self.durable_last, "a replica must start with its whole log");
+    }
+
+    /// Applies one entry of a run, which is used up.
+    fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
+        self.applied_count += 1;
+        // An entry with another shard's key counts as one that does not decode.
+        entry.take_if(|entry| !self.machine.owns_entry(entry));
+        if place.offset == 1 {
+            reached(Mark::WritesShareEntry);
+        }
+        if ctx.planted.is(Planted::ExpiryByReplicaClock) {
+            self.machine.expire_by(ctx.now.wall_ms);
+        }
+        let is_capture_late = ctx.planted.is(Planted::CutTooLate);
+        if !is_capture_late {
+            self.capture_point_in_time(place.index, entry.as_deref(), ctx);
+        }
+        let is_followed = ctx.changed.are_wanted(self.id);
+        let is_watched = is_followed || !self.waiting_pops.is_empty();
+        if is_watched {
+            self.machine.note_touched(Some(Touched::default()));
+        }
+        let data = self.recorded.is_some().then(|| {
+            (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
+        });
+        let applied = self.machine.apply_decoded(entry.as_deref_mut());
+        if is_watched {
+            self.report_touched(&applied, is_followed, ctx);
+        }
+        self.count_missing_write(entry.as_deref(), &applied);
+        if let Applied::Batch(progress) = applied {
+            // Reads are served between this entry and the next. It is not part of a run.
+            self.applied = (place.index, place.term);
+            self.complete_point_in_time(progress);
+        }
+        // The leader of an earlier term may already have published the messages of its own entries.
+        if let Some(published) = self.machine.take_published().filter(|_| self.led == Some(place.term)) {
+            self.published.extend(published);
+        }
+        if is_capture_late {
+            self.capture_point_in_time(place.index, entry.as_deref(), ctx);
+        }
+        if let (Some(recorded), Some((data, keys))) = (&mut self.recorded, data) {
+            let keys = KeyAfterEntry::read(&self.machine, keys, entry.as_deref(), &applied);
+            let Place { index, term, offset } = place;
+            recorded.push(AppliedEntry {
+                offset,
+                keys,
+                has_short_hashes: self.machine.as_shard().is_some_and(ShardMachine::has_short_hashes),
+                compacted: self
+                    .machine
+                    .as_shard()
+                    .map(|shard| shard.arbitration.compacted())
+                    .unwrap_or_default(),
+                ..AppliedEntry::of((self.id, index, term), data, &applied)
+            });
+        }
+        self.notify(applied, ctx);
+    }
+
+    /// Passes the keys that an entry has changed to client-side caching and to blocked clients.
+    fn report_touched(&mut self, applied: &Applied, is_followed: bool, ctx: &mut GroupContext<'_>) {
+        let touched = self.machine.take_touched();
+        if is_followed {
+            let cause = match applied {
+                Applied::Batch(BatchProgress::Applied(_, committed)) => Cause::Batch(*committed),
+                _ => Cause::Write,
+            };
+            ctx.changed.touched(self.id, self.machine.last(), &touched, cause);
+            ctx.changed.complete(self.id, self.machine.safe_time());
+        }
+        self.waiting_pops.touched(touched);
+    }
+}

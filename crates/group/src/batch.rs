@@ -1,0 +1,324 @@
+//! A shard leader's role in batches (`docs/internals/transactions.md`).
+//!
+//! The leader queues the sequencer's parts and outcomes, and votes when it has applied a part.
+//! `admission` holds back the proposals that access locked keys, or returns them if the batch is
+//! slow (`writers_turn`). If an outcome is overdue, the leader asks the home shard for it.
+//!
+//! An outcome that no request waits for is held for a moment, so that it shares an append and an
+//! fsync with the part of the next batch.
+
+use super::closed_series::ClosedSeries;
+use super::proposal::Proposal;
+use super::writers_turn::WritersTurn;
+use super::{Group, GroupContext};
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Vote};
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::log_entry::ChannelPosition;
+use proto::peer::Message;
+use proto::sequencer::{BatchMessage, HOME};
+use proto::time::Mono;
+use shard::batch::locks::KeyLocks;
+use shard::batch::{BatchProgress, BatchStatus};
+use std::sync::Arc;
+use std::time::Duration;
+use worker::resend_timer::ResendTimer;
+
+/// The longest time for which a leader holds an outcome that no request waits for.
+const OUTCOME_DELAY: Duration = Duration::from_millis(4);
+/// After this long without an outcome, the leader asks for it.
+const OUTCOME_TIMEOUT: Duration = Duration::from_millis(100);
+/// Locks of this age no longer stop the queue.
+const OLD_LOCK: Duration = Duration::from_millis(50);
+/// After this long without any message from the sequencer, the proposals that wait for its locks
+/// are dropped, and writes without a series are rejected.
+const STUCK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The locks as they will be when everything that the leader has proposed is applied.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProposedLocks {
+    pub(super) held: Option<HeldLocks>,
+    /// The greatest batch ID with an outcome.
+    pub(super) decided: BatchId,
+    /// A queued script that has accessed a locked key. It need not run again before the outcome.
+    pub(super) blocked_script: Option<ChannelPosition>,
+}
+
+/// The locks of one batch.
+#[derive(Clone, Debug)]
+pub(super) struct HeldLocks {
+    pub(super) id: BatchId,
+    pub(super) attempt: u32,
+    pub(super) keys: Arc<KeyLocks>,
+    /// When the first attempt was proposed.
+    pub(super) since: Mono,
+    /// When the sequencer was last known to work on the batch.
+    pub(super) confirmed: Mono,
+    /// When the leader asks for the outcome.
+    query: ResendTimer,
+}
+
+impl HeldLocks {
+    pub(super) fn new(id: BatchId, attempt: u32, keys: KeyLocks, now: Mono) -> HeldLocks {
+        HeldLocks {
+            id,
+            attempt,
+            keys: Arc::new(keys),
+            since: now,
+            confirmed: now,
+            query: ResendTimer::started(now, OUTCOME_TIMEOUT),
+        }
+    }
+
+    /// Whether the writes that wait for these locks must make way for others.
+    pub(super) fn is_old(&self, now: Mono) -> bool {
+        now - self.since >= OLD_LOCK
+    }
+
+    /// Whether the outcome is overdue.
+    pub(super) fn is_stuck(&self, now: Mono) -> bool {
+        now - self.confirmed > STUCK_TIMEOUT
+    }
+}
+
+/// A leader's volatile state about batches.
+#[derive(Debug, Default)]
+pub(super) struct BatchLeader {
+    /// Whether `locks` was initialised from the applied state.
+    is_ready: bool,
+    pub(super) locks: ProposedLocks,
+    pub(super) closed: ClosedSeries,
+    pub(super) turn: WritersTurn,
+    /// When the last attempt to propose ended at a locked key.
+    pub(super) stopped_at: Option<Mono>,
+    /// An outcome that is not queued yet, and the latest time at which it will be.
+    delayed: Option<(BatchId, Option<Timestamp>, Mono)>,
+    /// In the home shard: the greatest ID whose abort was queued because a shard asked.
+    aborted: BatchId,
+}
+
+impl Group {
+    /// Takes over the locks and returns of the applied state, once in each leadership. A serving
+    /// leader has applied all entries of its predecessors.
+    pub(super) fn inherit_locks(&mut self, now: Mono, planted: Planted) {
+        let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
+        let held = shard.batches.prepared().map(|prepared| {
+            let forgets = planted.is(Planted::NewLeaderForgetsLocks);
+            let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
+            HeldLocks {
+                query: ResendTimer::default(),
+                ..HeldLocks::new(prepared.part.id, prepared.part.attempt, keys, now)
+            }
+        });
+        let locks = ProposedLocks { held, decided: shard.batches.decided(), blocked_script: None };
+        let closed = if planted.is(Planted::NewLeaderForgetsReturns) {
+            ClosedSeries::default()
+        } else {
+            ClosedSeries::of(&shard.dedup)
+        };
+        self.batch_leader = BatchLeader { is_ready: true, locks, closed, ..BatchLeader::default() };
+    }
+
+    /// Queues a part, or repeats the vote for one that is already applied.
+    pub fn part_received(&mut self, part: Box<BatchPart>, ctx: &mut GroupContext<'_>) {
+        self.inherit_locks(ctx.now.mono, ctx.planted);
+        let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
+        match self.batch_leader.locks.held.as_ref().filter(|held| held.id == part.id) {
+            Some(held) if held.attempt >= part.attempt => {
+                let applied = self.machine.as_shard().and_then(|shard| shard.batches.prepared());
+                if applied.is_some_and(|known| (known.part.id, known.part.attempt) == (part.id, part.attempt))
+                {
+                    self.send_vote(ctx);
+                }
+            }
+            // The writes in the queue may be waiting for this very batch.
+            Some(_) => self.leader_state.queue_part(part, !ctx.planted.is(Planted::RepeatWaitsInQueue)),
+            // Waiting could deadlock.
+            None if is_busy => {
+                let (to, message) = vote_message(self.id, &part, Err(PartRejection::Busy));
+                ctx.outbox.send(to, message);
+            }
+            None => self.leader_state.queue_part(part, ctx.planted.is(Planted::PrepareJumpsQueue)),
+        }
+    }
+
+    /// Accepts an outcome, if the leader holds the locks of its batch.
+    pub fn outcome_received(
+        &mut self,
+        id: BatchId,
+        committed: Option<Timestamp>,
+        ctx: &mut GroupContext<'_>,
+    ) {
+        self.inherit_locks(ctx.now.mono, ctx.planted);
+        self.leader_state.drop_part(id);
+        let is_any = ctx.planted.is(Planted::AnyOutcomeUnlocks);
+        if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.id != id && !is_any) {
+            return;
+        }
+        if let Some(committed) = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard)) {
+            ctx.clock.merge_committed(committed);
+        }
+        let due = if ctx.key_events.is_enabled() { ctx.now.mono } else { ctx.now.mono + OUTCOME_DELAY };
+        self.batch_leader.delayed.take_if(|(earlier, ..)| *earlier != id);
+        self.batch_leader.delayed.get_or_insert((id, committed, due));
+    }
+
+    /// Whether the leader holds the locks of a batch, whose outcome it will soon append.
+    pub fn expects_outcome(&self) -> bool {
+        self.batch_leader.locks.held.is_some()
+    }
+
+    /// When the delayed outcome must be proposed, if there is one.
+    pub fn outcome_due(&self) -> Option<Mono> {
+        self.batch_leader.delayed.map(|(.., due)| due)
+    }
+
+    /// Makes the delayed outcome due.
+    pub fn end_outcome_delay(&mut self, now: Mono) {
+        self.batch_leader.delayed.iter_mut().for_each(|(.., due)| *due = now);
+    }
+
+    /// Whether a request may be waiting for the locks.
+    pub fn has_waiters(&self) -> bool {
+        self.leader_state.proposals_wait()
+            || self.leader_state.has_deferred()
+            || !self.leader_state.reads.is_empty()
+            || !self.safe_reads.is_empty()
+            || !self.waiting_pops.is_empty()
+    }
+
+    /// Queues the delayed outcome ahead of all other proposals, if it is awaited or due.
+    pub(super) fn queue_outcome(&mut self, now: Mono, is_awaited: bool) {
+        let delayed = self.batch_leader.delayed.take_if(|(.., due)| is_awaited || now >= *due);
+        if let Some((id, committed, _)) = delayed {
+            self.leader_state.push_front(Proposal::BatchOutcome { id, committed, is_awaited });
+        }
+    }
+
+    /// Queues the deferred proposals again if nothing holds them any more, or so that they are
+    /// dropped.
+    pub(super) fn resume_deferred(&mut self, now: Mono) {
+        if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.is_stuck(now)) {
+            self.leader_state.resume_writes();
+            if !self.batch_leader.turn.is_running(now) {
+                self.leader_state.resume_part();
+            }
+        }
+    }
+
+    /// Records that a coordinator has sent its returned writes again.
+    pub fn writes_resent(&mut self, coordinator: CoordinatorId) {
+        self.batch_leader.turn.confirm(coordinator);
+        // The next part may have arrived before them, and not have been deferred yet.
+        if self.batch_leader.locks.held.is_none() {
+            self.leader_state.postpone_part();
+        }
+    }
+
+    /// Queues the commit of a batch ahead of all other proposals. This is the home shard.
+    pub fn commit_batch(&mut self, commit: BatchCommit) {
+        self.leader_state.push_front(Proposal::BatchCommit(Box::new(commit)));
+    }
+
+    /// Handles a shard's query about a batch that the sequencer is not running. This is the home
+    /// shard. An open batch is aborted in the log first, and the next query gets that outcome.
+    pub fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, id: BatchId, ctx: &mut GroupContext<'_>) {
+        self.inherit_locks(ctx.now.mono, ctx.planted);
+        let Some(home) = self.machine.as_shard() else { return };
+        let committed = match home.batches.status(id, shard) {
+            BatchStatus::Committed(at) => Some(at),
+            BatchStatus::Aborted => None,
+            BatchStatus::Open if ctx.planted.is(Planted::AbortNotLogged) => None,
+            BatchStatus::Open if id <= self.batch_leader.locks.decided.max(self.batch_leader.aborted) => {
+                return;
+            }
+            BatchStatus::Open => {
+                self.batch_leader.aborted = id;
+                return self.leader_state.push_front(Proposal::BatchOutcome {
+                    id,
+                    committed: None,
+                    is_awaited: true,
+                });
+            }
+        };
+        ctx.outbox
+            .send(from, Message::Batch { group: shard, message: BatchMessage::Outcome { id, committed } });
+    }
+
+    /// Records that the sequencer is still working on a batch.
+    pub fn batch_is_running(&mut self, id: BatchId, now: Mono) {
+        if let Some(held) = self.batch_leader.locks.held.as_mut().filter(|held| held.id == id) {
+            held.confirmed = now;
+        }
+    }
+
+    /// Discounts the time for which some node was busy with a slow command.
+    pub fn extend_lock_timeout(&mut self, span: Duration, now: Mono) {
+        if let Some(held) = &mut self.batch_leader.locks.held {
+            held.confirmed = now.min(held.confirmed + span);
+        }
+    }
+
+    /// The query for an overdue outcome. Called once per tick.
+    pub fn overdue_outcome(&mut self, now: Mono, timeout: Duration) -> Option<BatchMessage> {
+        let held = self.batch_leader.locks.held.as_mut().filter(|held| held.query.is_due(now))?;
+        held.query.start(now, timeout);
+        reached(Mark::BatchOutcomeWanted);
+        Some(BatchMessage::OutcomeWanted { shard: self.id, id: held.id })
+    }
+
+    /// Acts on an applied entry about a batch.
+    pub(super) fn batch_progressed(&mut self, progress: BatchProgress, ctx: &mut GroupContext<'_>) {
+        if progress != BatchProgress::Prepared {
+            for coordinator in self.batch_leader.turn.awaited() {
+                ctx.outbox.answer(coordinator, Message::Unlocked { group: self.id });
+            }
+        }
+        match progress {
+            BatchProgress::Prepared if self.led.is_some() => self.send_vote(ctx),
+            BatchProgress::Prepared => {}
+            // The next entry may lock the same keys again.
+            BatchProgress::Applied(..) | BatchProgress::Dropped(_)
+                if !ctx.planted.is(Planted::ReadStarves) =>
+            {
+                self.answer_reads(ctx);
+                self.answer_safe_reads(ctx);
+            }
+            BatchProgress::Applied(..) | BatchProgress::Dropped(_) => {}
+        }
+    }
+
+    fn send_vote(&self, ctx: &mut GroupContext<'_>) {
+        let Some(shard) = self.machine.as_shard() else { return };
+        if let (Some(prepared), Some(vote)) = (shard.batches.prepared(), shard.vote()) {
+            let (to, message) = vote_message(self.id, &prepared.part, Ok(Box::new(vote)));
+            ctx.outbox.send(to, message);
+        }
+    }
+}
+
+/// A shard's reply to a part, and the node that gets it.
+pub fn vote_message(
+    shard: GroupId,
+    part: &BatchPart,
+    vote: Result<Box<Vote>, PartRejection>,
+) -> (NodeId, Message) {
+    let message = BatchMessage::Vote { shard, id: part.id, attempt: part.attempt, vote };
+    (part.id.node, Message::Batch { group: HOME, message })
+}
+
+#[cfg(debug_assertions)]
+impl Group {
+    /// Once a leader has applied all its entries, its locks are those of the state.
+    pub(super) fn check_locks(&self) {
+        let (view, leader) = (self.view(), &self.batch_leader);
+        let is_quiet =
+            leader.is_ready && self.led == Some(view.term) && view.leads && view.last == self.applied.0;
+        let Some(shard) = self.machine.as_shard().filter(|_| is_quiet) else { return };
+        let proposed = leader.locks.held.as_ref().map(|held| (held.id, held.attempt, held.keys.named()));
+        let applied = shard.batches.prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
+        assert!(proposed == applied, "the leader of group {} has other locks than its state", self.id);
+    }
+}

@@ -1,0 +1,78 @@
+//! Records which keys clients use.
+//!
+//! A request is recorded once, where it enters the cluster, whichever path serves it. Every tick,
+//! its worker sends the keys' hashes to all their replicas. Otherwise a key that is read at one
+//! node would look unused at the others. A lost report only makes the choice of victims a little
+//! worse.
+
+use super::{Eviction, EvictionContext};
+use crate::Group;
+use crate::limits::MAX_REPORTED_ACCESSES;
+use bytes::Bytes;
+use proto::command::Command;
+use proto::ops::{KeyRead, Read, StringRead, keys_of_read};
+use proto::peer::Message;
+use proto::slots::slot_of;
+use shard::access_table::access_hash;
+use shard::{StateMachine, arbitration};
+
+impl Eviction {
+    /// Records the keys that a client's command uses.
+    pub fn record_command(&mut self, command: &Command, ctx: &mut EvictionContext<'_>) {
+        for_each_key(command, &mut |key| {
+            let (id, hash) = (ctx.routing.shard_of(slot_of(key)).group(), access_hash(key));
+            if let Some(group) = ctx.groups.get_mut(&id) {
+                group.record_accesses(&[hash], ctx.now.wall_ms);
+            }
+            if self.accessed.len() < MAX_REPORTED_ACCESSES {
+                self.accessed.push((id, hash));
+            }
+        });
+    }
+
+    pub fn report_accesses(&mut self, ctx: &mut EvictionContext<'_>) {
+        self.accessed.sort_by_key(|(group, _)| *group);
+        for of_group in self.accessed.chunk_by(|a, b| a.0 == b.0) {
+            let group = of_group[0].0;
+            for &node in ctx.routing.replicas(group) {
+                if node != ctx.outbox.me() || !ctx.groups.contains_key(&group) {
+                    let hashes = of_group.iter().map(|(_, hash)| *hash).collect();
+                    ctx.outbox.send(node, Message::Accessed { group, hashes });
+                }
+            }
+        }
+        self.accessed.clear();
+    }
+}
+
+impl Group {
+    /// Records accesses of the keys with these hashes.
+    pub fn record_accesses(&mut self, hashes: &[u32], now_ms: u64) {
+        if let StateMachine::Shard(shard) = &mut self.machine
+            && let Some(table) = &mut shard.accesses
+        {
+            hashes.iter().for_each(|hash| table.record(*hash, now_ms, shard.state.len()));
+        }
+    }
+}
+
+/// Visits the keys that a command uses. For a script, those are the keys that it declares.
+fn for_each_key(command: &Command, visit: &mut impl FnMut(&Bytes)) {
+    match command {
+        Command::Read { read: Read::String(StringRead::Get { key }), .. } => visit(key),
+        Command::Read { read: Read::Key(KeyRead::Exists { keys }), .. }
+        | Command::Exists { keys }
+        | Command::MGet { keys } => keys.iter().for_each(visit),
+        // TYPE, TTL, OBJECT, DUMP and the like only inspect a key.
+        Command::Read { read: Read::Key(_), .. } => {}
+        Command::Read { read, .. } => keys_of_read(read).into_iter().flatten().for_each(visit),
+        Command::Write { write, .. } => arbitration::keys_of(write).into_iter().for_each(visit),
+        Command::MSet { pairs } => pairs.iter().for_each(|(key, _)| visit(key)),
+        Command::Across(across) => across.keys.iter().for_each(visit),
+        Command::Script(script) => script.keys.iter().for_each(|key| visit(&script.database.stored(key))),
+        Command::Transaction { commands, .. } => {
+            commands.iter().for_each(|command| for_each_key(command, visit))
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,505 @@
+//! One Raft group on this node: its replica, its state machine, and the reads and writes that wait
+//! for them.
+//!
+//! The core pumps a group in each flush in which it is dirty. The pump proposes the queued writes
+//! (`propose`), starts a read round (`reading`), executes the Raft library's work (`persist`),
+//! applies committed entries (`apply`) and replies to coordinators (`notify`).
+//!
+//! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, and `batch` takes part in
+//! cross-shard requests. `snapshots` takes snapshots, and `snapshot_transfer` sends and receives
+//! them.
+
+pub mod applied_entry;
+pub mod batch;
+mod catch_up;
+pub mod channel_order;
+pub mod closed_series;
+mod deferred;
+pub mod eviction;
+pub mod leader_reads;
+pub mod leader_regions;
+pub mod leader_state;
+pub mod leadership;
+pub mod limits;
+pub mod membership;
+pub mod point_in_time;
+mod proposal;
+pub mod quotas;
+pub mod rebuild;
+pub mod registration_round;
+mod replica_reads;
+pub mod snapshot_pace;
+pub mod snapshot_transfer;
+pub mod snapshots;
+pub mod state_digests;
+mod waiting_pops;
+pub mod watch_source;
+
+mod admission;
+mod apply;
+mod idle;
+pub mod notify;
+mod persist;
+mod propose;
+pub mod reading;
+mod replay_work;
+mod script_server_commands;
+pub mod scripts;
+mod tentative_window;
+mod transfer_backoff;
+mod two_phase;
+mod work_limit;
+mod writers_turn;
+
+use crate::applied_entry::AppliedEntry;
+use crate::batch::BatchLeader;
+use crate::leader_reads::{LeaseTerms, RENEWAL_FROM_ROUND_TRIP};
+use crate::leader_state::LeaderState;
+use crate::persist::Unpersisted;
+use crate::replica_reads::SafeReads;
+use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
+use crate::waiting_pops::WaitingPops;
+use consensus::{Inadmissible, Replica, View, Work};
+use instruments::Planted;
+use proto::conflict_record::ConflictRecord;
+use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
+use proto::key_events::KeyEvents;
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
+use proto::script::Interpreter;
+use proto::subscribers::Publication;
+use proto::tentative::{Dot, Dots};
+use proto::time::{Mono, Now};
+use proto::two_phase::TwoPhaseStep;
+use shard::followed::Interest;
+use shard::{ShardMachine, StateMachine};
+use std::collections::VecDeque;
+use storage::log::HardState;
+use worker::batch_stats::BatchStats;
+use worker::changed_keys::ChangedKeys;
+use worker::clock::Clock;
+use worker::cluster_time::Step;
+use worker::config::Config;
+use worker::disk_health::needs_space;
+use worker::event::Event;
+use worker::memory::{GroupGrowth, Memory};
+use worker::outbox::Outbox;
+use worker::shared_log::SharedLog;
+use worker::subscriber_counts::SubscriberCounts;
+
+/// What a group needs to know about the worker's tentative writes.
+pub trait UnresolvedWrites {
+    /// Whether everything of this shard that these dots cover is resolved, and applied by the state
+    /// of this `machine`.
+    fn is_settled(&self, group: GroupId, dots: &Dots, machine: &ShardMachine) -> bool;
+
+    /// The first write of this origin in a shard that waits for room in the window of `peer`.
+    fn first_unsent(&self, peer: NodeId, group: GroupId) -> Option<Dot>;
+
+    /// What this node must learn about the next entries of a shard.
+    fn interest_in(&self, id: GroupId) -> Interest;
+
+    /// Nothing of this origin up to this number is unresolved in a shard whose replica here is
+    /// being rebuilt.
+    fn base(&self, group: GroupId, planted: Planted) -> u64;
+}
+
+/// The parts of the node that a group may use during one call.
+pub struct GroupContext<'a> {
+    /// The monotonic clock and cluster time.
+    pub now: Now,
+    /// This node's incarnation.
+    pub incarnation: Incarnation,
+    /// The hybrid logical clock.
+    pub clock: &'a mut Clock,
+    /// The WAL that all groups of this node share.
+    pub log: &'a mut SharedLog,
+    /// Messages to send, also to this node itself.
+    pub outbox: &'a mut Outbox,
+    /// Events to report.
+    pub events: &'a mut Vec<Event>,
+    /// How long a lease lasts.
+    pub lease: LeaseTerms,
+    /// If more keys than this expire together, they are removed a few at a time.
+    pub expired_at_once: u32,
+    /// The node's settings.
+    pub config: &'a Config,
+    /// The number of shards.
+    pub shards: usize,
+    /// Records for the conflict file.
+    pub conflict_records: &'a mut Vec<ConflictRecord>,
+    /// The effort that this flush has left for large reads.
+    pub effort: &'a mut usize,
+    /// The memory of all groups, for the memory limit.
+    pub memory: &'a mut Memory,
+    /// Whether the WAL has space for more than votes.
+    pub takes_entries: bool,
+    /// Whether cluster time is established. The node proposes nothing before that.
+    pub knows_time: bool,
+    /// The newest step by which that time was set forward.
+    pub step: Step,
+    /// Runs scripts; `None` if this node runs none.
+    pub scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub subscribers: &'a SubscriberCounts,
+    /// The protocol version that the cluster uses.
+    pub protocol: u8,
+    /// Whether the cluster has yet to enable that version.
+    pub awaits_protocol: bool,
+    /// The unresolved tentative writes of this node.
+    pub tentative: &'a dyn UnresolvedWrites,
+    /// The cluster's keyspace notification setting.
+    pub key_events: KeyEvents,
+    /// Changed keys, for client-side caching.
+    pub changed: &'a mut ChangedKeys,
+    /// For the waits for locks.
+    pub batch_stats: &'a mut BatchStats,
+    /// A planted bug, to prove that a checker finds it.
+    pub planted: Planted,
+    /// The monotonic clock at the last input. Only a planted bug uses it.
+    pub stepped_at: Mono,
+}
+
+/// One group on this node.
+#[derive(Debug)]
+pub struct Group {
+    id: GroupId,
+    /// The state machine.
+    pub machine: StateMachine,
+    /// The volatile state of a leader.
+    pub leader_state: LeaderState,
+    /// Sequential reads that wait here. Any replica may serve them.
+    pub safe_reads: SafeReads,
+    /// Followers that need a snapshot, with the state for it. The core offers it to them.
+    pub snapshots_wanted: Vec<WantedSnapshot>,
+    /// State digests at the indexes at which every replica computes one.
+    pub hashed: Vec<(LogIndex, u128)>,
+    /// A received snapshot that was offered to the library.
+    pub received: Option<CompleteSnapshot>,
+    /// A received snapshot whose log entry is durable. The core installs its content.
+    pub restored: Option<SnapshotPoint>,
+    /// Entries applied since this node started, for the status.
+    pub applied_count: u64,
+    /// Keys that have expired while this replica led, for `INFO`.
+    pub expired_keys: u64,
+    /// Tentative writes that were superseded while this replica led.
+    pub superseded_writes: u64,
+    /// Entries applied since the simulator last took them; `None` outside of it.
+    pub recorded: Option<Vec<AppliedEntry>>,
+    /// The point-in-time snapshots that backups have requested.
+    pub point_in_time_snapshots: Vec<point_in_time::PointInTimeSnapshot>,
+    /// The blocked clients, if this replica is the leader.
+    pub waiting_pops: WaitingPops,
+    /// Pub/Sub messages of applied transactions, if this replica is the leader.
+    pub published: Vec<Publication>,
+    /// Cross-shard transaction messages for the leaders of other groups.
+    pub steps: Vec<(GroupId, TwoPhaseStep)>,
+    batch_leader: BatchLeader,
+    growing: GroupGrowth,
+    /// Whether large reads or slow entries wait for the next flush.
+    pub postponed: bool,
+    replica: ReplicaBox,
+    unpersisted: VecDeque<Unpersisted>,
+    durable_hard_state: HardState,
+    /// The commit index that `log_applied` has last logged.
+    logged_applied: LogIndex,
+    durable_last: LogIndex,
+    /// The last entry that the state machine has applied, and its term.
+    applied: (LogIndex, Term),
+    /// The estimated work of all entries that it has applied (`datatypes::replay_cost`).
+    applied_work: u64,
+    committed_at_start: LogIndex,
+    led: Option<Term>,
+}
+
+/// The most urgent work that a pump has queued for the WAL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Logged {
+    /// Nothing.
+    Nothing,
+    /// Work for which no client or peer waits.
+    Deferred,
+    /// Work for which a client or a peer waits.
+    Awaited,
+    /// Work that already stands for many requests, and so does not wait for more.
+    Urgent,
+}
+
+/// Gives the replica a short `Debug`. The library's own state is too long to read.
+pub struct ReplicaBox(pub Replica);
+
+impl std::fmt::Debug for ReplicaBox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.view().fmt(f)
+    }
+}
+
+impl Group {
+    /// Creates a group from its durable state.
+    pub fn new(
+        id: GroupId,
+        replica: Replica,
+        machine: StateMachine,
+        durable_hard_state: HardState,
+        durable_last: LogIndex,
+        applied: (LogIndex, Term),
+    ) -> Group {
+        Group {
+            id,
+            machine,
+            leader_state: LeaderState::default(),
+            safe_reads: SafeReads::default(),
+            snapshots_wanted: Vec::new(),
+            hashed: Vec::new(),
+            received: None,
+            restored: None,
+            applied_count: 0,
+            expired_keys: 0,
+            superseded_writes: 0,
+            recorded: None,
+            point_in_time_snapshots: Vec::new(),
+            waiting_pops: WaitingPops::default(),
+            published: Vec::new(),
+            steps: Vec::new(),
+            batch_leader: BatchLeader::default(),
+            growing: GroupGrowth::default(),
+            postponed: false,
+            replica: ReplicaBox(replica),
+            unpersisted: VecDeque::new(),
+            durable_hard_state,
+            logged_applied: LogIndex(0),
+            durable_last,
+            applied,
+            applied_work: 0,
+            committed_at_start: durable_hard_state.commit,
+            led: None,
+        }
+    }
+
+    /// The group's ID.
+    pub fn id(&self) -> GroupId {
+        self.id
+    }
+
+    /// The state of the replica, as the library reports it.
+    pub fn view(&self) -> View {
+        self.replica.0.view()
+    }
+
+    /// The replica.
+    pub fn replica(&mut self) -> &mut Replica {
+        &mut self.replica.0
+    }
+
+    /// The replica, read-only.
+    pub fn replica_ref(&self) -> &Replica {
+        &self.replica.0
+    }
+
+    /// The last entry that the state machine has applied.
+    pub fn applied(&self) -> LogIndex {
+        self.applied.0
+    }
+
+    /// The log position of a snapshot taken now.
+    pub fn point(&self) -> SnapshotPoint {
+        SnapshotPoint {
+            index: self.applied.0,
+            term: self.applied.1,
+            configuration: self.replica.0.configuration(),
+        }
+    }
+
+    /// Steps a peer's Raft message. Returns true if it proves that this replica has lost entries
+    /// that it had acknowledged.
+    pub fn step(
+        &mut self,
+        from: ReplicaId,
+        message: &mut ConsensusMessage,
+        ctx: &mut GroupContext<'_>,
+    ) -> bool {
+        if ctx.planted.is(Planted::VoteCountedTwice) {
+            self.count_vote_twice(from, message);
+        }
+        if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.0.configuration().has(from) {
+            return false;
+        }
+        if !ctx.takes_entries && message.kind == ConsensusKind::Append && needs_space(message) {
+            return false; // the leader sends it again when there is space
+        }
+        // Even a reply to an empty append would make the leader send the entries again.
+        if ctx.memory.nodes.declines_data(self.id) && message.kind == ConsensusKind::Append {
+            return false;
+        }
+        let Err(why) = self.replica.0.step_in_place(from, message) else { return false };
+        let sentence = format!("a Raft message for group {}: {why}", self.id);
+        ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
+        why == Inadmissible::Forgotten
+    }
+
+    /// The planted bug: one vote counts for another replica too.
+    fn count_vote_twice(&mut self, from: ReplicaId, message: &ConsensusMessage) {
+        let (me, voters) = (self.replica.0.id(), self.replica.0.configuration().voters);
+        let other = voters.into_iter().find(|voter| *voter != from && *voter != me);
+        if let Some(other) = other.filter(|_| message.kind == ConsensusKind::RequestVoteResponse) {
+            let _ = self.replica.0.step(other, message.clone());
+        }
+    }
+
+    /// Advances the timers of the replica and of its linearizable reads by one tick.
+    pub fn tick(&mut self, now: Mono, config: &Config, lease: LeaseTerms, outbox: &Outbox) {
+        let replica = &mut self.replica.0;
+        replica.adapt_timeout(config.tick, outbox);
+        replica.tick();
+        let span = |ticks: usize| config.tick * u32::try_from(ticks).unwrap_or(u32::MAX);
+        let round_trip = outbox.round_trips().farthest();
+        let stretch = span(replica.timeout_ticks() - config.pace.election_timeout_ticks);
+        let reads = &mut self.leader_state.reads;
+        reads.retry(now, config.read_round_timeout.max(2 * round_trip) + stretch);
+        if lease.enabled && round_trip >= RENEWAL_FROM_ROUND_TRIP && replica.view().serves {
+            // The round must be confirmed before the lease ends, with a margin.
+            let heartbeat = span(config.pace.heartbeat_ticks);
+            reads.keep_lease(now, lease.span.saturating_sub(round_trip + 2 * heartbeat).max(heartbeat));
+        }
+    }
+
+    /// Does everything that can be done now. Returns the most urgent work that was queued for the
+    /// WAL.
+    pub fn pump(&mut self, ctx: &mut GroupContext<'_>) -> Logged {
+        let mut logged = Logged::Nothing;
+        loop {
+            self.notice_leadership(ctx);
+            self.answer_safe_reads(ctx);
+            let view = self.view();
+            if view.serves && !self.replica.0.frozen() {
+                if ctx.takes_entries && ctx.knows_time {
+                    self.propose(ctx);
+                }
+                self.begin_reads(view, ctx);
+            }
+            let mut worked = false;
+            while self.replica.0.has_work() {
+                let mut work = Work::default();
+                let may_stream = |node, is_in_quorum| {
+                    catch_up::may_stream((self.id, &self.leader_state), node, is_in_quorum, ctx)
+                };
+                worked = self.replica.0.take_work(may_stream, &mut work);
+                if worked {
+                    logged = logged.max(self.execute_work(&mut work, ctx));
+                }
+            }
+            worked |= self.answer_reads(ctx);
+            if !worked {
+                break;
+            }
+        }
+        if !self.waiting_pops.is_empty()
+            && let StateMachine::Shard(shard) = &self.machine
+        {
+            self.waiting_pops.wake(self.id, self.view().serves, &shard.state, ctx.now.mono, ctx.outbox);
+        }
+        self.notice_poison(ctx);
+        logged
+    }
+
+    /// Whether the replica was the leader when it was last pumped.
+    pub fn has_noticed_leadership(&self) -> bool {
+        self.led.is_some()
+    }
+
+    /// Whether the replica leads, even if it does not serve yet, and the next pump keeps its
+    /// volatile state.
+    pub fn still_leads(&self) -> bool {
+        let view = self.view();
+        view.leads && self.led == Some(view.term)
+    }
+
+    fn notice_leadership(&mut self, ctx: &mut GroupContext<'_>) {
+        let view = self.view();
+        let leads = view.leads.then_some(view.term);
+        if self.led == leads {
+            return;
+        }
+        if let Some(term) = self.led {
+            ctx.events.push(Event::LeaderLost { group: self.id, term });
+            self.send_back(view.leader.node(), ctx);
+        }
+        if let Some(term) = leads {
+            ctx.events.push(Event::LeaderElected { group: self.id, term });
+        }
+        self.leader_state.begin_leadership();
+        self.batch_leader = BatchLeader::default();
+        self.waiting_pops.reset(leads, ctx.now.mono, ctx.config.announce_interval);
+        self.growing.applied(None, ctx.memory);
+        self.led = leads;
+    }
+
+    /// Returns all waiting requests to their coordinators, which retry at the new leader.
+    fn send_back(&mut self, leader: NodeId, ctx: &mut GroupContext<'_>) {
+        let why = RejectReason::NotLeader { leader };
+        for (coordinator, incarnation, what) in self.leader_state.give_up() {
+            ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
+        }
+    }
+
+    /// Recounts the group's memory. Called once per tick.
+    pub fn recount(&mut self, memory: &mut Memory) {
+        self.growing.recount(self.machine.allocated_bytes(), memory);
+        self.count_for_followers(memory);
+    }
+
+    #[inline]
+    fn count_for_followers(&self, memory: &mut Memory) {
+        if memory.nodes.is_active() && self.view().leads && self.applied.1 == self.view().term {
+            self.growing.count_as_leader(self.id, memory);
+        }
+    }
+
+    /// A panic in the library affects only this replica, not the node
+    /// (`docs/internals/consensus.md`, rule 13). The replica is restarted once everything queued
+    /// for the WAL is durable.
+    fn notice_poison(&mut self, ctx: &mut GroupContext<'_>) {
+        let Some(why) = self.replica.0.poisoned() else { return };
+        if self.leader_state.note_poison() {
+            ctx.events.push(Event::GroupPoisoned { group: self.id, why: why.to_owned() });
+            self.send_back(NodeId(0), ctx);
+        }
+        if self.unpersisted.is_empty() {
+            let (index, term) = self.applied;
+            self.replica.0.rebuild(self.durable_hard_state, self.durable_last, index, term);
+            self.leader_state.begin_leadership();
+            self.batch_leader = BatchLeader::default();
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Group {
+    /// Its share in the memory.
+    pub fn growth(&self) -> &GroupGrowth {
+        &self.growing
+    }
+
+    /// Checks everything except the entries and the state machine.
+    pub fn check_invariants(&self) {
+        let (id, replica) = (self.id, &self.replica.0);
+        if replica.poisoned().is_some() {
+            return;
+        }
+        replica.check_invariants();
+        self.check_durability();
+        self.leader_state.check_invariants();
+        self.safe_reads.check_invariants();
+        self.waiting_pops.check_invariants();
+        self.check_locks();
+        self.growing.check_invariants(self.applied.0);
+        assert!(
+            replica.frozen() || self.applied.0 == self.view().applied,
+            "the library and the state machine of group {id} have applied different entries"
+        );
+        if self.led.is_none() {
+            assert!(!self.leader_state.proposals_wait(), "a follower of group {id} has queued proposals");
+            assert!(self.leader_state.reads.is_empty(), "a follower of group {id} holds linearizable reads");
+            assert!(self.waiting_pops.is_empty(), "a follower of group {id} holds blocked clients");
+        }
+    }
+}

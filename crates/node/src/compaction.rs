@@ -1,0 +1,42 @@
+//! Runs a pass of memory compaction (`storage::state`) over the shards of a core.
+//!
+//! It changes nothing that a client or a peer can see, so the driver calls it between turns, when
+//! the process has much more memory than its data needs.
+
+use super::Core;
+use proto::ids::GroupId;
+use shard::StateMachine;
+use storage::state::{Place, Targets};
+
+/// Where a pass continues. The default is its start.
+#[derive(Debug, Default)]
+pub struct CompactionCursor {
+    group: Option<GroupId>,
+    place: Place,
+    targets: Targets,
+}
+
+impl Core {
+    /// Moves about `bytes` of data to new allocations. Returns where the pass continues, or `None`
+    /// at its end.
+    pub fn compact_memory(&mut self, mut cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
+        let mut shards = self.groups.iter_mut().filter_map(|(id, group)| match &mut group.machine {
+            StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
+            _ => None,
+        });
+        let (id, shard) = shards.next()?;
+        // What the snapshot shares cannot move, and it is written within seconds.
+        if self.snapshots.group_being_written() == Some(id) {
+            return Some(cursor);
+        }
+        let place = if cursor.group == Some(id) { cursor.place } else { Place::default() };
+        match shard.state.compact(place, bytes, &mut cursor.targets) {
+            Some(place) => Some(CompactionCursor { group: Some(id), place, ..cursor }),
+            None => shards.next().map(|(id, _)| CompactionCursor {
+                group: Some(id),
+                place: Place::default(),
+                ..cursor
+            }),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Reads of the local replica that ignore leadership and sessions, so that an operator can compare
+//! replicas.
+
+use crate::Core;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::ids::LogIndex;
+use proto::ops::Read;
+use proto::reply::Reply;
+use proto::slots::slot_of;
+use proto::tentative::Dot;
+use shard::ShardMachine;
+use shard::arbitration::overlay::{self, Held};
+use shard::arbitration::{KeyView, Supply, format_writes};
+use weak::tentative::Shard;
+
+/// One key in this node's replica.
+pub struct ReplicaKey<'a> {
+    /// The last applied entry.
+    pub applied: LogIndex,
+    /// Its commit timestamp.
+    pub applied_at: Timestamp,
+    /// The version of the committed value.
+    pub version: Timestamp,
+    machine: &'a ShardMachine,
+    key: &'a Bytes,
+    unresolved: Vec<Held<'a>>,
+    now_ms: u64,
+    shard: Option<&'a Shard>,
+}
+
+impl ReplicaKey<'_> {
+    /// Reads the committed value.
+    pub fn committed(&self, read: &Read) -> Reply {
+        overlay::read(self.machine, &[], self.applied_at.wall_ms(), read).reply
+    }
+
+    /// Reads the value with the unresolved writes applied.
+    pub fn visible(&self, read: &Read) -> Reply {
+        let view = KeyView::new(self.machine.into(), self.key, self.now_ms, &self.unresolved, &|operation| {
+            self.shard.map_or(Supply::Nothing, |shard| shard.own_copy(self.machine, operation))
+        });
+        overlay::read_views(self.machine.into(), &[(self.key, &view)], self.now_ms, read).reply
+    }
+
+    /// The key's unresolved writes, the oldest first: the ID, the time, and the command.
+    pub fn unresolved(&self) -> impl ExactSizeIterator<Item = (Dot, Timestamp, String)> {
+        self.unresolved
+            .iter()
+            .map(|Held { operation, .. }| (operation.dot, operation.time, format_writes(operation.writes())))
+    }
+}
+
+impl Core {
+    /// A key, by its stored name. `None` if this worker has no replica of its shard.
+    pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
+        let id = self.routing.shard_of(slot_of(key)).group();
+        let group = self.groups.get(&id)?;
+        let machine = group.machine.as_shard()?;
+        let shard = self.tentative.shard(id);
+        let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
+        let unresolved = held.unwrap_or_default();
+        let now_ms = self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms();
+        let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
+        Some(ReplicaKey {
+            applied: group.view().applied,
+            applied_at,
+            version,
+            machine,
+            key,
+            unresolved,
+            now_ms,
+            shard,
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! Raises the peer protocol version that the cluster uses (`docs/internals/protocol.md`,
+//! *Versions*).
+//!
+//! A new or restored cluster, and the data of an earlier release, start below the oldest version
+//! that this build supports. Every peer that passes the handshake supports that version, so a
+//! quorum is enough to enable it. The coordinator holds its clients' requests until then. A newer
+//! version needs an offer from every member, so one member can hold an upgrade by making none.
+//!
+//! The metadata group's leader proposes the version. A leader of the previous release waits for
+//! every member in any case, so another node proposes the oldest version in its place. Until a
+//! node of that release learns of the new version, it sends the messages of the one before. So this
+//! build still serves those, although it sends none.
+
+use crate::Core;
+use metadata::state::{Change, PROTOCOL_SETTING};
+use proto::ids::{GroupId, NodeId};
+use proto::time::Mono;
+use proto::versions::Versions;
+use std::time::Duration;
+
+/// How often a node repeats its proposal.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a follower leaves an unchanged version to the leader, which may know of a newer one.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Decides when this node proposes a version.
+#[derive(Debug, Default)]
+pub(crate) struct VersionProposer {
+    proposed_at: Option<Mono>,
+    /// The metadata group's leader and the cluster's version, and since when both are unchanged.
+    unchanged: Option<((NodeId, u8), Mono)>,
+}
+
+impl VersionProposer {
+    /// The version that `me` proposes now, if any. The cluster uses `used`, and all its members
+    /// support `common`.
+    fn poll(&mut self, me: NodeId, leader: NodeId, used: u8, common: Option<u8>, now: Mono) -> Option<u8> {
+        self.unchanged.take_if(|(seen, _)| *seen != (leader, used));
+        let (_, since) = *self.unchanged.get_or_insert(((leader, used), now));
+        let oldest = Versions::OURS.oldest;
+        let version = match common {
+            Some(common) if leader == me => common.max(oldest),
+            _ if leader == me || now - since >= LEADER_TIMEOUT => oldest,
+            _ => return None,
+        };
+        if version <= used || self.proposed_at.is_some_and(|at| now - at < RETRY_INTERVAL) {
+            return None;
+        }
+        self.proposed_at = Some(now);
+        Some(version)
+    }
+}
+
+impl Core {
+    /// Whether the cluster's version, as this node knows it, is older than this build supports.
+    pub fn awaits_protocol(&self) -> bool {
+        self.routing.awaits_protocol()
+    }
+
+    /// The newest version to which this node lets the cluster switch.
+    pub(crate) fn offered_version(&self) -> u8 {
+        if self.config.holds_upgrade {
+            self.metadata.protocol().max(Versions::OURS.oldest)
+        } else {
+            self.config.speaks
+        }
+    }
+
+    /// Whether every member offers the next protocol version or its version is unknown.
+    pub fn may_raise_version(&self) -> bool {
+        let next = self.metadata.protocol() + 1;
+        self.member_versions().all(|newest| newest.is_none_or(|newest| newest >= next))
+    }
+
+    /// Proposes a newer version, if that is due.
+    pub(crate) fn raise_version(&mut self) {
+        let Some((_, leader)) = self.routing.group_leader(GroupId::METADATA) else { return };
+        if leader == self.me && !self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
+        {
+            return;
+        }
+        // `None` is less than every version, so one unknown version leaves the result unknown.
+        let common = self.member_versions().min().flatten();
+        let proposer = &mut self.replica_changes.version_proposer;
+        if let Some(version) = proposer.poll(self.me, leader, self.metadata.protocol(), common, self.now.mono)
+        {
+            self.propose_version(version);
+        }
+    }
+
+    pub(crate) fn propose_version(&mut self, version: u8) {
+        let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
+        self.propose_to_metadata(&Change::Setting { name, value });
+    }
+
+    /// The newest version that each member offers, if this node knows it. A silent member does
+    /// not count if it was replaced, or was removed and has no replicas: it will not return.
+    fn member_versions(&self) -> impl Iterator<Item = Option<u8>> {
+        let membership = &self.metadata.membership;
+        let is_gone = |node: NodeId| {
+            self.metadata.is_replaced(node)
+                || membership.removed.contains(&node) && !membership.has_replicas(node)
+        };
+        let members = self.metadata.members.keys().copied();
+        members.filter(move |node| self.answers(*node) || !is_gone(*node)).map(|node| {
+            if node == self.me {
+                return Some(self.offered_version());
+            }
+            // A silent member may return with the previous release, or hold the upgrade. Only a
+            // cluster that does not serve yet relies on its last offer.
+            let offer = self.peers.speaks(node).or_else(|| self.config.initial_versions.get(&node).copied());
+            offer.filter(|_| self.answers(node) || self.awaits_protocol())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ME: NodeId = NodeId(1);
+    const OLDEST: u8 = Versions::OURS.oldest;
+
+    fn at(ms: u64) -> Mono {
+        Mono(0) + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn a_leader_needs_every_member_only_for_a_version_after_the_oldest() {
+        let poll = |used, common| VersionProposer::default().poll(ME, ME, used, common, at(0));
+        assert_eq!(poll(Versions::FIRST, None), Some(OLDEST));
+        assert_eq!(poll(OLDEST, None), None);
+        assert_eq!(poll(OLDEST, Some(OLDEST)), None);
+        assert_eq!(poll(Versions::FIRST, Some(OLDEST + 1)), Some(OLDEST + 1));
+    }
+
+    #[test]
+    fn a_follower_proposes_the_oldest_version_once_the_leader_has_stopped_raising_it() {
+        let mut proposer = VersionProposer::default();
+        let mut poll = |leader, used, ms| proposer.poll(ME, NodeId(leader), used, Some(OLDEST + 1), at(ms));
+        assert_eq!(poll(2, 6, 0), None);
+        assert_eq!(poll(2, 7, 1_000), None, "the leader is raising it");
+        assert_eq!(poll(3, 7, 2_000), None, "the leader is new");
+        assert_eq!(poll(3, 7, 3_000), Some(OLDEST));
+        assert_eq!(poll(3, 7, 3_050), None);
+        assert_eq!(poll(3, 7, 3_100), Some(OLDEST));
+        assert_eq!([poll(3, OLDEST, 4_000), poll(3, OLDEST, 9_000)], [None, None]);
+    }
+}

@@ -1,0 +1,147 @@
+//! Keeps a node that has missed a revocation from committing anything under the earlier users.
+//!
+//! A change of users returns to its client when every node that is not silent has it. What such a
+//! node has admitted under the earlier users is concurrent with the change, and may proceed. Only a
+//! node that was *out of touch* may have admitted a request after that.
+//!
+//! * Other nodes require the latest revocation of it. They do not take its forwarded writes, which
+//!   carry the revision of its users, or its changes of the metadata, until it has that revocation.
+//! * When it gets the revocation, it fails its pending strong writes, as at their deadlines.
+//!
+//! Invariant: a worker raises the revision of its writes only at the start of a flush. Its
+//! frontends enforce the change by then.
+
+use crate::Core;
+use maps::SmallMap;
+use metadata::users::Users;
+use proto::ids::{CoreId, LogIndex, NodeId};
+
+/// A change of users that may have taken a permission away.
+#[derive(Clone, Copy, Debug, Default)]
+struct Revocation {
+    revision: u32,
+    /// The first copy of the metadata on this node that had it.
+    at: LogIndex,
+}
+
+/// What a worker knows about revocations.
+#[derive(Debug, Default)]
+pub(crate) struct Revocations {
+    /// The latest one since this node started.
+    latest: Option<Revocation>,
+    /// For each member, so at most `MAX_NODES`, the latest one that it may have missed.
+    required: SmallMap<NodeId, Revocation>,
+    /// Whether this node may lack a change that has returned to its client. First worker only.
+    is_out_of_touch: bool,
+    /// Whether the latest revocation arrived in that state.
+    was_latest_missed: bool,
+    /// Whether the next flush must fail the pending writes.
+    has_unauthorized_writes: bool,
+}
+
+fn revision_of(users: &Users) -> u32 {
+    u32::try_from(users.revision).unwrap_or(u32::MAX)
+}
+
+impl Core {
+    /// Whether the latest revocation reached this node late.
+    pub fn has_missed_revocation(&self) -> bool {
+        self.replica_changes.revocations.was_latest_missed
+    }
+
+    /// The members that are out of touch and have not announced the latest revocation.
+    pub(crate) fn members_with_outdated_users(&self) -> Vec<NodeId> {
+        let Some(latest) = self.replica_changes.revocations.latest else { return Vec::new() };
+        let is_outdated = |node: &NodeId| {
+            !self.is_in_touch_with(*node)
+                && self.announced_metadata(*node) < latest.at
+                && !self.metadata.is_replaced(*node)
+        };
+        self.metadata.members.keys().copied().filter(is_outdated).collect()
+    }
+
+    fn announced_metadata(&self, node: NodeId) -> LogIndex {
+        self.peers.get(node, self.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
+    }
+
+    /// Whether a node has echoed a recent announcement. That ends before either side counts the
+    /// other as silent.
+    fn is_in_touch_with(&self, node: NodeId) -> bool {
+        let round_trip = self.outbox.round_trips().of(node);
+        node == self.me || round_trip.is_some_and(|it| self.now.mono - it.echoed < self.config.silence)
+    }
+
+    /// Returns whether this node is out of touch: from the loss of the majority until it knows that
+    /// its metadata is current. Call it before each announcement.
+    pub(crate) fn check_contact(&mut self) -> bool {
+        let is_out_of_touch = !self.routing.geography().is_majority(|node| self.is_in_touch_with(node))
+            || self.replica_changes.revocations.is_out_of_touch && !self.is_metadata_current();
+        self.replica_changes.revocations.is_out_of_touch = is_out_of_touch;
+        is_out_of_touch
+    }
+
+    /// Requires the latest revocation of the members that are out of touch, or of all. Call it
+    /// before new echoes are recorded, because they hide that a member was out of touch.
+    pub(crate) fn require_revocation(&mut self, of_all: bool) {
+        if self.metadata.users.revision == 0 && self.replica_changes.revocations.latest.is_none() {
+            return;
+        }
+        // Any change from before the start may have been a revocation.
+        let current = Revocation { revision: revision_of(&self.metadata.users), at: self.metadata_index };
+        let latest = self.replica_changes.revocations.latest.unwrap_or(current);
+        for node in self.metadata.members.keys().copied() {
+            if of_all || !self.is_in_touch_with(node) {
+                self.replica_changes.revocations.required.insert(node, latest);
+            }
+        }
+        self.replica_changes.revocations.required.retain(|node, _| self.metadata.members.contains_key(node));
+    }
+
+    /// Records the users of the metadata that is about to be adopted. `is_late`: this node is out
+    /// of touch, so it cannot tell which others have been.
+    pub(crate) fn users_arrived(&mut self, users: &Users, is_late: bool) {
+        let known = &self.metadata.users;
+        if users.revision != known.revision && known.may_be_revoked_by(users) {
+            let revocations = &mut self.replica_changes.revocations;
+            revocations.has_unauthorized_writes |= is_late;
+            revocations.was_latest_missed = revocations.has_unauthorized_writes;
+            revocations.latest = Some(Revocation { revision: revision_of(users), at: self.metadata_index });
+            self.require_revocation(is_late);
+        }
+    }
+
+    /// Subjects the pending writes to the current users.
+    #[inline]
+    pub(crate) fn enforce_users(&mut self) {
+        if std::mem::take(&mut self.replica_changes.revocations.has_unauthorized_writes) {
+            self.coordinator.fail_strong_writes(self.now.mono, &self.routing);
+        }
+        self.outbox.set_users_revision(revision_of(&self.metadata.users));
+    }
+
+    fn required_of(&self, node: NodeId) -> Option<Revocation> {
+        let Revocations { latest, required, .. } = &self.replica_changes.revocations;
+        latest.filter(|_| !self.is_in_touch_with(node)).or(required.get(&node).copied())
+    }
+
+    /// Whether a node's write with this revision of the users predates a revocation that the node
+    /// may have missed.
+    #[inline]
+    pub(crate) fn is_write_outdated(&self, node: NodeId, revision: u32) -> bool {
+        revision < revision_of(&self.metadata.users)
+            && self.required_of(node).is_some_and(|it| revision < it.revision)
+    }
+
+    /// Whether a sibling may have authorized a change of the metadata under users that a late
+    /// revocation has since replaced. Its changes and its reports arrive in order.
+    pub(crate) fn is_change_of_sibling_outdated(&self, sibling: CoreId) -> bool {
+        let Revocations { latest, was_latest_missed, .. } = self.replica_changes.revocations;
+        let reported = self.cores.get(usize::from(sibling.0)).map(|core| core.report.metadata);
+        was_latest_missed && latest.zip(reported).is_some_and(|(it, reported)| reported < it.at)
+    }
+
+    /// The same for a node's change of the metadata. Changes and announcements arrive in order.
+    pub(crate) fn is_change_outdated(&self, node: NodeId) -> bool {
+        node != self.me && self.required_of(node).is_some_and(|it| self.announced_metadata(node) < it.at)
+    }
+}

@@ -1,0 +1,211 @@
+//! The copies of keys on which a batch's programs run.
+//!
+//! A copy comes from a replica of this node, however stale, from the cache, or from the shard's
+//! leader. Any source is safe, because the shard's vote shows whether the copy is current.
+
+use super::cache::CopyCache;
+use bytes::Bytes;
+use group::Group;
+use group::scripts::Sandbox;
+use instruments::marks::{Mark, reached};
+use maps::{GroupMap, SmallMap};
+use proto::batch::{BatchId, Vote};
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::sequencer::HOME;
+use shard::ShardMachine;
+use std::collections::{BTreeMap, BTreeSet};
+use storage::state::{Item, ItemRef, ShardState};
+use worker::siblings::messages::Image;
+
+/// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
+/// metadata may be old. A shard that still differs finds the copy of an overdue key not current.
+pub(super) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
+    groups.get(&HOME).and_then(|group| group.machine.as_shard()).is_some_and(|home| home.state.holds_expiry())
+}
+
+/// Where a copy comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A replica whose state had this time. The item has its real version.
+    Replica(Timestamp),
+    /// The programs of this batch have written it. Its shard has not reported the outcome yet.
+    LeftBy(BatchId),
+    /// Like `LeftBy`, and the shard has applied that batch at this time.
+    Applied(Timestamp),
+}
+
+/// A key as some state of its shard had it.
+#[derive(Clone, Debug)]
+pub(super) struct KeyCopy {
+    pub(super) item: Option<Item>,
+    pub(super) source: Source,
+}
+
+impl KeyCopy {
+    pub(super) fn new(item: Option<Item>, source: Source) -> KeyCopy {
+        KeyCopy { item, source }
+    }
+
+    /// The assumption that a key is absent.
+    pub(super) fn guess() -> KeyCopy {
+        KeyCopy::new(None, Source::Replica(Timestamp::ZERO))
+    }
+
+    pub(super) fn is_guess(&self) -> bool {
+        self.item.is_none() && self.source == Source::Replica(Timestamp::ZERO)
+    }
+
+    /// Replaces `Source::LeftBy` if the vote shows when that batch was applied.
+    pub(super) fn resolve(&mut self, vote: &Vote) {
+        if let Some((_, at)) = vote.previous.filter(|(id, _)| self.source == Source::LeftBy(*id)) {
+            self.source = Source::Applied(at);
+        }
+    }
+
+    /// Whether this is the key's state at `time`, at which the shard reports this `version`.
+    pub(super) fn is_current(
+        &self,
+        version: Option<Timestamp>,
+        time: Timestamp,
+        groups: &GroupMap<Group>,
+    ) -> bool {
+        let live = self
+            .item
+            .as_ref()
+            .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms() || holds_expiry(groups)));
+        match (live, version, self.source) {
+            (None, None, _) => true,
+            (Some(item), Some(version), Source::Replica(_)) => item.version == version,
+            (Some(_), Some(version), Source::Applied(at)) => version <= at,
+            _ => false,
+        }
+    }
+}
+
+/// A state of a shard that this worker can read without waiting.
+#[derive(Clone, Copy)]
+pub(super) enum Local<'a> {
+    Replica(&'a ShardMachine),
+    Image(&'a Image),
+}
+
+impl Local<'_> {
+    /// A sandbox with all its keys, as they are at this time.
+    pub(super) fn sandbox(self, at: Timestamp, protocol: u8, groups: &GroupMap<Group>) -> Sandbox {
+        let image = match self {
+            Local::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
+            Local::Image(image) => &image.state,
+        };
+        // A lent image has no index of expiries.
+        let mut state = ShardState::new(image.first_slot(), image.slot_count());
+        state.hold_expiry(holds_expiry(groups));
+        image.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        state.advance(at.max(image.last()));
+        state.sweep_fields(usize::MAX);
+        Sandbox::on(state, protocol)
+    }
+
+    fn as_of(self) -> Timestamp {
+        match self {
+            Local::Replica(shard) => shard.state.last(),
+            Local::Image(image) => image.as_of,
+        }
+    }
+
+    /// A copy of a key. It shares the value, so it costs the same whatever its size.
+    pub(super) fn copy(self, key: &[u8]) -> KeyCopy {
+        let item = match self {
+            Local::Replica(shard) => shard.original(key),
+            Local::Image(image) => image.saved.get(key).map(Item::view).or_else(|| image.state.get(key)),
+        };
+        KeyCopy::new(item.map(ItemRef::to_item), Source::Replica(self.as_of()))
+    }
+
+    /// Whether it is at least as new as a copy from this source.
+    fn has_reached(self, source: Source) -> bool {
+        match (source, self) {
+            (Source::Replica(at) | Source::Applied(at), _) => self.as_of() >= at,
+            (Source::LeftBy(id), Local::Replica(shard)) => shard.batches.last_applied() >= id,
+            (Source::LeftBy(id), Local::Image(image)) => image.last_applied >= id,
+        }
+    }
+}
+
+/// A copy that belongs to a batch.
+#[derive(Debug)]
+pub(super) struct BatchCopy {
+    pub(super) copy: KeyCopy,
+    pub(super) group: GroupId,
+    /// The last run that has used it; 0 if none has.
+    pub(super) used_in: u32,
+}
+
+/// The copies of one batch.
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    pub(super) keys: BTreeMap<Bytes, BatchCopy>,
+    pub(super) images: SmallMap<GroupId, Image>,
+    /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
+    /// from that state or a later one is current.
+    pub(super) locked_since: SmallMap<GroupId, Timestamp>,
+    /// The keys whose values are too large to fetch.
+    pub(super) too_large: BTreeSet<Bytes>,
+}
+
+impl Copies {
+    /// A state of a shard that is at least as new as `since`.
+    pub(super) fn local<'a>(
+        &'a self,
+        group: GroupId,
+        since: Timestamp,
+        groups: &'a GroupMap<Group>,
+    ) -> Option<Local<'a>> {
+        let replica = groups.get(&group).and_then(|group| group.machine.as_shard()).map(Local::Replica);
+        let image = || self.images.get(&group).map(Local::Image);
+        let is_new = |local: &Local<'_>| local.as_of() >= since;
+        replica.filter(is_new).or_else(|| image().filter(is_new))
+    }
+
+    /// The time that a state of this shard must have reached to be worth copying.
+    pub(super) fn floor(&self, group: GroupId) -> Timestamp {
+        self.locked_since.get(&group).copied().unwrap_or_default()
+    }
+
+    /// The newest copy of a key that is available without waiting.
+    pub(super) fn find(
+        &self,
+        key: &[u8],
+        group: GroupId,
+        cache: Option<&CopyCache>,
+        groups: &GroupMap<Group>,
+    ) -> Option<KeyCopy> {
+        let floor = self.floor(group);
+        let local = self.local(group, floor, groups);
+        let cached = cache.and_then(|cache| cache.get(key)).filter(|_| floor == Timestamp::ZERO);
+        match cached.filter(|cached| local.is_none_or(|local| !local.has_reached(cached.source))) {
+            Some(cached) => {
+                if !matches!(cached.source, Source::Replica(_)) {
+                    reached(Mark::LeftCopyUsed);
+                }
+                Some(cached.clone())
+            }
+            None => local.map(|local| local.copy(key)),
+        }
+    }
+
+    /// The key with the largest value, and its size.
+    pub(super) fn largest(&self) -> Option<(&Bytes, usize)> {
+        let sizes =
+            self.keys.iter().filter_map(|(key, known)| Some((key, known.copy.item.as_ref()?.heap_bytes())));
+        sizes.max_by_key(|(_, bytes)| *bytes)
+    }
+
+    /// Adds or replaces the copy of a key.
+    pub(super) fn put(&mut self, key: Bytes, group: GroupId, copy: KeyCopy) {
+        match self.keys.get_mut(&key) {
+            Some(known) => known.copy = copy,
+            None => drop(self.keys.insert(key, BatchCopy { copy, group, used_in: 0 })),
+        }
+    }
+}

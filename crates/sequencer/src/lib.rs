@@ -1,0 +1,376 @@
+//! The sequencer executes all requests whose keys are in several shards
+//! (`docs/internals/transactions.md`).
+//!
+//! It runs at the leader of the home shard, and works on one batch at a time:
+//!
+//! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
+//!    returns those that have waited long, or need a shard without `availability`.
+//! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
+//!    this worker lacks, `inputs` chooses between `fetch` (with `lending`, and `download` for large
+//!    values) and `shipping` the calls to its leader (`answering`). `cache` keeps copies for later
+//!    batches, and `listing` serves the commands on all keys.
+//! 3. `parts` sends each shard its part, which locks its keys.
+//! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
+//!    keeps its locks. Otherwise `upload` sends the large values that move between shards.
+//! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
+//!
+//! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
+//! the shards ask the home shard for the outcome of an unfinished batch.
+//!
+//! Invariant: it never aborts a batch whose commit it has queued.
+
+pub mod answering;
+mod availability;
+mod batch;
+mod cache;
+mod charges;
+mod commit;
+mod copies;
+mod download;
+mod fetch;
+mod guesses;
+mod inputs;
+pub mod lending;
+pub mod limits;
+mod listing;
+mod loader;
+mod parts;
+mod programs;
+mod queue;
+mod shipping;
+mod slow_batches;
+#[cfg(test)]
+mod transfer_tests;
+mod upload;
+mod votes;
+mod watches;
+
+use availability::{Availability, SHARD_TIMEOUT};
+use batch::{Batch, Progress, Stage, screen};
+use cache::CopyCache;
+use group::Group;
+use group::channel_order::Acceptance;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use maps::{GroupMap, GroupSet};
+use metadata::routing::Routing;
+use proto::batch::BatchId;
+use proto::ids::{GroupId, Term};
+use proto::limits::VALUE_CHUNK_BYTES;
+use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
+use proto::script::Interpreter;
+use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
+use proto::shipped::Answer;
+use proto::slots::slot_of;
+use proto::time::{Mono, Now};
+use queue::Queue;
+use shard::ShardMachine;
+use shard::batch::BatchStatus;
+use slow_batches::SlowBatches;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use watches::ContendedKeys;
+use worker::batch_stats::BatchStats;
+use worker::clock::Clock;
+use worker::event::Event;
+use worker::outbox::Outbox;
+use worker::siblings::Layout;
+use worker::siblings::messages::Image;
+use worker::subscriber_counts::SubscriberCounts;
+use worker::watermarks::Watermarks;
+
+/// A transfer extends deadlines while its chunks follow each other within this time, and the time
+/// that slow links and disks add.
+const MAX_CHUNK_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a batch has given way to a transaction without a sequencer.
+const YIELD_DELAY: Duration = Duration::from_millis(20);
+
+/// The parts of the node that the sequencer may use during one call.
+pub struct SequencerContext<'a> {
+    pub now: Now,
+    pub layout: Layout,
+    pub routing: &'a Routing,
+    pub groups: &'a mut GroupMap<Group>,
+    /// The groups that must be pumped.
+    pub dirty: &'a mut GroupSet,
+    pub clock: &'a mut Clock,
+    pub outbox: &'a mut Outbox,
+    pub scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub subscribers: &'a SubscriberCounts,
+    pub watermarks: &'a Watermarks,
+    /// Whether cluster time is established.
+    pub knows_time: bool,
+    pub stats: &'a mut BatchStats,
+    pub events: &'a mut Vec<Event>,
+    /// `Config::value_chunk_bytes`.
+    pub chunk_bytes: usize,
+    /// `Config::small_value_bytes`.
+    pub small_value_bytes: usize,
+    pub planted: Planted,
+}
+
+impl SequencerContext<'_> {
+    /// This worker's replica of a shard.
+    fn replica(&self, group: GroupId) -> Option<&ShardMachine> {
+        self.groups.get(&group)?.machine.as_shard()
+    }
+
+    /// Lets all nodes extend the deadlines of their requests (`node::network::busy`).
+    fn announce_transfer(&mut self) {
+        let nodes: BTreeSet<_> = self.outbox.reachable().chain([self.outbox.me()]).collect();
+        for node in nodes {
+            self.outbox.send(node, Message::Batch { group: HOME, message: BatchMessage::Transferring });
+        }
+    }
+
+    fn send_to_leader(&mut self, group: GroupId, message: BatchMessage) {
+        if let Some((_, leader)) = self.routing.group_leader(group) {
+            self.outbox.send(leader, Message::Batch { group, message });
+        }
+    }
+}
+
+fn group_of(routing: &Routing, key: &[u8]) -> GroupId {
+    routing.shard_of(slot_of(key)).group()
+}
+
+/// The volatile state of the sequencer. It is empty on a worker that does not lead the home shard.
+#[derive(Debug, Default)]
+pub struct Sequencer {
+    /// The term of the leadership that the state belongs to.
+    term: Option<Term>,
+    queue: Queue,
+    batch: Option<Box<Batch>>,
+    cache: CopyCache,
+    contended: ContendedKeys,
+    availability: Availability,
+    slow_batches: SlowBatches,
+    /// The greatest batch ID that the sequencer has used or seen.
+    newest: BatchId,
+    /// Since when every batch has given way to transactions without a sequencer.
+    yields_since: Option<Mono>,
+}
+
+impl Sequencer {
+    /// Accepts a request if it is the next of its write channel, which is applied up to `mark`.
+    /// This worker is the serving leader of the home shard.
+    pub fn accept(
+        &mut self,
+        forward: ForwardedWrite,
+        mark: u64,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Acceptance {
+        self.follow_leadership(ctx);
+        self.queue.accept(forward, mark, ctx.now.mono)
+    }
+
+    /// Whether there is anything to do or to wait for.
+    pub fn is_active(&self) -> bool {
+        self.batch.is_some() || !self.queue.is_empty()
+    }
+
+    /// These counts with the present sizes of its tables.
+    pub fn with_sizes(&self, stats: BatchStats) -> BatchStats {
+        BatchStats {
+            queued: self.queue.len() as u64,
+            unavailable_shards: self.availability.count() as u64,
+            charged_keys: self.cache.charges.len() as u64,
+            ..stats
+        }
+    }
+
+    /// When the next batch starts at the latest.
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.batch.is_none().then(|| self.queue.next_deadline())?
+    }
+
+    /// Does everything that can be done now. Returns whether there was anything.
+    pub fn advance(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let mut moved = self.finish_if_decided(ctx);
+        self.follow_leadership(ctx);
+        if self.batch.is_none() && self.queue.is_ready(ctx.now.mono) {
+            moved |= self.begin_batch(ctx);
+        }
+        while let Some(batch) = &mut self.batch {
+            match batch.advance(&mut self.queue, &mut self.cache, &self.availability, ctx) {
+                Progress::Waits => break,
+                Progress::Moved => {}
+                Progress::Aborts(newest) => {
+                    self.newest = self.newest.max(newest);
+                    self.abort(ctx);
+                }
+                Progress::Excludes(group) => {
+                    self.availability.exclude(group, ctx);
+                    self.abort(ctx);
+                }
+                Progress::Yields(group) => self.give_way(group, ctx),
+            }
+            moved = true;
+        }
+        moved
+    }
+
+    /// Lets the transactions without a sequencer in a shard finish first. If they take too long,
+    /// later batches leave that shard out.
+    fn give_way(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+        let now = ctx.now.mono;
+        if now - *self.yields_since.get_or_insert(now) > SHARD_TIMEOUT {
+            self.availability.exclude(group, ctx);
+        }
+        self.abort(ctx);
+        self.queue.pause(now + YIELD_DELAY);
+    }
+
+    fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
+        let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
+        self.queue.follow_returns(&home.dedup, ctx.planted);
+        let after = self.newest.max(home.batches.decided()).time;
+        let time = ctx.clock.next(ctx.now.wall_ms);
+        self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
+        self.availability.refresh(ctx);
+        let requests = self
+            .queue
+            .take_batch(ctx.now.mono, |queued| screen(queued, &self.contended, &self.availability, ctx));
+        self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
+        true
+    }
+
+    /// Ends the batch once the home shard has applied its commit entry.
+    fn finish_if_decided(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let Some(batch) = self.batch.as_ref().filter(|batch| batch.stage == Stage::Committing) else {
+            return false;
+        };
+        match ctx.replica(HOME).map(|home| home.batches.status(batch.id, HOME)) {
+            Some(BatchStatus::Committed(at)) => {
+                let batch = self.batch.take().expect("just seen");
+                let took = ctx.now.mono - batch.started;
+                self.queue.batch_ended(&batch.requests, took, ctx.now.mono);
+                if took < SHARD_TIMEOUT / 2 {
+                    self.availability.responded(|group| batch.participants.contains_key(group));
+                }
+                ctx.stats.batches += 1;
+                ctx.stats.batch_time += took;
+                ctx.stats.requests += batch.requests.len() as u64;
+                ctx.stats.queue_time +=
+                    batch.requests.iter().map(|queued| batch.started - queued.arrived).sum();
+                self.slow_batches.check(&batch, took, ctx);
+                self.yields_since = None;
+                self.contended.add(&batch.run.watched, at);
+                batch.finish(at, &mut self.cache, ctx);
+            }
+            Some(BatchStatus::Aborted) => self.abort(ctx),
+            Some(BatchStatus::Open) | None => return false,
+        }
+        true
+    }
+
+    /// Releases the batch's locks. Its requests join the next batch.
+    fn abort(&mut self, ctx: &mut SequencerContext<'_>) {
+        let Some(batch) = self.batch.take() else { return };
+        reached(Mark::BatchAborted);
+        ctx.stats.aborts += 1;
+        batch.send_outcome(None, ctx);
+        self.queue.put_back(batch.requests, false);
+    }
+
+    /// Starts from an empty state when the leadership of the home shard begins or ends.
+    fn follow_leadership(&mut self, ctx: &mut SequencerContext<'_>) {
+        let view = ctx.groups.get(&HOME).map(Group::view);
+        let term = view.filter(|view| view.leads).map(|view| view.term);
+        if term == self.term {
+            return;
+        }
+        let may_commit = self.batch.as_ref().is_some_and(|batch| batch.stage == Stage::Committing);
+        if !may_commit || ctx.planted.is(Planted::AbortsAfterProposing) {
+            self.abort(ctx);
+        }
+        let why = RejectReason::NotLeader { leader: view.map(|view| view.leader.node()).unwrap_or_default() };
+        for position in self.queue.positions() {
+            let (incarnation, what) = (position.incarnation, RejectedRequest::Write(position.number));
+            let message = Message::NotTaken { group: SEQUENCER_CHANNEL, incarnation, what, why };
+            ctx.outbox.answer(position.coordinator, message);
+        }
+        *self = Sequencer { term, newest: self.newest, ..Sequencer::default() };
+    }
+
+    /// Whether the sequencer is working on this batch, and whether it may still abort it.
+    pub fn is_running(&self, id: BatchId) -> Option<bool> {
+        self.batch.as_ref().filter(|batch| batch.id == id).map(|batch| batch.stage != Stage::Committing)
+    }
+
+    /// Handles a shard's vote, or the keys that it has sent.
+    pub fn receive(&mut self, message: BatchMessage, stats: &mut BatchStats) {
+        match &message {
+            BatchMessage::Vote { .. } => {}
+            BatchMessage::Answers(reply) => reply.answers.iter().for_each(|answer| match answer {
+                Answer::Copy(_) => stats.copied_bytes += answer.weight_bytes() as u64,
+                Answer::Results { .. } => stats.shipped_bytes += answer.weight_bytes() as u64,
+            }),
+            _ => stats.copied_bytes += message.weight_bytes() as u64,
+        }
+        if let BatchMessage::Items { shard, as_of, .. } = &message {
+            self.availability.has_reached(*shard, *as_of);
+        }
+        if let Some(batch) = &mut self.batch {
+            batch.receive(message, &mut self.cache);
+        }
+    }
+
+    /// Handles a sibling's image of its replica; `None` if it has no replica.
+    pub fn image_lent(&mut self, group: GroupId, image: Option<Box<Image>>) {
+        if let Some(batch) = &mut self.batch {
+            batch.fetcher.image_lent(group, image, &mut batch.copies);
+        }
+    }
+
+    /// Extends all timeouts by the time for which some node was busy.
+    pub fn extend_deadlines(&mut self, span: Duration) {
+        self.queue.extend_deadlines(span);
+        if let Some(batch) = &mut self.batch {
+            batch.waited = batch.waited.saturating_sub(span);
+            batch.requests.iter_mut().for_each(|request| request.extend(span));
+        }
+    }
+
+    /// Resends parts, and aborts a batch that awaits an unavailable shard. Called once per `tick`.
+    pub fn tick(&mut self, tick: Duration, ctx: &mut SequencerContext<'_>) {
+        self.follow_leadership(ctx);
+        self.cache.age(ctx.now.mono);
+        self.availability.tick(ctx);
+        if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
+            let round_trips = ctx.outbox.round_trips();
+            let slowness = 4 * (round_trips.farthest() + round_trips.fsync()) + batch.transfer_time();
+            if batch.transferred_bytes >= VALUE_CHUNK_BYTES {
+                batch.transferred_bytes = 0;
+                batch.announces_until = ctx.now.mono + MAX_CHUNK_INTERVAL + slowness;
+            }
+            if ctx.now.mono < batch.announces_until {
+                ctx.announce_transfer();
+            }
+            // Ticks are counted, so that a pause of this process is not blamed on the shards.
+            batch.waited += tick;
+            self.availability.refresh(ctx);
+            let (waited, mut is_hopeless) = (batch.waited.saturating_sub(slowness), false);
+            for group in batch.awaited_shards() {
+                is_hopeless |=
+                    self.availability.lacks(group) || self.availability.time_out(group, waited, ctx);
+            }
+            if is_hopeless { self.abort(ctx) } else { batch.resend_parts(ctx) }
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Sequencer {
+    pub fn check_invariants(&self) {
+        assert!(self.term.is_some() || !self.is_active(), "a follower has cross-shard requests");
+        self.queue.check_invariants(self.batch.as_ref().map_or(&[], |batch| &batch.requests));
+        self.cache.check_invariants();
+        if let Some(batch) = &self.batch {
+            assert!(batch.id == self.newest, "a batch does not have the newest ID");
+            batch.check_invariants();
+        }
+    }
+}

@@ -1,0 +1,341 @@
+//! Splits a run of a batch into one part for each shard, and sends the parts.
+//!
+//! A shard gets a new part only if it differs from the one that the shard has. So a batch that runs
+//! again on corrected copies, with the same writes, needs no further round.
+
+use super::batch::Batch;
+use super::queue::Queued;
+use super::upload::Upload;
+use super::{SequencerContext, group_of};
+use bytes::Bytes;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use maps::SmallMap;
+use metadata::routing::Routing;
+use proto::batch::{BatchPart, Effect, PartRejection, Vote};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, NodeId, Term};
+use proto::ops::{KeyWrite, Step, Write, keys_of_step};
+use proto::reply::Reply;
+use proto::sequencer::{BatchMessage, CrossShardRequest};
+use proto::time::Mono;
+use proto::versions::UPGRADE_INCOMPLETE;
+use shard::arbitration::keys_of;
+use shard::split::Cause;
+use std::time::Duration;
+use storage::state::Item;
+use worker::resend_timer::ResendTimer;
+
+/// From this round on, a batch locks whole shards, so that no key it may still need can change.
+const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
+/// From this size on, the transfer of a part may take much longer than a round trip.
+const LARGE_PART_BYTES: usize = 20_000;
+/// The rate that is allowed for such a part: five copies of it, to the leader and from there to
+/// four followers, on one link of 20 Mbit/s.
+const LARGE_PART_BYTES_PER_MS: usize = 500;
+const MAX_TRANSFER_TIME: Duration = Duration::from_secs(10);
+
+/// A shard that takes part in a batch.
+#[derive(Debug, Default)]
+pub(super) struct Participant {
+    /// The newest part that it was sent.
+    pub(super) part: BatchPart,
+    /// The index of the request of each watch.
+    pub(super) watchers: Vec<usize>,
+    /// The large values of that part.
+    upload: Upload,
+    /// Its reply to that part.
+    pub(super) reply: Option<Result<Box<Vote>, PartRejection>>,
+    /// The leader that got the part last.
+    sent_to: Option<(Term, NodeId)>,
+    /// When a large part was sent. Another copy waits until that one has left the link.
+    large_sent_at: Option<Mono>,
+    /// The time that is allowed for the transfer of the last part; zero unless it is large.
+    transfer_time: Duration,
+    timer: ResendTimer,
+}
+
+impl Participant {
+    pub(super) fn has_replied(&self) -> bool {
+        self.reply.is_some()
+    }
+
+    /// Its vote, if it has logged the part.
+    pub(super) fn vote(&self) -> Option<&Vote> {
+        self.reply.as_ref()?.as_deref().ok()
+    }
+
+    /// The version in its vote for a key that programs have read, which stays locked.
+    pub(super) fn voted_version(&self, key: &Bytes) -> Option<Option<Timestamp>> {
+        self.vote()?.versions.get(self.part.reads.binary_search(key).ok()?).copied()
+    }
+
+    /// Whether it needs no new attempt for this part. Values that it has staged may differ.
+    fn has(&self, part: &BatchPart) -> bool {
+        self.vote().is_some() && !self.upload.has_begun() && suffices(&self.part, part)
+    }
+
+    pub(super) fn needs_chunks(&self) -> bool {
+        self.vote().is_some_and(|vote| vote.needs_chunks)
+    }
+
+    /// Records a reply. Returns whether it was missing.
+    pub(super) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
+        let fits = |vote: &Vote| {
+            (vote.versions.len(), vote.replies.len()) == (self.part.reads.len(), self.part.steps.len())
+        };
+        let is_news =
+            attempt == self.part.attempt && !self.has_replied() && reply.as_deref().map_or(true, fits);
+        if is_news {
+            self.reply = Some(reply);
+        }
+        is_news
+    }
+
+    fn send(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+        let part = match self.upload.chunk.clone() {
+            None => self.part.clone(),
+            chunk => {
+                BatchPart { id: self.part.id, attempt: self.part.attempt, chunk, ..BatchPart::default() }
+            }
+        };
+        let leader = ctx.routing.group_leader(group);
+        let (now, bytes) = (ctx.now.mono, part.weight_bytes());
+        self.large_sent_at = (bytes >= LARGE_PART_BYTES).then_some(now);
+        self.transfer_time = self.large_sent_at.map_or(Duration::ZERO, |_| {
+            Duration::from_millis((bytes / LARGE_PART_BYTES_PER_MS) as u64).min(MAX_TRANSFER_TIME)
+        });
+        let timeout =
+            ctx.outbox.round_trips().commit_timeout(leader.unwrap_or_default().1) + self.transfer_time;
+        match std::mem::replace(&mut self.sent_to, leader) {
+            before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
+            _ => self.timer.start(now, timeout),
+        }
+        let prepare =
+            if part.may_pass_memory_limit { BatchMessage::PrepareAtLimit } else { BatchMessage::Prepare };
+        ctx.send_to_leader(group, prepare(Box::new(part)));
+    }
+}
+
+/// A part before it is compared with the one that its shard has.
+#[derive(Default)]
+struct Draft {
+    part: BatchPart,
+    watchers: Vec<usize>,
+    upload: Upload,
+}
+
+impl Batch {
+    /// Sends the parts of the last run to the shards that do not have them.
+    pub(super) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+        let mut drafts = self.draft_parts(ctx);
+        let is_known = |group: &GroupId, draft: &Draft| {
+            self.participants.get(group).is_some_and(|known| known.has(&draft.part))
+        };
+        if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
+            return self.keep_parts(drafts);
+        }
+        (self.rounds, self.checks) = (self.rounds + u32::from(!self.run.needs_locks), 0);
+        if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
+            drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
+        }
+        for (group, Draft { mut part, watchers, upload }) in drafts {
+            part.may_pass_memory_limit =
+                self.full_shards.contains(&group) && self.growers(group, false, ctx).is_empty();
+            let known = self.participants.entry(group).or_default();
+            let has_it = known.has(&part);
+            (known.watchers, known.upload) = (watchers, upload);
+            if has_it {
+                continue;
+            }
+            if known.part.attempt > 0 {
+                reached(Mark::BatchPreparedAgain);
+            }
+            if part.locks_shard {
+                reached(Mark::BatchLocksShards);
+            }
+            (part.id, part.attempt) = (self.id, known.part.attempt + 1);
+            part.locks_shard |= known.part.locks_shard;
+            let old = std::mem::replace(&mut known.part, part);
+            // An old vote that asks for another attempt would otherwise do so without end.
+            let may_count = ctx.planted.is(Planted::OldVoteCounts)
+                && old.attempt <= 8
+                && (old.reads.len(), old.steps.len()) == (known.part.reads.len(), known.part.steps.len());
+            known.reply.take_if(|_| !may_count);
+            known.sent_to = None;
+            known.send(group, ctx);
+        }
+    }
+
+    /// The same watches may now belong to requests at other indexes, and the same placeholders may
+    /// stand for other values.
+    fn keep_parts(&mut self, drafts: SmallMap<GroupId, Draft>) {
+        for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
+            (participant.watchers, participant.upload) = (draft.watchers, draft.upload);
+        }
+    }
+
+    /// Sends the next chunk to each shard that needs one. Returns `false` if no client waits for
+    /// the values any more, a chunk cannot be logged, or a shard has had all its chunks and so
+    /// could not decode one.
+    pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        if self.run.results.keys().all(|index| ctx.now.mono >= self.requests[*index].deadline) {
+            return false;
+        }
+        for (&group, known) in self.participants.iter_mut().filter(|(_, known)| known.needs_chunks()) {
+            if known.upload.is_finished() {
+                return false;
+            }
+            let Some(bytes) = known.upload.advance(ctx.chunk_bytes, ctx.routing.protocol()) else {
+                self.reject_oversized_elements();
+                return false;
+            };
+            self.transferred_bytes += bytes;
+            known.part.attempt += 1;
+            (known.reply, known.sent_to) = (None, None);
+            known.send(group, ctx);
+        }
+        self.checks = 0;
+        true
+    }
+
+    /// Rejects the requests that move a value which the previous release cannot decode.
+    fn reject_oversized_elements(&mut self) {
+        for (&index, ran) in &self.run.results {
+            let mut moved = ran.effects().filter_map(|(_, cause)| cause?.large_item.as_ref());
+            if moved.any(Item::has_oversized_element) {
+                self.requests[index].reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
+            }
+        }
+    }
+
+    /// The time that is allowed for the transfer of the parts that have no vote yet.
+    pub(super) fn transfer_time(&self) -> Duration {
+        let waiting = self.participants.values().filter(|known| !known.has_replied());
+        waiting.map(|known| known.transfer_time).sum::<Duration>().min(MAX_TRANSFER_TIME)
+    }
+
+    /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
+    pub(super) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+        for (&group, participant) in self.participants.iter_mut().filter(|(_, known)| !known.has_replied()) {
+            let on_link = participant.sent_to.zip(participant.large_sent_at);
+            let has_left = on_link.is_none_or(|((_, leader), at)| ctx.outbox.has_delivered(leader, at));
+            if participant.timer.is_due(ctx.now.mono) && has_left
+                || participant.sent_to != ctx.routing.group_leader(group)
+            {
+                participant.send(group, ctx);
+            }
+        }
+    }
+
+    /// One part for each shard that the last run needs or that has an earlier part. Also determines
+    /// which requests are executed.
+    fn draft_parts(&mut self, ctx: &SequencerContext<'_>) -> SmallMap<GroupId, Draft> {
+        let mut drafts: SmallMap<GroupId, Draft> =
+            self.participants.keys().map(|group| (*group, Draft::default())).collect();
+        if self.needs_all_shards {
+            shards(ctx.routing).for_each(|group| drafts.entry(group).or_default().part.locks_shard = true);
+        } else {
+            self.draft_reads(&mut drafts);
+        }
+        self.executed = vec![false; self.requests.len()];
+        for (&index, ran) in &self.run.results {
+            self.executed[index] = true;
+            for (write, cause) in ran.effects() {
+                add_effect(&mut drafts, write, cause, ctx.routing);
+            }
+        }
+        let takes_part = |(_, queued): &(usize, &Queued)| queued.is_live() && !self.run.needs_locks;
+        for (index, queued) in self.requests.iter().enumerate().filter(takes_part) {
+            for watch in queued.request.watches() {
+                let draft = drafts.entry(group_of(ctx.routing, &watch.key)).or_default();
+                draft.part.watches.push(watch.clone());
+                draft.watchers.push(index);
+            }
+            let CrossShardRequest::Steps { watches, steps } = &queued.request else { continue };
+            if queued.is_watch_broken || self.run.watched.are_written(watches, ctx.planted) {
+                continue;
+            }
+            self.executed[index] = true;
+            for (group, step) in steps.iter().filter(|(_, step)| !matches!(step, Step::Publish(_))) {
+                let part = &mut drafts.entry(*group).or_default().part;
+                part.locks_shard |= keys_of_step(step).is_none();
+                part.steps.push(step.clone());
+                if let Step::Write(write) = step {
+                    self.run.watched.note(write);
+                }
+            }
+        }
+        for Draft { part, .. } in drafts.values_mut() {
+            let is_empty = part.reads.is_empty()
+                && part.watches.is_empty()
+                && part.effects.is_empty()
+                && part.steps.is_empty();
+            part.time = if is_empty { Timestamp::ZERO } else { self.time };
+            if !part.effects.is_empty() {
+                part.sources = self.sources.clone();
+            }
+        }
+        drafts
+    }
+
+    /// Adds the keys that the last run has read, and those of earlier parts, in ascending order.
+    fn draft_reads(&self, drafts: &mut SmallMap<GroupId, Draft>) {
+        for (key, known) in self.copies.keys.iter().filter(|(_, known)| known.used_in == self.run.number) {
+            drafts.entry(known.group).or_default().part.reads.push(key.clone());
+        }
+        for (group, key) in &self.run.shipped {
+            drafts.entry(*group).or_default().part.reads.extend(key.clone());
+        }
+        for (group, Draft { part, .. }) in drafts {
+            part.reads
+                .extend(self.participants.get(group).into_iter().flat_map(|it| &it.part.reads).cloned());
+            part.reads.sort_unstable();
+            part.reads.dedup();
+        }
+    }
+}
+
+/// Whether a shard that has logged `known` needs no new part for `needed`.
+fn suffices(known: &BatchPart, needed: &BatchPart) -> bool {
+    (known.locks_shard || !needed.locks_shard)
+        && (known.time, &known.sources) == (needed.time, &needed.sources)
+        && (&known.reads, &known.watches) == (&needed.reads, &needed.watches)
+        && (&known.effects, &known.steps) == (&needed.effects, &needed.steps)
+}
+
+fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
+    routing.map().shards.iter().map(|placement| placement.shard.group())
+}
+
+/// Adds an effect to the part of its shard. A flush goes to the shards of its databases, and spares
+/// stored scripts.
+fn add_effect(
+    drafts: &mut SmallMap<GroupId, Draft>,
+    write: &Write,
+    cause: Option<&Cause>,
+    routing: &Routing,
+) {
+    if let Some(key) = keys_of(write).first() {
+        let draft = drafts.entry(group_of(routing, key)).or_default();
+        let staged = cause.and_then(|cause| cause.large_item.as_ref()).map(|item| draft.upload.add(item));
+        let cause = cause.map(|cause| cause.command.clone());
+        return draft.part.effects.push(Effect { write: write.clone(), cause, staged });
+    }
+    let mut flush = |group: GroupId, database: Database| {
+        let write = Write::Key(KeyWrite::FlushDatabase { database });
+        drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None, staged: None });
+    };
+    if let Write::Key(KeyWrite::FlushDatabase { database }) = *write
+        && let Some(slot) = database.slot()
+    {
+        return flush(routing.shard_of(slot).group(), database);
+    }
+    shards(routing).for_each(|group| flush(group, Database::MAIN));
+    if *write == Write::Key(KeyWrite::Flush) {
+        for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {
+            database.slot().into_iter().for_each(|slot| flush(routing.shard_of(slot).group(), database));
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! The requests that wait for the next batch, in the order of their write channels.
+//!
+//! A batch is always a prefix of the queue, so the home shard's dedup table records each channel in
+//! order. A request that fails or is returned still uses its number.
+//!
+//! After a batch, the queue waits briefly for the clients that were just served. Otherwise they
+//! would split into two groups that wait for each other's batches.
+
+use crate::limits::{MAX_BATCH_BYTES, MAX_SEQUENCER_QUEUE, MAX_SEQUENCER_QUEUE_BYTES};
+use group::channel_order::{Acceptance, AcceptedWrites};
+use group::closed_series::{ClosedSeries, longest_wait};
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::error::Failure;
+use proto::limits::{MAX_BUSY_MS, MAX_DEADLINE_MS};
+use proto::log_entry::{ChannelPosition, EntryAction};
+use proto::outcome::Outcome;
+use proto::peer::ForwardedWrite;
+use proto::reply::Reply;
+use proto::returned::{Return, ReturnReason, Series};
+use proto::sequencer::CrossShardRequest;
+use proto::time::Mono;
+use shard::dedup::DedupTable;
+use std::collections::VecDeque;
+use std::time::Duration;
+use worker::limits::MAX_BATCH_REQUESTS;
+use worker::outcomes::{failure_for, plain};
+
+/// The longest time for which the queue waits for further requests.
+const MAX_GATHER_DELAY: Duration = Duration::from_millis(4);
+
+/// A request at the sequencer.
+#[derive(Debug)]
+pub(super) struct Queued {
+    pub(super) position: ChannelPosition,
+    series: Series,
+    pub(super) request: CrossShardRequest,
+    /// Whether its reply lists the keys that it wrote.
+    pub(super) lists_keys: bool,
+    /// Its outcome, if it will not be executed.
+    pub(super) verdict: Option<Outcome>,
+    /// Whether a shard has reported that a watched key has changed.
+    pub(super) is_watch_broken: bool,
+    /// The most requests that its batch may execute, itself included.
+    pub(super) batch_limit: usize,
+    pub(super) arrived: Mono,
+    pub(super) deadline: Mono,
+    /// From this time on it is returned if the sequencer has a backlog.
+    busy_at: Mono,
+    /// By how much its deadline may still be extended.
+    extension_left: Duration,
+    bytes: usize,
+}
+
+impl Queued {
+    /// Whether it is still to be executed.
+    pub(super) fn is_live(&self) -> bool {
+        self.verdict.is_none()
+    }
+
+    /// Ends it without executing it.
+    pub(super) fn fail(&mut self, failure: Failure) {
+        self.verdict.get_or_insert(Outcome::Failed(failure));
+    }
+
+    /// Returns it to its coordinator, or fails it if it has no series. No later request of its
+    /// batch may be executed, unless `Queue::take_batch` has yet to examine it.
+    pub(super) fn give_back(&mut self, reason: ReturnReason) {
+        reached(match reason {
+            ReturnReason::Follows => Mark::FollowerReturned,
+            ReturnReason::Busy => Mark::BusyRequestReturned,
+            _ => Mark::ShardUnavailable,
+        });
+        self.verdict.get_or_insert_with(|| match self.series {
+            Series::NONE => Outcome::Failed(failure_for(reason)),
+            series => Outcome::returned(Return { reason, series }),
+        });
+    }
+
+    fn is_returned(&self) -> bool {
+        self.verdict.as_ref().is_some_and(|verdict| verdict.as_return().is_some())
+    }
+
+    /// Gives it this reply without executing it.
+    pub(super) fn reply(&mut self, reply: Reply) {
+        self.verdict.get_or_insert(plain(reply));
+    }
+
+    pub(super) fn extend(&mut self, span: Duration) {
+        let by = span.min(self.extension_left);
+        self.extension_left -= by;
+        (self.deadline, self.busy_at) = (self.deadline + by, self.busy_at + by);
+    }
+}
+
+/// The requests that wait.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    accepted: AcceptedWrites,
+    /// `None` until the first batch.
+    closed: Option<ClosedSeries>,
+    waiting: VecDeque<Queued>,
+    bytes: usize,
+    /// Whether the last batch had no room for all requests.
+    is_backlogged: bool,
+    /// The next batch starts when this many requests wait, or at `gather_until`.
+    expected: usize,
+    gather_until: Mono,
+}
+
+impl Queue {
+    /// Queues a request if it is the next of its write channel, which is applied up to `mark`.
+    pub(super) fn accept(&mut self, forward: ForwardedWrite, mark: u64, now: Mono) -> Acceptance {
+        let is_full = self.waiting.len() >= MAX_SEQUENCER_QUEUE || self.bytes >= MAX_SEQUENCER_QUEUE_BYTES;
+        if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
+            return response;
+        }
+        let lists_keys = matches!(forward.action, EntryAction::Sequence { lists_keys: true, .. });
+        let (request, verdict) = match forward.action {
+            EntryAction::Sequence { request, .. } => (*request, None),
+            // The coordinator has withdrawn the request, and sends only its number.
+            _ => {
+                let nothing = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
+                (nothing, Some(Outcome::Failed(Failure::unknown())))
+            }
+        };
+        let (timeout, bytes) = (
+            Duration::from_millis(u64::from(forward.deadline_ms).min(MAX_DEADLINE_MS)),
+            request.weight_bytes(),
+        );
+        // The keys that an earlier request of its batch had written would have no version yet.
+        let shows_versions = matches!(&request, CrossShardRequest::Steps { steps, .. }
+            if steps.iter().any(|(_, step)| step.described_keys().is_some()));
+        self.bytes += bytes;
+        self.waiting.push_back(Queued {
+            position: forward.position,
+            series: forward.series,
+            request,
+            lists_keys,
+            verdict,
+            is_watch_broken: false,
+            batch_limit: if shows_versions { 1 } else { MAX_BATCH_REQUESTS },
+            arrived: now,
+            deadline: now + timeout,
+            busy_at: now + longest_wait(&forward.position, forward.series, timeout),
+            extension_left: Duration::from_millis(MAX_BUSY_MS),
+            bytes,
+        });
+        Acceptance::Accepted
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The positions of the requests that wait.
+    pub(super) fn positions(&self) -> impl Iterator<Item = ChannelPosition> {
+        self.waiting.iter().map(|queued| queued.position)
+    }
+
+    /// Whether the next batch should start.
+    pub(super) fn is_ready(&mut self, now: Mono) -> bool {
+        if now >= self.gather_until || self.waiting.len() >= self.expected || self.bytes >= MAX_BATCH_BYTES {
+            self.expected = 0;
+        }
+        self.expected == 0 && !self.is_empty()
+    }
+
+    /// When the queue stops waiting for further requests.
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        (self.expected > 0 && !self.is_empty()).then_some(self.gather_until)
+    }
+
+    /// A batch of these requests has committed, and `took` this long.
+    pub(super) fn batch_ended(&mut self, requests: &[Queued], took: Duration, now: Mono) {
+        let mut served = requests.len();
+        for returned in requests.iter().filter(|queued| queued.is_returned()) {
+            self.closed.get_or_insert_default().close(&returned.position, returned.series);
+            served -= 1;
+        }
+        self.expected =
+            if self.is_backlogged { 0 } else { MAX_BATCH_REQUESTS.min(served + self.waiting.len()) };
+        self.gather_until = now + MAX_GATHER_DELAY.min(took / 2);
+    }
+
+    /// Starts no batch before this time.
+    pub(super) fn pause(&mut self, until: Mono) {
+        (self.expected, self.gather_until) = (usize::MAX, until);
+    }
+
+    /// Learns the series that earlier sequencers have closed, and forgets those that have ended.
+    pub(super) fn follow_returns(&mut self, dedup: &DedupTable, planted: Planted) {
+        let forgets = planted.is(Planted::NewLeaderForgetsReturns);
+        let inherit = || if forgets { ClosedSeries::default() } else { ClosedSeries::of(dedup) };
+        self.closed.get_or_insert_with(inherit).prune(dedup);
+    }
+
+    /// Takes the requests of the next batch. `screen` may end each of them.
+    pub(super) fn take_batch(&mut self, now: Mono, mut screen: impl FnMut(&mut Queued)) -> Vec<Queued> {
+        let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
+        let closed = self.closed.get_or_insert_default();
+        while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
+            if closed.contains(&next.position, next.series) {
+                next.give_back(ReturnReason::Follows);
+            } else if self.is_backlogged && now >= next.busy_at {
+                next.give_back(ReturnReason::Busy);
+            } else if next.is_live() {
+                screen(next);
+            }
+            if next.is_returned() {
+                closed.close(&next.position, next.series);
+            }
+            if next.is_live() {
+                limit = limit.min(next.batch_limit);
+                if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
+                    break;
+                }
+                (live, bytes) = (live + 1, bytes + next.bytes);
+            }
+            self.bytes -= next.bytes;
+            batch.extend(self.waiting.pop_front());
+        }
+        self.is_backlogged = !self.is_empty();
+        batch
+    }
+
+    /// Returns requests of the current batch, in order. `is_surplus`: the batch has no room for
+    /// them.
+    pub(super) fn put_back(&mut self, requests: Vec<Queued>, is_surplus: bool) {
+        self.is_backlogged = is_surplus && (self.is_backlogged || !requests.is_empty());
+        for request in requests.into_iter().rev() {
+            self.bytes += request.bytes;
+            self.waiting.push_front(request);
+        }
+    }
+
+    pub(super) fn extend_deadlines(&mut self, span: Duration) {
+        self.waiting.iter_mut().for_each(|queued| queued.extend(span));
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Queue {
+    /// The requests of the current `batch` precede those that wait.
+    pub(super) fn check_invariants(&self, batch: &[Queued]) {
+        let mut order = AcceptedWrites::default();
+        for queued in batch.iter().chain(&self.waiting) {
+            self.accepted.check_queued(&queued.position, &mut order);
+            assert!(queued.batch_limit > 0, "a request fits in no batch");
+        }
+        let mut closed = ClosedSeries::default();
+        for queued in batch {
+            assert!(
+                !queued.is_live() || !closed.contains(&queued.position, queued.series),
+                "a request passes a return"
+            );
+            if queued.is_returned() {
+                closed.close(&queued.position, queued.series);
+            }
+        }
+        let bytes: usize = self.waiting.iter().map(|queued| queued.bytes).sum();
+        assert_eq!(self.bytes, bytes, "the sequencer has miscounted its queued bytes");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::hlc::Timestamp;
+    use proto::ids::{CoordinatorId, Incarnation};
+
+    const MS: u64 = 1_000_000;
+
+    fn queue_of(count: u64) -> Queue {
+        let mut queue = Queue::default();
+        (1..=count).for_each(|number| add(&mut queue, number));
+        queue
+    }
+
+    fn add(queue: &mut Queue, number: u64) {
+        add_to_series(queue, number, number);
+    }
+
+    fn add_to_series(queue: &mut Queue, number: u64, first: u64) {
+        let (coordinator, incarnation) = (CoordinatorId(1).to_sequencer(), Incarnation(1));
+        let position =
+            ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
+        let request = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
+        let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
+        let forward = ForwardedWrite {
+            position,
+            deadline_ms: 2_000,
+            series: Series::beginning_at(first),
+            session: Timestamp::ZERO,
+            client: None,
+            action,
+            users_revision: 0,
+        };
+        assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);
+    }
+
+    fn reasons(batch: &[Queued]) -> Vec<Option<ReturnReason>> {
+        batch.iter().map(|queued| Some(queued.verdict.as_ref()?.as_return()?.reason)).collect()
+    }
+
+    #[test]
+    fn only_a_backlog_is_returned_as_busy_and_before_its_deadline() {
+        let mut queue = queue_of(3 * MAX_BATCH_REQUESTS as u64);
+        let mut batch_at = |ms: u64| reasons(&queue.take_batch(Mono(ms * MS), |_| ()));
+        assert_eq!(batch_at(1_600), [None; MAX_BATCH_REQUESTS], "no batch was full yet");
+        assert_eq!(batch_at(1_400), [None; MAX_BATCH_REQUESTS]);
+        assert_eq!(batch_at(1_600), [Some(ReturnReason::Busy); MAX_BATCH_REQUESTS]);
+    }
+
+    #[test]
+    fn a_request_behind_its_own_series_is_returned_early_with_the_rest() {
+        let mut queue = Queue { is_backlogged: true, ..Queue::default() };
+        for (number, first) in (1..).zip([1, 1, 3, 1, 5]) {
+            add_to_series(&mut queue, number, first);
+        }
+        let expected = [None, Some(ReturnReason::Busy), None, Some(ReturnReason::Follows), None];
+        assert_eq!(reasons(&queue.take_batch(Mono(600 * MS), |_| ())), expected);
+        add_to_series(&mut queue, 6, 1);
+        assert_eq!(reasons(&queue.take_batch(Mono(0), |_| ())), [Some(ReturnReason::Follows)]);
+    }
+
+    #[test]
+    fn the_next_batch_waits_briefly_for_the_clients_of_the_last() {
+        let mut queue = queue_of(1);
+        queue.batch_ended(queue_of(2).waiting.make_contiguous(), Duration::from_millis(4), Mono(0));
+        add(&mut queue, 2);
+        assert!(!queue.is_ready(Mono(MS)));
+        assert_eq!(queue.next_deadline(), Some(Mono(2 * MS)));
+        add(&mut queue, 3);
+        assert!(queue.is_ready(Mono(MS)));
+        queue.batch_ended(queue_of(9).waiting.make_contiguous(), Duration::from_millis(4), Mono(0));
+        assert!(queue.is_ready(Mono(2 * MS)));
+    }
+
+    #[test]
+    fn a_request_that_needs_its_own_batch_gets_one_in_its_turn() {
+        let mut queue = queue_of(4);
+        queue.waiting[2].batch_limit = 1;
+        let numbers =
+            |batch: Vec<Queued>| batch.iter().map(|queued| queued.position.number).collect::<Vec<_>>();
+        assert_eq!(
+            [(); 3].map(|()| numbers(queue.take_batch(Mono(0), |_| ()))),
+            [vec![1, 2], vec![3], vec![4]]
+        );
+    }
+}

@@ -1,0 +1,263 @@
+//! Checks the votes for a run of a batch, and decides whether it commits or runs again.
+//!
+//! A run stands if every copy and answer that it used is current, no watched key of an executed
+//! request has changed, no key has expired between the batch's time and its lock, and the programs'
+//! writes carry the dependencies of what they read.
+
+use super::batch::{Batch, Progress, Stage};
+use super::cache::CopyCache;
+use super::inputs::takes_calls;
+use super::parts::Participant;
+use super::queue::{Queue, Queued};
+use super::{SequencerContext, group_of};
+use datatypes::grows;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::batch::PartRejection;
+use proto::error::Failure;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::ops::{Step, Write};
+use proto::reply::Reply;
+use proto::sequencer::CrossShardRequest;
+use proto::tentative::Dots;
+use shard::arbitration::keys_of;
+use shard::split::{Cause, counted};
+
+/// The same votes are checked at most this often. Two checks suffice unless a shard has lost its
+/// locks, because a later sequencer has aborted the batch.
+const MAX_CHECKS: u32 = 4;
+
+impl Batch {
+    /// Acts on the replies of all participants.
+    pub(super) fn check_votes(
+        &mut self,
+        queue: &mut Queue,
+        cache: &mut CopyCache,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Progress {
+        self.checks += 1;
+        let mut rejections = Vec::new();
+        for (&group, participant) in &mut self.participants {
+            match &mut participant.reply {
+                Some(Ok(vote)) => {
+                    vote.resolved_by = vote.resolved_by.max(ctx.watermarks.fold(&mut vote.dots));
+                    let newest = vote.as_of.max(vote.resolved_by);
+                    if !ctx.planted.is(Planted::TimestampOfFirstPart)
+                        && !ctx.clock.merge_session(newest, ctx.now.wall_ms)
+                    {
+                        return Progress::Excludes(group);
+                    }
+                    cache.resolve(group, vote);
+                    if participant.part.locks_shard {
+                        self.copies.locked_since.entry(group).or_insert(vote.as_of);
+                    }
+                }
+                Some(Err(PartRejection::Outdated(newest))) => return Progress::Aborts(*newest),
+                Some(Err(PartRejection::Busy)) => return Progress::Yields(group),
+                Some(Err(rejection)) => rejections.push((group, rejection.clone())),
+                None => {}
+            }
+        }
+        if self.checks > MAX_CHECKS {
+            return Progress::Aborts(self.id);
+        }
+        let stands = [
+            self.check_inputs(cache, ctx),
+            self.check_watches(),
+            self.check_sources(ctx.planted),
+            self.check_time(ctx),
+            rejections.is_empty() || ctx.planted.is(Planted::CommittedWithoutAll),
+            !self.run.needs_locks,
+        ];
+        let is_truncated =
+            self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_truncated));
+        let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
+        let stands = stands.iter().all(|holds| *holds) && !(is_truncated && is_shared);
+        if stands && self.participants.values().any(Participant::needs_chunks) {
+            return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
+        }
+        if stands && self.check_left_out(queue, ctx.planted) {
+            self.queue_commit(ctx);
+            self.stage = Stage::Committing;
+            return Progress::Moved;
+        }
+        reached(Mark::BatchRanAgain);
+        let mut is_too_much = is_truncated;
+        for (group, rejection) in rejections {
+            match rejection {
+                PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
+                PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
+                PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
+                PartRejection::TooMuchWork(_) => is_too_much = true,
+                PartRejection::Outdated(_) | PartRejection::Busy => {}
+            }
+        }
+        if is_too_much && is_shared {
+            self.separate_requests(queue);
+        }
+        self.stage = Stage::Fetching;
+        Progress::Moved
+    }
+
+    /// Whether all copies and answers of the run are current. Drops the others, and requests small
+    /// ones again.
+    fn check_inputs(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
+        let (mut are_current, mut wanted) = (true, Vec::new());
+        let is_trusted = ctx.planted.is(Planted::StaleCopyCounts);
+        for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
+            let Some(vote) = participant.vote() else { continue };
+            for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
+                // The previous batch is applied later, but its contents are older.
+                let written = version.filter(|at| vote.previous.is_none_or(|(_, applied)| applied != *at));
+                self.needs_later_time |= written.is_some_and(|at| at.wall_ms() > self.time.wall_ms());
+                let Some(known) = self.copies.keys.get_mut(key) else {
+                    let target = (group, Some(key.clone()));
+                    if self.shipping.answer(&target).is_some_and(|answer| Some(answer.version) != version)
+                        && !ctx.planted.is(Planted::ShippedVersionUnchecked)
+                    {
+                        self.shipping.forget(&target);
+                        are_current &= self.run.shipped.binary_search(&target).is_err();
+                    }
+                    continue;
+                };
+                known.copy.resolve(vote);
+                if known.copy.is_current(version, self.time, ctx.groups) {
+                    continue;
+                }
+                let is_used = known.used_in == self.run.number;
+                let is_large =
+                    known.copy.item.as_ref().is_some_and(|it| it.heap_bytes() >= ctx.small_value_bytes);
+                are_current &= !is_used;
+                if known.copy.is_guess() && ctx.routing.replicas(group).contains(&ctx.outbox.me()) {
+                    cache.guesses.record(true);
+                }
+                cache.remove(key);
+                self.copies.keys.remove(key);
+                let local = self.copies.local(group, Timestamp::ZERO, ctx.groups);
+                let is_at_hand = version.is_none()
+                    || local.is_some_and(|it| it.copy(key).is_current(version, self.time, ctx.groups));
+                if is_used && !is_at_hand && !(is_large && takes_calls(group, ctx)) {
+                    wanted.push((group, key.clone()));
+                }
+            }
+        }
+        wanted.into_iter().for_each(|(group, key)| self.want_if_small(group, key, cache, ctx));
+        are_current
+    }
+
+    /// Whether no executed request has a changed watched key.
+    fn check_watches(&mut self) -> bool {
+        let mut are_intact = true;
+        for participant in self.participants.values() {
+            let changed = participant.vote().into_iter().flat_map(|vote| &vote.changed_watches);
+            for &index in changed.filter_map(|watch| participant.watchers.get(*watch as usize)) {
+                self.requests[index].is_watch_broken = true;
+                are_intact &= !self.executed[index];
+            }
+        }
+        are_intact
+    }
+
+    /// Whether each request that is left out has a watched key that really changes. A write such as
+    /// `SETNX` may change nothing. The batch is then split, so that it does not have both requests.
+    fn check_left_out(&mut self, queue: &mut Queue, planted: Planted) -> bool {
+        for participant in self.participants.values() {
+            let unwritten = participant.vote().into_iter().flat_map(|vote| &vote.unwritten_watches);
+            for watch in unwritten.filter_map(|watch| participant.part.watches.get(*watch as usize)) {
+                self.run.watched.note_unchanged(&watch.key);
+            }
+        }
+        let has_no_reason = |(queued, is_executed): (&Queued, &bool)| {
+            queued.is_live()
+                && !is_executed
+                && !queued.is_watch_broken
+                && !self.run.watched.are_written(queued.request.watches(), planted)
+        };
+        let Some(index) = self.requests.iter().zip(&self.executed).position(has_no_reason) else {
+            return true;
+        };
+        let is_first = !self.requests[..index].iter().any(Queued::is_live);
+        self.truncate(index + usize::from(is_first), queue);
+        false
+    }
+
+    /// The tentative writes on which the programs may depend.
+    pub(super) fn dots_read(&self) -> Dots {
+        let mut dots = Dots::NONE;
+        let were_read =
+            self.participants.values().filter(|known| self.needs_all_shards || !known.part.reads.is_empty());
+        were_read.filter_map(|known| known.vote()).for_each(|vote| dots.join(&vote.dots));
+        dots
+    }
+
+    /// Whether the programs' writes carry all these dependencies. Adds the missing ones.
+    fn check_sources(&mut self, planted: Planted) -> bool {
+        let dots = self.dots_read();
+        let are_carried = dots.iter().all(|dot| dot.number <= self.sources.of(dot.origin));
+        if are_carried || planted.is(Planted::DotsStayInTheirShard) {
+            return true;
+        }
+        self.sources.join(&dots);
+        self.participants.values().all(|known| known.part.effects.is_empty())
+    }
+
+    /// Whether the batch's time is late enough. Moves it past all votes otherwise.
+    fn check_time(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let is_late = self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_late));
+        let is_late = std::mem::take(&mut self.needs_later_time) || is_late;
+        if is_late {
+            reached(Mark::BatchTimeMoved);
+            self.time = ctx.clock.next(ctx.now.wall_ms);
+        }
+        !is_late
+    }
+
+    /// The executed requests that a shard's memory limit rejects, or its full disk.
+    pub(super) fn growers(&self, group: GroupId, is_disk: bool, ctx: &SequencerContext<'_>) -> Vec<usize> {
+        let is_there =
+            |write: &Write| keys_of(write).first().is_some_and(|key| group_of(ctx.routing, key) == group);
+        let needs_room = |(write, cause): (&Write, Option<&Cause>)| {
+            let is_staged = cause.is_some_and(|cause| cause.large_item.is_some());
+            (grows(counted(write, cause.map(|cause| &*cause.command))) || is_staged && is_disk)
+                && is_there(write)
+        };
+        let has_exceptions = !is_disk && self.full_shards.contains(&group);
+        let is_grower = |index: &usize| match &self.requests[*index].request {
+            CrossShardRequest::Steps { steps, .. } => steps
+                .iter()
+                .any(|(_, step)| matches!(step, Step::Write(write) if grows(write) && is_there(write))),
+            CrossShardRequest::Program(program) => self.run.results.get(index).is_some_and(|ran| {
+                ran.effects().any(needs_room) && !(has_exceptions && ran.may_pass_memory_limit(program))
+            }),
+        };
+        (0..self.requests.len()).filter(|index| self.executed[*index]).filter(is_grower).collect()
+    }
+
+    /// Fails the requests for which a shard has no room.
+    fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
+        let is_disk = *failure == Failure::disk_full();
+        let is_news = !is_disk && !self.full_shards.contains(&group);
+        self.full_shards.extend(is_news.then_some(group));
+        let growers = self.growers(group, is_disk, ctx);
+        // The next attempt must differ from the rejected one.
+        if growers.is_empty() && !is_news {
+            self.requests.iter_mut().for_each(|queued| queued.fail(failure.clone()));
+        }
+        growers.into_iter().for_each(|index| self.requests[index].fail(failure.clone()));
+    }
+
+    fn reply_to_all(&mut self, error: &Reply) {
+        self.requests.iter_mut().for_each(|queued| queued.reply(error.clone()));
+    }
+
+    /// The requests exceed a limit together. They continue in batches of half the size, so that
+    /// only one that exceeds the limit by itself fails.
+    fn separate_requests(&mut self, queue: &mut Queue) {
+        let live: Vec<usize> =
+            (0..self.requests.len()).filter(|index| self.requests[*index].is_live()).collect();
+        let half = live.len().div_ceil(2);
+        self.requests.iter_mut().for_each(|queued| queued.batch_limit = queued.batch_limit.min(half.max(1)));
+        self.truncate(live.get(half).copied().unwrap_or(usize::MAX), queue);
+    }
+}

@@ -1,0 +1,390 @@
+//! The rules for a tentative write that carries its lifetime (`docs/internals/protocol.md`, *Expiry
+//! of weak writes*), in the order in which they are tested:
+//!
+//! 1. A write expires with its value. It does not count in a later value of its key.
+//! 2. A transaction is superseded whole if any part loses. Only a final change of the expiry may
+//!    lose alone.
+//! 3. The expiry is a field of its own. It supersedes no element, and never loses on an *open* key.
+//!    From protocol 15 on it supersedes no SET or DEL either, and an older SET keeps it.
+//! 4. A write that missed its value's expiry does not create a permanent key.
+//! 5. If the value has expired in the log but not at the origin, the write starts from a copy. No
+//!    copy undoes a strong write or a removal.
+//! 6. A write that creates the key or assigns its expiry sets the expiry to its lifetime.
+
+use super::defeats::{Contest, Known};
+use super::marks::{Winner, newest};
+use super::rules::{Context, Resolution, Resolver};
+use super::{Arbitration, Verdict};
+use crate::origin_filters::{OriginFilters, Trace};
+use instruments::Planted;
+use instruments::marks::Mark;
+use proto::conflict_record::Loss;
+use proto::hlc::Timestamp;
+use proto::lifetime::{Lifetime, ValueCopy};
+use proto::ops::{HashWrite, SetExpiry, StringWrite, WeakSemantics, Write, single_key};
+use proto::tentative::{Operation, Stamp, SupersedeReason};
+use std::borrow::Cow;
+use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
+
+/// The answer when a write needs a copy of its value.
+pub enum Supply {
+    /// No holder was asked yet.
+    Missing,
+    /// No holder has it.
+    Nothing,
+    Value(ValueCopy<Item>),
+}
+
+/// What will happen to a write.
+enum Plan {
+    /// It is an `EXPIRE … NX`, and the key is absent or has an expiry.
+    Unmet,
+    Expired,
+    Superseded(SupersedeReason),
+    Apply {
+        wants_copy: bool,
+        /// Why the final change of the expiry loses, if it does.
+        expiry_loses: Option<SupersedeReason>,
+    },
+}
+
+/// What the log would do with a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Forecast {
+    NoEffect,
+    NeedsCopy,
+    Other,
+}
+
+/// What the log would do with this write at this time.
+pub(super) fn forecast(
+    (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
+    at: Timestamp,
+    operation: &Operation,
+    lifetime: Lifetime,
+) -> Forecast {
+    let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
+    let known = Known::of(state, arbitration, key);
+    let contest = Contest {
+        state,
+        arbitration,
+        filters,
+        place: Context::Overlay { at, base: at },
+        operation,
+        key,
+        known,
+    };
+    match contest.plan(lifetime) {
+        Plan::Unmet | Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
+        Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,
+        Plan::Apply { .. } => Forecast::Other,
+    }
+}
+
+/// The writes before a final EXPIRE or PERSIST, and that write.
+fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option<&Write>) {
+    let mut body = operation.writes();
+    let expiry = body.clone().next_back().filter(|last| last.changes_only_expiry());
+    if expiry.is_some() {
+        body.next_back();
+    }
+    (body, expiry)
+}
+
+/// Whether a write can create its key.
+fn can_create(write: &Write) -> bool {
+    !matches!(write, Write::Key(_) | Write::Hash(HashWrite::Delete { .. }))
+        && !matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
+}
+
+/// The write with this expiry instead of its own, if it sets one.
+fn with_expiry(write: &Write, until_ms: Option<u64>) -> Cow<'_, Write> {
+    let wanted = until_ms.map_or(SetExpiry::Never, SetExpiry::AtMs);
+    let mut write = Cow::Borrowed(write);
+    if matches!(&*write, Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) if *expiry != wanted)
+        && let Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) =
+            write.to_mut()
+    {
+        *expiry = wanted;
+    }
+    write
+}
+
+impl Contest<'_> {
+    fn plan(&self, lifetime: Lifetime) -> Plan {
+        let (operation, now_ms) = (self.operation, self.place.at().wall_ms());
+        // A leader asks about a time that its state has not reached yet.
+        let item = self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > now_ms));
+        if operation.write.is_expire_nx() && item.is_none_or(|item| item.expires_at_ms().is_some()) {
+            return Plan::Unmet;
+        }
+        let is_over = match item {
+            Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
+            // A birth is later than its origin's clock if that held a write from a faster clock.
+            Some(item) if operation.found().is_some_and(|it| it.born_ms == item.past.born_ms()) => false,
+            Some(item) => lifetime.is_over_at(item.past.born_ms()),
+            None => lifetime.is_over_at(now_ms),
+        };
+        if is_over && !operation.replaces_value() {
+            return Plan::Expired;
+        }
+        let (body, expiry) = split(operation);
+        let is_transaction = operation.writes().nth(1).is_some();
+        let is_atomic = is_transaction && !self.arbitration.planted.is(Planted::TransactionInParts);
+        let is_open = item.map_or_else(|| body.clone().any(can_create), |item| item.past.is_open());
+        let defeat = |write: &Write| match write.changes_only_expiry() {
+            true => self.expiry_loses(lifetime, is_open),
+            false => self.defeat_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why),
+        };
+        // A single write on an existing value is checked when it is applied.
+        if (is_atomic || !is_transaction && item.is_none() && operation.found().is_some())
+            && let Some(why) = body.clone().find_map(defeat)
+        {
+            return Plan::Superseded(why);
+        }
+        let expiry_loses = expiry.and_then(defeat);
+        match expiry_loses {
+            Some(why) if !is_transaction => Plan::Superseded(why),
+            _ if item.is_some() => Plan::Apply { wants_copy: false, expiry_loses },
+            _ if body.clone().any(can_create) && self.has_missed_expiry(lifetime) => {
+                self.place.reached(Mark::ExpiryMissed);
+                Plan::Superseded(SupersedeReason::MissedExpiry)
+            }
+            _ => {
+                let was_supplied = || self.history().is_some_and(|history| history.was_supplied(operation));
+                let wants_copy = operation.may_need_copy(&lifetime) && self.may_restore_after(operation.seen);
+                Plan::Apply { wants_copy: wants_copy && !was_supplied(), expiry_loses }
+            }
+        }
+    }
+
+    /// A change of the expiry counts as of the write that set its lifetime. That time comes from a
+    /// clock that no leader has checked yet, so it is capped.
+    fn expiry_stamp(&self, lifetime: Lifetime) -> Stamp {
+        let capped = |(time, dot): Stamp| (time.min(self.place.resolved_at()), dot);
+        lifetime.renewed_by.map(capped).into_iter().fold(self.operation.stamp(), Stamp::max)
+    }
+
+    fn expiry_loses(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
+        let newer = || {
+            let winners = self.history()?.expiry_winners();
+            winners.into_iter().flatten().find_map(|winner| winner.supersedes(self.expiry_stamp(lifetime)))
+        };
+        if is_open { None } else { self.strong_wins().or_else(newer) }
+    }
+
+    /// Whether the write replaces a value whose expiry a newer tentative write has set.
+    fn replaces_renewed_value(&self, lifetime: Lifetime) -> bool {
+        self.known
+            .expiry_winner
+            .is_some_and(|winner| winner.supersedes(self.expiry_stamp(lifetime)).is_some())
+            && self.operation.replaces_value()
+            && (self.arbitration.mixes_levels() || self.operation.heard().is_some())
+    }
+
+    /// Whether the write found a permanent value, which got an expiry that its origin had not seen.
+    fn has_missed_expiry(&self, lifetime: Lifetime) -> bool {
+        let Operation { dot, seen, .. } = *self.operation;
+        self.operation.found().is_some()
+            && lifetime.until_ms.is_none()
+            && !self.operation.may_need_copy(&lifetime)
+            && !dot.origin.is_hints()
+            && !self.arbitration.planted.is(Planted::MissedExpiryIgnored)
+            && (self.history().is_some_and(|history| history.later.timed > seen)
+                || self.filters.may_be_timed(dot.origin, self.key, seen))
+    }
+
+    /// Whether the key has certainly had no strong or forgotten write after this time.
+    fn may_restore_after(&self, seen: Timestamp) -> bool {
+        let (arbitration, known) = (self.arbitration, &self.known);
+        let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
+        let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
+        arbitration.planted.is(Planted::CopyOverStrongWrite)
+            || latest.max(unattributed) <= seen && !self.is_in_filter(&[Trace::Whole, Trace::Part], seen)
+    }
+
+    fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {
+        self.may_restore_after(copy.as_of.min(self.operation.seen))
+            && !self.history().is_some_and(|history| history.has_removal_outside(&copy.includes))
+            && !self.arbitration.planted.is(Planted::CopyNotRestored)
+    }
+}
+
+impl Resolver<'_> {
+    /// Resolves a write that has this lifetime.
+    pub(super) fn resolve_with(
+        &mut self,
+        lifetime: Lifetime,
+        copy: &mut dyn FnMut() -> Supply,
+    ) -> Resolution {
+        let operation = self.operation;
+        let resolution = match self.contest().plan(lifetime) {
+            Plan::Unmet => return Resolution::nothing(),
+            Plan::Expired => self.expire(),
+            Plan::Superseded(why) => Resolution::superseded(operation.writes(), why),
+            Plan::Apply { wants_copy: false, expiry_loses } => self.apply_all(lifetime, None, expiry_loses),
+            Plan::Apply { wants_copy: true, expiry_loses } => {
+                let copy = match copy() {
+                    Supply::Missing => {
+                        return Resolution { verdict: Verdict::LacksCopy, ..Resolution::nothing() };
+                    }
+                    Supply::Nothing => None,
+                    Supply::Value(copy) => Some(copy).filter(|copy| self.contest().may_restore(copy)),
+                };
+                if copy.is_none() {
+                    // Otherwise each of the origin's later writes would wait for the same answer.
+                    self.place.reached(Mark::CopyNotUsable);
+                    self.change_history(|history, _| history.note_supplied(operation));
+                }
+                self.apply_all(lifetime, copy, expiry_loses)
+            }
+        };
+        if lifetime.until_ms.is_some() && !operation.writes().all(Write::replaces_value) {
+            self.change_history(|history, at| history.later.timed = at);
+        }
+        resolution
+    }
+
+    /// The result for a write whose value has expired. If it removed something, it still outdates
+    /// the copies that lack it.
+    fn expire(&mut self) -> Resolution {
+        self.place.reached(Mark::WriteExpired);
+        let operation = self.operation;
+        if self.removes {
+            self.change_history(|history, at| history.weak_writes().note(operation.dot, at, true));
+        }
+        Resolution::without_effect(Verdict::Expired, Loss::Expired(operation.writes().cloned().collect()))
+    }
+
+    fn apply_all(
+        &mut self,
+        lifetime: Lifetime,
+        copy: Option<ValueCopy<Item>>,
+        expiry_loses: Option<SupersedeReason>,
+    ) -> Resolution {
+        let (operation, key) = (self.operation, self.key);
+        let is_transaction = operation.writes().nth(1).is_some();
+        if is_transaction {
+            let item = copy.as_ref().map(|copy| copy.item.view()).or_else(|| self.state.get(key));
+            if let Some(rejection) = self.rejection(item) {
+                return rejection;
+            }
+            // All parts were checked together.
+            self.known.reads_filters = false;
+        }
+        let is_renewed = self.contest().replaces_renewed_value(lifetime);
+        let renewed = is_renewed.then(|| self.state.get(key)).flatten().filter(|item| !item.past.is_open());
+        let newer_expiry = renewed.map(ItemRef::expires_at_ms);
+        let lifetime = Lifetime { until_ms: newer_expiry.unwrap_or(lifetime.until_ms), ..lifetime };
+        let mut is_open = copy.is_some() || self.state.get(key).is_some_and(|item| item.past.is_open());
+        let (mut sets_expiry, mut is_new) = (copy.is_some(), false);
+        if let Some(copy) = copy {
+            self.restore(copy, lifetime);
+        }
+        let (body, expiry) = split(operation);
+        let mut result = Resolution::nothing();
+        for write in body.chain(expiry.filter(|_| expiry_loses.is_none())) {
+            let creates = write.replaces_value() || self.state.get(key).is_none();
+            let mut part = match write.changes_only_expiry() {
+                true => self.assign_expiry(lifetime),
+                false => self.resolve_part(&with_expiry(write, lifetime.until_ms)),
+            };
+            result.losses.append(&mut part.losses);
+            if part.verdict != Verdict::Applied && !is_transaction {
+                return Resolution { losses: result.losses, ..part };
+            }
+            result = Resolution { losses: result.losses, replaces: result.replaces || part.replaces, ..part };
+            let assigns_expiry = write.replaces_value() || write.changes_only_expiry();
+            is_open = (is_open || creates) && !assigns_expiry;
+            (is_new, sets_expiry) = (is_new || creates, sets_expiry || creates || assigns_expiry);
+        }
+        result.verdict = Verdict::Applied;
+        result
+            .losses
+            .extend(expiry.zip(expiry_loses).map(|(lost, why)| Loss::Superseded(vec![lost.clone()], why)));
+        if is_renewed && (newer_expiry.is_none() || self.state.get(key).is_none()) {
+            // The newer expiry has gone with its value, so the next value has its own.
+            self.change_history(|history, _| history.weak_writes().expiry_winner = None);
+        }
+        if result.replaces && lifetime.renewed_by.is_some() {
+            let stamp = self.contest().expiry_stamp(lifetime);
+            self.change_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
+        }
+        let Some(item) = self.state.get(key) else { return result };
+        let expires_at_ms = if sets_expiry { lifetime.until_ms } else { item.expires_at_ms() };
+        if expires_at_ms != item.expires_at_ms() {
+            result.version = self.apply(&Write::expiry(key.clone(), expires_at_ms)).version;
+        }
+        let born = is_new.then(|| Past::born_at(operation.time.wall_ms()));
+        self.state
+            .change_past(key, |past| born.unwrap_or(past).with_open(is_open && expires_at_ms.is_none()));
+        result
+    }
+
+    /// The result for a transaction of which a write would return an error on this value.
+    fn rejection(&self, item: Option<ItemRef<'_>>) -> Option<Resolution> {
+        let (mut trial, at) = (ShardState::sparse(Timestamp::ZERO), Timestamp::ZERO);
+        if let Some(item) = item {
+            trial.put(self.key, item.to_item());
+        }
+        let writes = || self.operation.writes();
+        let reply =
+            writes().map(|write| datatypes::apply(&mut trial, at, write).reply).find(|it| it.is_error())?;
+        Some(Resolution { reply, ..Resolution::superseded(writes(), SupersedeReason::Rejected) })
+    }
+
+    /// Stores a copy as the key's value. Its readers depend on what the copy depends on.
+    fn restore(&mut self, copy: ValueCopy<Item>, lifetime: Lifetime) {
+        self.place.reached(Mark::ValueRestored);
+        let ValueCopy { item, mut dots, folded, .. } = copy;
+        let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
+        restored.past = Past::born_at(item.past.born_ms());
+        self.state.put_with_past(self.key, restored);
+        self.report.note_restored(self.key);
+        self.state.sweep_fields_of(self.key);
+        let folded = self.arbitration.strip(&mut dots).max(folded);
+        self.arbitration.kept.join(&dots);
+        let dot = self.operation.dot;
+        self.change_history(|history, at| {
+            history.weak_writes().note(dot, at, false);
+            history.dots.join(&dots);
+            history.folded = history.folded.max(folded);
+        });
+    }
+
+    /// Applies an EXPIRE or PERSIST that does not lose.
+    fn assign_expiry(&mut self, lifetime: Lifetime) -> Resolution {
+        let item = self.state.get(self.key);
+        let is_present = item.is_some();
+        // A single server would have started a new value with the later changes.
+        let is_late = |item: &ItemRef<'_>| {
+            // Its origin's earlier writes came in time, however late the log applies them.
+            let Operation { dot, time, .. } = *self.operation;
+            let history =
+                self.arbitration.keys.get(self.key).filter(|_| !lifetime.is_over_at(time.wall_ms()));
+            let changed =
+                history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.later.forgotten));
+            matches!(self.place, Context::Log(_)) && lifetime.is_over_at(changed.min(item.version).wall_ms())
+        };
+        let removed = item.filter(is_late).map(|item| Loss::LateExpiry(encode_item(self.key, item)));
+        let mut resolution = self.apply(&Write::expiry(self.key.clone(), lifetime.until_ms));
+        resolution.losses.extend(removed);
+        if is_present || self.removes {
+            let stamp = self.contest().expiry_stamp(lifetime);
+            let assigns_key = self.arbitration.planted.is(Planted::ExpirySupersedesFields);
+            let beats_values = self.operation.heard().is_none()
+                || self.arbitration.planted.is(Planted::RenewalSupersedesValue);
+            let own_stamp = self.operation.stamp();
+            self.note_without_winning(|history, at| {
+                if beats_values {
+                    newest(&mut history.winner, own_stamp, at);
+                }
+                newest(&mut history.weak_writes().expiry_winner, stamp, at);
+                if assigns_key {
+                    history.whole_winner = Some(Winner::of(stamp, at));
+                }
+            });
+        }
+        resolution
+    }
+}

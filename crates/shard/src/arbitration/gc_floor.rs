@@ -1,0 +1,268 @@
+//! Drops key histories when an entry raises the gc floor, and when there are too many.
+//!
+//! A history can be dropped once no assignment that had not seen it can take effect. The gc floor
+//! guarantees this, because the rules supersede such an assignment. A dot is removed from a history
+//! once a watermark covers it, which means that it is resolved on every shard. The latest of those
+//! times is kept, first in the history and then in the key's slot.
+//!
+//! A shard with a quota replaces excess histories by hashes. Without one, it raises the gc floor
+//! past them, as protocol 13 does.
+//!
+//! To bound its cost, one entry processes a limited number of histories. The next entry continues
+//! from there.
+
+use super::marks::{KeyHistory, Name};
+use super::{Arbitration, MARK_BYTES};
+use crate::limits::MAX_MARKS;
+use crate::origin_filters::{OriginFilters, Trace};
+use instruments::impossible;
+use instruments::marks::{Mark, reached};
+use proto::hlc::Timestamp;
+use proto::tentative::Watermark;
+use storage::state::ShardState;
+
+/// The maximum number of histories that one gc floor entry drops, or removes dots from.
+const MARKS_PER_ENTRY: usize = 4_096;
+
+impl Arbitration {
+    /// Applies an entry that raises the gc floor.
+    pub(crate) fn raise_floor(&mut self, gc_floor: Timestamp, watermarks: &[Watermark]) {
+        self.gc_floor = self.gc_floor.max(gc_floor);
+        for watermark in watermarks {
+            match self.watermarks.binary_search_by_key(&watermark.origin, |known| known.origin) {
+                Ok(at) if self.watermarks[at].number < watermark.number => {
+                    let earlier = self.watermarks[at].at;
+                    self.watermarks[at] = Watermark { at: watermark.at.max(earlier), ..*watermark };
+                }
+                Ok(_) => {}
+                Err(at) => self.watermarks.insert(at, *watermark),
+            }
+        }
+        let mut kept = std::mem::take(&mut self.kept);
+        self.strip(&mut kept);
+        self.kept = kept;
+        self.fold_slots();
+        self.fold_marks();
+        self.drop_marks(self.gc_floor);
+        self.commit_times.drop_up_to(self.gc_floor);
+        for _ in 0..MARKS_PER_ENTRY {
+            if !self.drop_queued() {
+                break;
+            }
+        }
+    }
+
+    /// Drops the oldest queued history if the gc floor has passed it. Returns whether it has.
+    fn drop_queued(&mut self) -> bool {
+        let Some((key, history)) = self.keys.pop_queued(self.gc_floor) else { return false };
+        self.watched.note_dropped(&key, history.modified_at());
+        true
+    }
+
+    fn fold_slots(&mut self) {
+        for (slot, mut dots) in self.slots.take_dots() {
+            let folded = self.strip(&mut dots);
+            self.slots.join(slot, &dots, folded);
+        }
+    }
+
+    fn fold_marks(&mut self) {
+        let looked_at = self.keys.dotted(self.fold_from.take(), MARKS_PER_ENTRY);
+        if looked_at.len() == MARKS_PER_ENTRY {
+            self.fold_from = looked_at.last().map(|(at, key)| (*at, key.as_slice().to_vec().into()));
+        }
+        // In this case `drop_marks` reaches every history, so those that it would drop need not be
+        // reinserted.
+        let are_few = self.keys.len() <= MARKS_PER_ENTRY;
+        for (_, key) in looked_at {
+            let dots = &self.keys.get(&key).expect("it was just listed").dots;
+            if dots.iter().all(|dot| self.fold_of(&dot).is_none()) {
+                continue;
+            }
+            let mut mark = self.keys.take(&key).expect("it was just listed");
+            mark.folded = self.strip(&mut mark.dots).max(mark.folded);
+            if are_few && mark.dots.is_empty() && mark.resolved_at <= self.gc_floor {
+                reached(Mark::MarkForgotten);
+                self.slots.keep(&key, &mark.dots, mark.folded);
+                self.watched.note_dropped(&key, mark.modified_at());
+            } else {
+                self.keys.put(&key, mark);
+            }
+        }
+    }
+
+    /// Drops histories without dots whose last change is not later than this.
+    fn drop_marks(&mut self, resolved_by: Timestamp) {
+        for _ in 0..MARKS_PER_ENTRY {
+            match self.keys.oldest_plain() {
+                Some((at, key)) if at <= resolved_by => {
+                    reached(Mark::MarkForgotten);
+                    self.forget(&key);
+                }
+                _ => break,
+            }
+        }
+    }
+
+    /// Replaces the oldest history by hashes in the filters of the origins that may not have seen
+    /// it. A history with many strong marks goes in several steps.
+    pub(crate) fn compact_oldest(&mut self, state: &mut ShardState, filters: &mut OriginFilters) {
+        if self.drop_queued() {
+            return;
+        }
+        let key = self.keys.oldest().expect("only histories use their quota");
+        let history = self.keys.get(&key).expect("it was just listed");
+        reached(Mark::HistoryCompacted);
+        // A busy key is never the oldest, but its old marks must not displace newer histories.
+        let has_older_run = |(_, it): &(&Name, &KeyHistory)| {
+            let oldest = it.elements.strong.as_ref().and_then(|marks| marks.oldest_run());
+            oldest.is_some_and(|newest| newest <= history.resolved_at)
+        };
+        let candidates = [Some((&key, history)), self.keys.newest_queued()];
+        let with_run = candidates.into_iter().flatten().find(has_older_run).map(|(key, _)| key.clone());
+        if let Some(key) = with_run {
+            return self.compact_run(&key, filters);
+        }
+        history.leave_traces(&key, filters);
+        let version = || state.stored(&key).map_or_else(|| state.version_of(&key), |item| item.version);
+        if self.mixes_levels() && history.last_write() > version() {
+            filters.forget(&key, Trace::Undated, &|origin| history.written_by_others(origin));
+        }
+        self.compacted = self.compacted.max(history.resolved_at);
+        state.change_past(&key, |past| past.with_compacted(true));
+        self.forget(&key);
+    }
+
+    /// Moves the oldest run of a key's strong marks into the filters.
+    fn compact_run(&mut self, key: &[u8], filters: &mut OriginFilters) {
+        self.keys.change_in_place(key, |history| {
+            let run = history.elements.strong.as_mut().and_then(|marks| marks.take_oldest_run());
+            let Some(run) = run else { return impossible() };
+            for &(hash, at) in run.marks.iter() {
+                filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
+            }
+            history.later.coverage.is_partial = true;
+            history.later.forgotten = history.later.forgotten.max(run.newest);
+            self.compacted = self.compacted.max(run.newest);
+        });
+    }
+
+    /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
+    /// assignment that had not seen them is superseded.
+    pub(crate) fn bound_marks(&mut self) {
+        self.bound_marks_to(MAX_MARKS);
+    }
+
+    /// Like `bound_marks` with a lower bound, which one entry may not reach.
+    pub(crate) fn shrink_marks(&mut self, max_bytes: u64) {
+        let most = usize::try_from(max_bytes).unwrap_or(usize::MAX) / MARK_BYTES;
+        self.bound_marks_to(most.max(self.keys.weight().saturating_sub(MARKS_PER_ENTRY)));
+    }
+
+    fn bound_marks_to(&mut self, most: usize) {
+        while self.keys.weight() > most {
+            let Some(key) = self.keys.oldest() else { return impossible() };
+            self.gc_floor =
+                self.keys.get(&key).map_or(self.gc_floor, |mark| mark.resolved_at.max(self.gc_floor));
+            self.forget(&key);
+        }
+    }
+
+    /// Drops one history. Its slot keeps what readers of the key depend on.
+    fn forget(&mut self, key: &[u8]) {
+        let Some(mark) = self.keys.take(key) else { return impossible() };
+        self.slots.keep(key, &mark.dots, mark.folded);
+        self.watched.note_dropped(key, mark.modified_at());
+    }
+
+    /// The planted bug: the history of a deleted key is dropped at once.
+    pub(crate) fn drop_deletions(&mut self, state: &ShardState) {
+        let gone: Vec<_> = self.keys.names().filter(|key| state.get(key).is_none()).cloned().collect();
+        gone.iter().for_each(|key| self.forget(key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+    use proto::tentative::{Dot, Dots, Origin};
+
+    fn dot(node: u64, number: u64) -> Dot {
+        Dot { origin: Origin::first_of(NodeId(node)), number }
+    }
+
+    fn mark(at: u64, dots: &[Dot]) -> KeyHistory {
+        KeyHistory { dots: dots.iter().copied().collect(), ..KeyHistory::strongly(Timestamp(at)) }
+    }
+
+    #[test]
+    fn a_mark_is_dropped_when_the_floor_has_passed_it_and_its_dots_are_resolved() {
+        let mut arbitration = Arbitration::default();
+        arbitration.keys.put(b"plain", mark(5, &[]));
+        arbitration.keys.put(b"late", mark(9, &[]));
+        arbitration.keys.put(b"dotted", mark(5, &[dot(1, 7), dot(2, 3)]));
+        arbitration.raise_floor(Timestamp(5), &[]);
+        assert!(arbitration.keys.get(b"plain").is_none());
+        assert!(arbitration.keys.get(b"late").is_some() && arbitration.keys.get(b"dotted").is_some());
+        let watermark = |node, number, at| Watermark {
+            origin: Origin::first_of(NodeId(node)),
+            number,
+            at: Timestamp(at),
+        };
+        arbitration.raise_floor(Timestamp(5), &[watermark(1, 7, 30), watermark(2, 2, 99)]);
+        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        arbitration.join_dependencies(b"dotted", &mut dots, &mut seen);
+        assert_eq!((dots.iter().collect::<Vec<_>>(), seen), (vec![dot(2, 3)], Timestamp(30)));
+        arbitration.raise_floor(Timestamp(4), &[watermark(2, 4, 40)]);
+        assert!(arbitration.keys.get(b"dotted").is_none());
+        assert_eq!(arbitration.floor(), Timestamp(5));
+        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        arbitration.join_dependencies(b"dotted", &mut dots, &mut seen);
+        assert_eq!((dots, seen), (Dots::NONE, Timestamp(99)), "its slot remembers");
+        arbitration.raise_floor(Timestamp(9), &[]);
+        assert!(!arbitration.wants_floor());
+    }
+
+    #[test]
+    fn a_dot_that_never_folds_does_not_keep_others_from_folding() {
+        let mut arbitration = Arbitration::default();
+        for number in 0..MARKS_PER_ENTRY as u64 {
+            arbitration.keys.put(format!("stuck {number}").as_bytes(), mark(number, &[dot(1, 1)]));
+        }
+        arbitration.keys.put(b"behind", mark(1_000_000, &[dot(2, 1)]));
+        let watermark = Watermark { origin: Origin::first_of(NodeId(2)), number: 1, at: Timestamp(7) };
+        arbitration.raise_floor(Timestamp(2_000_000), &[watermark]);
+        arbitration.raise_floor(Timestamp(2_000_000), &[]);
+        assert!(arbitration.keys.get(b"behind").is_none());
+        assert_eq!(arbitration.len(), MARKS_PER_ENTRY);
+    }
+
+    /// Replicas of every version must keep the same histories.
+    #[test]
+    fn one_entry_drops_no_more_than_its_share() {
+        let mut arbitration = Arbitration::default();
+        for number in 0..MARKS_PER_ENTRY as u64 {
+            arbitration.keys.put(&number.to_le_bytes(), mark(number, &[]));
+        }
+        arbitration.keys.put(b"newest", mark(1_000_000, &[dot(2, 1)]));
+        let watermark = Watermark { origin: dot(2, 1).origin, number: 1, at: Timestamp(7) };
+        arbitration.raise_floor(Timestamp(2_000_000), &[watermark]);
+        assert_eq!(arbitration.keys.oldest().as_deref(), Some(&b"newest"[..]));
+    }
+
+    #[test]
+    fn too_many_marks_raise_the_floor_and_the_slot_keeps_the_dots() {
+        let mut arbitration = Arbitration::default();
+        arbitration.keys.put(b"a", mark(5, &[dot(1, 1)]));
+        arbitration.keys.put(b"b", mark(6, &[]));
+        arbitration.keys.put(b"c", mark(7, &[]));
+        arbitration.bound_marks_to(1);
+        assert_eq!((arbitration.len(), arbitration.floor()), (1, Timestamp(7)));
+        arbitration.bound_marks_to(0);
+        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        arbitration.join_dependencies(b"a", &mut dots, &mut seen);
+        assert_eq!(dots.of(dot(1, 1).origin), 1);
+        assert!(arbitration.wants_floor());
+    }
+}

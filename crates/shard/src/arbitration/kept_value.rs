@@ -1,0 +1,410 @@
+//! A holder's own state of one key, from which it makes the copy that a write may need.
+//!
+//! It begins as a committed value with its history, or as nothing. The holder then adds tentative
+//! writes by the usual rules. Time stands still here: a value ends only when a write's origin found
+//! it expired.
+//!
+//! Invariant: the value has every strong write up to `as_of`, and every tentative write of its key
+//! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
+
+use super::Arbitration;
+use super::commit_times::CommitTimes;
+use super::defeats::Known;
+use super::expiry_rules::Supply;
+use super::later_history::LaterHistory;
+use super::marks::KeyHistory;
+use super::overlay::Held;
+use super::rules::{Context, rule};
+use crate::origin_filters::{OriginFilters, Trace};
+use crate::{Committed, ShardMachine};
+use bytes::Bytes;
+use datatypes::Report;
+use instruments::Planted;
+use proto::hlc::Timestamp;
+use proto::lifetime::ValueCopy;
+use proto::tentative::{Dot, Dots, Operation};
+use std::collections::BTreeSet;
+use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
+
+/// The time of the state to which writes are added. No expiry is that early.
+const STANDSTILL: Timestamp = Timestamp(1);
+
+#[derive(Clone, Debug)]
+pub struct KeptValue {
+    item: Option<Item>,
+    history: KeyHistory,
+    /// The commit times of the batches that wrote the key last, in part and whole.
+    commit_times: CommitTimes,
+    /// The version of the shard's rules, and since when it mixes levels.
+    rules: (u8, Timestamp),
+    gc_floor: Timestamp,
+    horizon: Timestamp,
+    as_of: Timestamp,
+    includes: Dots,
+    /// The writes beyond `includes` that must not be added: those that it has already, and those
+    /// whose request IDs other attempts have used. A snapshot that resolves them does not tell
+    /// that.
+    duplicates: BTreeSet<Dot>,
+}
+
+/// The encoding in the journal. From the shard's first `LogEntry::Rules` on, it is followed by
+/// the rules, the strong marks and the commit times.
+type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
+
+impl KeptValue {
+    /// A key's committed value, even if it is overdue.
+    pub fn of(shard: &ShardMachine, key: &[u8]) -> Option<KeptValue> {
+        let item = shard.state.stored(key)?.to_item();
+        Some(KeptValue::of_item(&shard.arbitration, key, item, shard.state.last()))
+    }
+
+    /// A key's committed value before the entry that is being applied at this time.
+    pub(crate) fn before_entry(shard: &ShardMachine, key: &[u8], at: Timestamp) -> Option<KeptValue> {
+        let item = shard.state.get(key)?.to_item();
+        Some(KeptValue::of_item(&shard.arbitration, key, item, Timestamp(at.0 - 1)))
+    }
+
+    /// A key's value in an earlier state, which has the tentative writes that `includes` covers.
+    pub fn earlier(committed: Committed<'_>, key: &[u8], includes: Dots) -> KeptValue {
+        let as_of = committed.time.max(super::strong_time(committed, key));
+        match committed.state.stored(key) {
+            Some(item) => KeptValue {
+                includes,
+                ..KeptValue::of_item(committed.arbitration, key, item.to_item(), as_of)
+            },
+            None => KeptValue::absent(as_of, includes),
+        }
+    }
+
+    fn absent(as_of: Timestamp, includes: Dots) -> KeptValue {
+        let (history, zero, duplicates) = (KeyHistory::default(), Timestamp::ZERO, BTreeSet::new());
+        let commit_times = CommitTimes::default();
+        KeptValue {
+            item: None,
+            history,
+            commit_times,
+            rules: (0, zero),
+            gc_floor: zero,
+            horizon: zero,
+            as_of,
+            includes,
+            duplicates,
+        }
+    }
+
+    /// A value that was just removed from a state that has no write after `as_of`.
+    pub(crate) fn expired(
+        arbitration: &Arbitration,
+        expired: &Expired,
+        as_of: Timestamp,
+    ) -> Option<KeptValue> {
+        Some(KeptValue::of_item(arbitration, &expired.key, expired.item.clone()?, as_of))
+    }
+
+    fn of_item(arbitration: &Arbitration, key: &[u8], item: Item, as_of: Timestamp) -> KeptValue {
+        let implied = || arbitration.history_of_version(item.version, item.past);
+        let mut history = arbitration.keys.get(key).map_or_else(implied, KeyHistory::clone);
+        arbitration.join_dependencies(key, &mut history.dots, &mut history.folded);
+        let flushed = arbitration.flush_of_database(key);
+        (history.strong, history.whole) = (history.strong.max(flushed), history.whole.max(flushed));
+        let (gc_floor, horizon) = (arbitration.gc_floor, arbitration.horizon());
+        let mut commit_times = CommitTimes::default();
+        for applied in [history.strong, history.whole] {
+            let committed = arbitration.commit_time(applied);
+            if committed < applied {
+                commit_times.insert(applied, committed);
+            }
+        }
+        KeptValue {
+            item: Some(item),
+            commit_times,
+            rules: (arbitration.rules, arbitration.mixed_since),
+            history,
+            gc_floor,
+            horizon,
+            as_of,
+            includes: arbitration.resolved.clone(),
+            duplicates: BTreeSet::new(),
+        }
+    }
+
+    /// The state before a write that found no value or replaces it. `None` for any other write, and
+    /// for a repeat.
+    pub fn before(first: &Operation) -> Option<KeptValue> {
+        let mut includes = first.held.clone();
+        includes.add(Dot { origin: first.dot.origin, number: first.predecessor });
+        let begins_value = first.details.as_ref().is_some_and(|it| it.found.is_none() && !it.is_repeat);
+        begins_value.then(|| KeptValue::absent(first.seen, includes))
+    }
+
+    pub fn item(&self) -> Option<&Item> {
+        self.item.as_ref()
+    }
+
+    pub fn as_of(&self) -> Timestamp {
+        self.as_of
+    }
+
+    pub fn includes(&self) -> &Dots {
+        &self.includes
+    }
+
+    /// Records writes that must never be added. Returns whether one of them is new to it.
+    pub fn exclude(&mut self, duplicates: impl Iterator<Item = Dot>) -> bool {
+        let known = self.duplicates.len();
+        self.duplicates.extend(duplicates.filter(|dot| dot.number > self.includes.of(dot.origin)));
+        self.duplicates.len() > known
+    }
+
+    /// Adds those of these writes that it lacks, which are in the order of their stamps. From then
+    /// on it claims to have all that `complete` covers. Returns the values that a write found
+    /// expired.
+    pub fn add(
+        &mut self,
+        key: &[u8],
+        filters: &OriginFilters,
+        writes: &[Held<'_>],
+        complete: &Dots,
+    ) -> Vec<Item> {
+        let mut state = ShardState::sparse(STANDSTILL);
+        state.record_births();
+        state.use_later_kinds();
+        if let Some(item) = self.item.take() {
+            state.put_with_past(key, item);
+        }
+        let mut arbitration = Arbitration {
+            gc_floor: self.gc_floor,
+            compacted: self.horizon,
+            commit_times: self.commit_times.clone(),
+            ..Arbitration::default()
+        };
+        (arbitration.rules, arbitration.mixed_since) = self.rules;
+        arbitration.keys.put(key, std::mem::take(&mut self.history));
+        let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
+        for &Held { operation, lifetime } in writes {
+            let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
+            if operation.dot.number <= self.includes.of(operation.dot.origin)
+                || is_repeat
+                || self.duplicates.contains(&operation.dot)
+                || operation.client.as_ref().is_some_and(|id| !ids.insert(id))
+            {
+                continue;
+            }
+            if state.get(key).is_some_and(|item| has_ended(item, operation)) {
+                ended.extend(state.remove(key, STANDSTILL));
+            }
+            let scene = (&mut state, &mut arbitration, filters);
+            rule(
+                scene,
+                Context::Overlay { at: STANDSTILL, base: self.as_of },
+                operation,
+                lifetime,
+                &mut || Supply::Nothing,
+                &mut Report::new(false),
+            );
+            if operation.dot.number > complete.of(operation.dot.origin) {
+                self.duplicates.insert(operation.dot);
+            }
+        }
+        self.item = state.get(key).map(ItemRef::to_item);
+        self.history = arbitration.keys.take(key).unwrap_or_default();
+        self.includes.join(complete);
+        self.duplicates.retain(|dot| dot.number > self.includes.of(dot.origin));
+        ended
+    }
+
+    /// Dates it to the shard's present state, if that has certainly had no write of the key that it
+    /// lacks. Otherwise the gc floor or a promise could pass it while later writes still need it.
+    /// Returns whether that was the case.
+    pub fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) -> bool {
+        let arbitration = &shard.arbitration;
+        let strong = Known::of(&shard.state, arbitration, key).strong;
+        let lacks_write = |history: &KeyHistory| {
+            history.unattributed() > self.as_of || history.has_removal_outside(&self.includes)
+        };
+        let is_current = strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(key))
+            <= self.as_of
+            && self.has_compacted_writes(shard, key)
+            && shard.state.stored(key).is_none()
+            && !arbitration.keys.get(key).is_some_and(lacks_write);
+        if is_current {
+            self.as_of = self.as_of.max(shard.safe_time_for_key(key));
+        }
+        is_current
+    }
+
+    /// Whether it certainly has every write of the key that was compacted. An origin's filter omits
+    /// that origin's own writes, so it decides only if the value has all of those.
+    fn has_compacted_writes(&self, shard: &ShardMachine, key: &[u8]) -> bool {
+        let is_only_writer = |Dot { origin, number }| {
+            number >= shard.arbitration.mark(origin)
+                && !shard.arbitration.planted.is(Planted::CompactionFreezesValues)
+                && !shard.filters.may_be_written(origin, key, &[Trace::Whole, Trace::Part], self.as_of)
+        };
+        shard.arbitration.compacted <= self.as_of || self.includes.iter().any(is_only_writer)
+    }
+
+    /// Whether the item that a renewal has found is certainly gone because a strong write has
+    /// deleted its key.
+    pub fn was_deleted(shard: &ShardMachine, key: &[u8], item: &Item, renewal: &Operation) -> bool {
+        let arbitration = &shard.arbitration;
+        if arbitration.flushed.max(arbitration.flush_of_database(key)) > renewal.seen {
+            return true;
+        }
+        let history = arbitration.keys.get(key).filter(|_| shard.state.stored(key).is_none());
+        let Some(history) = history.filter(|it| it.whole > renewal.seen) else { return false };
+        // Taking the last element of a later value leaves the same history as a deletion.
+        let may_be_emptied = match item.value {
+            Value::String(_) => false,
+            Value::Hash(_) if arbitration.mixes_levels() && history.whole > arbitration.mixed_since => false,
+            _ => renewal
+                .found()
+                .and_then(|it| it.expires_at_ms)
+                .is_some_and(|ms| ms <= history.whole.wall_ms()),
+        };
+        history.modified_at() < history.whole || history.modified_at() == history.whole && !may_be_emptied
+    }
+
+    /// The copy for a write, once the writes that it held are added.
+    pub fn into_copy(self, operation: &Operation) -> Option<ValueCopy<Item>> {
+        let item = self.item.filter(|item| !has_ended(item.view(), operation))?;
+        let KeyHistory { dots, folded, .. } = self.history;
+        Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
+    }
+
+    /// Whether another item has all elements of an item. Another string must have the same birth,
+    /// and begin with this one.
+    pub fn is_contained_in(item: &Item, other: &Item) -> bool {
+        match (&item.value, &other.value) {
+            (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.as_slice())),
+            (Value::Hash(own), Value::Hash(other)) => own.iter().all(|it| other.contains(it.name.as_slice())),
+            (Value::SortedSet(own), Value::SortedSet(other)) => {
+                own.iter().all(|it| other.score(it.name.as_slice()).is_some())
+            }
+            (Value::List(own), Value::List(other)) => {
+                let mut rest = other.iter();
+                own.iter().all(|element| rest.any(|it| it == element))
+            }
+            (Value::String(own), Value::String(text)) if !text.view().starts_with(own.view()) => false,
+            _ => item.past.born_ms() == other.past.born_ms(),
+        }
+    }
+
+    /// About how much memory it occupies.
+    pub fn bytes(&self, key: &[u8]) -> usize {
+        let duplicates = 2 * size_of::<Dot>() * self.duplicates.len();
+        self.history.bytes(key) + self.item.as_ref().map_or(0, Item::heap_bytes) + duplicates
+    }
+
+    /// Its encoding, which also claims the writes up to `others`. It must lack none of them.
+    pub fn encode(&self, key: &[u8], others: &Dots) -> Bytes {
+        let mut includes = self.includes.clone();
+        includes.join(others);
+        let item = self.item.as_ref().map(|item| encode_item(key, item));
+        let times = [self.gc_floor, self.horizon, self.as_of];
+        let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
+        let encoded = match self.rules {
+            (0, _) => postcard::to_stdvec(&stored),
+            rules => postcard::to_stdvec(&(stored, rules, &self.history.elements.strong, &self.commit_times)),
+        };
+        encoded.expect("encoding to memory cannot fail").into()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<KeptValue> {
+        let ((item, mut history, later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
+            postcard::take_from_bytes::<Stored>(bytes).ok()?;
+        let (mut rules, mut commit_times) = ((0, Timestamp::ZERO), CommitTimes::default());
+        if !rest.is_empty() {
+            (rules, history.elements.strong, commit_times) = postcard::from_bytes(rest).ok()?;
+        }
+        let item = item.map(|item| decode_item(&item)).transpose().ok()?;
+        let history = KeyHistory { later, ..history };
+        Some(KeptValue { item, history, commit_times, rules, gc_floor, horizon, as_of, includes, duplicates })
+    }
+}
+
+/// Whether this value had expired for a write's origin.
+fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
+    item.expires_at_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms())
+        && operation.found().is_none_or(|found| found.born_ms != item.past.born_ms())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+    use proto::lifetime::{Details, Lifetime};
+    use proto::ops::{StringWrite, Write};
+    use proto::tentative::Origin;
+
+    #[test]
+    fn a_write_is_added_once_although_earlier_ones_of_its_origin_may_be_missing() {
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 7 },
+            predecessor: 6,
+            time: Timestamp(5),
+            seen: Timestamp::ZERO,
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::String(StringWrite::Append { key: "k".into(), value: "a".into() }),
+        };
+        let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
+        for _ in 0..2 {
+            let writes = [Held { operation: &operation, lifetime: None }];
+            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+            kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
+        }
+        assert_eq!(kept.item().unwrap().value, Item::string(b"a", Timestamp::ZERO).value);
+    }
+
+    #[test]
+    fn the_encoding_of_protocol_14_is_unchanged() {
+        let dot = |node, number| Dot { origin: Origin::first_of(NodeId(node)), number };
+        let mut kept = KeptValue::absent(Timestamp(3), [dot(2, 4)].into_iter().collect());
+        for (number, line) in (7..).zip(["HSET k f v g w", "HDEL k g", "PEXPIREAT k 900"]) {
+            let words: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
+            let step = proto::commands::parse(&words).unwrap().into_step().unwrap();
+            let lifetime = Lifetime { until_ms: Some(900), renewed_by: None };
+            let operation = Operation {
+                dot: dot(1, number),
+                predecessor: number - 1,
+                time: Timestamp(10 + number),
+                seen: Timestamp(3),
+                held: Dots::NONE,
+                dep_hlc: Timestamp::ZERO,
+                dots: Dots::NONE,
+                client: None,
+                details: Some(Box::new(Details { lifetime, ..Details::default() })),
+                write: step.as_write().unwrap().clone(),
+            };
+            let writes = [Held { operation: &operation, lifetime: Some(lifetime) }];
+            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+        }
+        let encoded = kept.encode(b"k", &Dots::NONE);
+        assert_eq!(KeptValue::decode(&encoded).unwrap().encode(b"k", &Dots::NONE), encoded);
+        let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, include_str!("../../../node/tests/fixtures/kept-value-14.txt").trim_end());
+    }
+
+    #[test]
+    fn the_journal_has_the_strong_marks_and_commit_times_of_a_value() {
+        let mut kept = KeptValue { rules: (15, Timestamp(1)), ..KeptValue::absent(Timestamp(9), Dots::NONE) };
+        kept.history.elements.put_strong(&"f".into(), Timestamp(5), Timestamp::ZERO, 7);
+        kept.commit_times.insert(Timestamp(5), Timestamp(4));
+        let read = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
+        assert_eq!(
+            (read.rules, read.history, read.commit_times),
+            (kept.rules, kept.history, kept.commit_times)
+        );
+    }
+
+    #[test]
+    fn a_string_that_was_restored_without_an_appended_part_lacks_it() {
+        let string = |text: &str| Item::string(text.as_bytes(), Timestamp::ZERO);
+        assert!(KeptValue::is_contained_in(&string("ab"), &string("abc")));
+        assert!(!KeptValue::is_contained_in(&string("ab"), &string("ac")));
+    }
+}

@@ -1,0 +1,374 @@
+//! The overlay of one key: its unresolved writes on top of its committed value, as the log would
+//! resolve them now.
+//!
+//! The writes are applied to a copy of the key, by the same rules as in the log. The copy is cheap,
+//! because large values are shared. A view is built in the order of the writes' stamps. So no
+//! reader sees a write that is certain to lose, no losing assignment hides an effect, and only a
+//! newer write can change what a reader has seen.
+//!
+//! A view can be extended by later writes and moved forward in time, so that a key with many
+//! unresolved writes need not be replayed for each request. Every such method returns `false` if
+//! the view must be built again instead.
+
+use super::expiry_rules::Supply;
+use super::overlay::Held;
+use super::resolving::{Attempt, attempt_at};
+use super::rules::{Context, rule};
+use super::{Arbitration, Verdict};
+use crate::Committed;
+use crate::followed::KeyChange;
+use bytes::Bytes;
+use datatypes::Report;
+use instruments::Planted;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::log_entry::ClientRequestId;
+use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
+use proto::session::Session;
+use proto::tentative::{Dot, Dots, Operation, Stamp};
+use std::collections::BTreeSet;
+use storage::state::{Item, ItemRef, ShardState};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Supplies the copy that a write needs.
+pub(crate) type Supplier<'a> = &'a dyn Fn(&Operation) -> Supply;
+
+/// The memory of a view without its value and history.
+const VIEW_BYTES: u64 = 2_048;
+
+#[derive(Debug)]
+pub struct KeyView {
+    key: Bytes,
+    state: ShardState,
+    history: Arbitration,
+    /// The size of the committed value. The view shares it unless it is in one piece.
+    shared_bytes: u64,
+    /// The writes that it has, and how many of them are unresolved.
+    included: Dots,
+    len: usize,
+    /// The hashes of their request IDs.
+    ids: BTreeSet<u64>,
+    /// The greatest stamp among them, and among those that replace the value.
+    newest: Option<Stamp>,
+    replaced: Option<Stamp>,
+    /// Whether they are all assignments of the whole key, and whether they are all effects.
+    only_assigns: bool,
+    only_effects: bool,
+    /// The end of their longest lifetime.
+    lasts_until_ms: u64,
+    /// The end of the latest lifetime that is over.
+    ended_ms: Option<u64>,
+    /// The time of the sessions whose writes are visible. `None` if no write is.
+    shown: Option<Timestamp>,
+    lacks_copy: bool,
+    /// The sessions in which its writes were made, joined.
+    needs: Session,
+    /// How many committed changes it has followed.
+    followed: usize,
+}
+
+fn hash_of(id: &ClientRequestId) -> u64 {
+    xxh3_64_with_seed(&id.client, id.number)
+}
+
+impl KeyView {
+    /// The view at this time of these writes, which are in the order of their stamps.
+    pub fn new(
+        shard: Committed<'_>,
+        key: &Bytes,
+        now_ms: u64,
+        writes: &[Held<'_>],
+        supply: Supplier<'_>,
+    ) -> KeyView {
+        let mut state = shard.state.excerpt(&[key]);
+        state.record_births();
+        let mut view = KeyView {
+            key: key.clone(),
+            shared_bytes: state.allocated_bytes(),
+            state,
+            history: shard.arbitration.excerpt(key),
+            included: Dots::NONE,
+            len: 0,
+            ids: BTreeSet::new(),
+            newest: None,
+            replaced: None,
+            only_assigns: true,
+            only_effects: true,
+            lasts_until_ms: 0,
+            ended_ms: None,
+            shown: None,
+            lacks_copy: false,
+            needs: Session::default(),
+            followed: 0,
+        };
+        // An expired key whose item is still there gets the history that it would have after the
+        // removal.
+        super::note_expired(&mut view.history, shard.state.overdue(key).into_iter().collect());
+        view.advance(now_ms);
+        view.ended_ms = None;
+        writes.iter().for_each(|held| view.add(shard, *held, supply));
+        view
+    }
+
+    pub fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// Moves the view forward to this time. It fails if the value expires before one of the writes.
+    pub fn advance(&mut self, now_ms: u64) -> bool {
+        if now_ms <= self.state.last().wall_ms() || self.history.planted.is(Planted::WeakReadBySafeTime) {
+            return true;
+        }
+        self.state.advance(Timestamp::from_wall_ms(now_ms));
+        for hash in self.state.sweep_fields(MAX_FIELDS_EXPIRED_AT_ONCE) {
+            super::note_expired_fields(&mut self.history, &hash);
+        }
+        let Some(expired) = self.state.settle(&self.key) else { return true };
+        self.ended_ms = expired.item.as_ref().and_then(Item::expires_at_ms).max(self.ended_ms);
+        super::note_expired(&mut self.history, vec![expired]);
+        self.lasts_until_ms <= now_ms
+    }
+
+    /// Adds a write that arrived later. It fails if the order of the stamps would give another
+    /// result. The write's time may come from a fast clock, so the view does not move beyond
+    /// `now_ms`.
+    pub fn extend(
+        &mut self,
+        shard: Committed<'_>,
+        held: Held<'_>,
+        now_ms: u64,
+        supply: Supplier<'_>,
+    ) -> bool {
+        let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms().min(now_ms));
+        if fits {
+            self.add(shard, held, supply);
+        }
+        fits
+    }
+
+    fn fits(&self, operation: &Operation) -> bool {
+        Some(operation.stamp()) > if operation.replaces_value() { self.newest } else { self.replaced }
+    }
+
+    fn add(&mut self, shard: Committed<'_>, held: Held<'_>, supply: Supplier<'_>) {
+        let operation = held.operation;
+        let holds_all =
+            |dot: Dot| dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin);
+        let is_latest = self.included.iter().all(holds_all);
+        self.included.add(operation.dot);
+        self.len += 1;
+        self.needs.see(operation.dep_hlc);
+        self.needs.dots.join(&operation.dots);
+        let takes_effect = match attempt_at(shard, operation) {
+            Attempt::First => operation.client.as_ref().is_none_or(|id| self.ids.insert(hash_of(id))),
+            Attempt::Untracked => true,
+            Attempt::Duplicate | Attempt::ProbablyDuplicate => false,
+        };
+        self.only_assigns &=
+            operation.writes().all(|write| write.weak_semantics() == Some(WeakSemantics::Assigns));
+        if !takes_effect {
+            return;
+        }
+        let verdict = self.resolve(shard, held, supply);
+        let until_ms = match held.lifetime {
+            Some(lifetime) => lifetime.until_ms,
+            None => self.item().and_then(ItemRef::expires_at_ms),
+        };
+        // A change of the expiry moves the lifetimes of the writes that it held.
+        let sets_lifetimes =
+            operation.writes().any(|write| write.replaces_value() || write.changes_only_expiry());
+        if is_latest && sets_lifetimes && verdict == Verdict::Applied {
+            self.lasts_until_ms = 0;
+        }
+        self.lasts_until_ms = self.lasts_until_ms.max(until_ms.unwrap_or(u64::MAX));
+        let now_ms = self.state.last().wall_ms();
+        self.ended_ms = held
+            .lifetime
+            .map_or_else(|| expiry_of(&operation.write), |_| until_ms)
+            .filter(|at| *at <= now_ms)
+            .max(self.ended_ms);
+    }
+
+    fn resolve(
+        &mut self,
+        shard: Committed<'_>,
+        Held { operation, lifetime }: Held<'_>,
+        supply: Supplier<'_>,
+    ) -> Verdict {
+        self.newest = self.newest.max(Some(operation.stamp()));
+        self.only_effects &= operation.writes().all(Write::is_effect);
+        let place = Context::Overlay { at: self.state.last(), base: shard.time };
+        let copy = &mut || match supply(operation) {
+            Supply::Missing => {
+                self.lacks_copy = true;
+                Supply::Nothing
+            }
+            answer => answer,
+        };
+        let scene = (&mut self.state, &mut self.history, &shard.shard.filters);
+        let resolution = rule(scene, place, operation, lifetime, copy, &mut Report::new(false));
+        if resolution.replaces {
+            (self.replaced, self.shown, self.lacks_copy) = (self.newest, None, false);
+        }
+        if matches!(resolution.verdict, Verdict::Applied | Verdict::Expired) {
+            self.shown = self.shown.max(Some(operation.dep_hlc));
+        }
+        resolution.verdict
+    }
+
+    /// Follows what the log has done to the key.
+    ///
+    /// The log may order concurrent effects differently. So that this cannot last, the call fails
+    /// once the view has followed more changes than building it again would replay.
+    pub fn follow(&mut self, shard: Committed<'_>, change: &KeyChange) -> bool {
+        self.followed += 1;
+        let is_followed = match change {
+            KeyChange::Resolved(operation, _)
+                if operation.dot.number <= self.included.of(operation.dot.origin) =>
+            {
+                self.len = self.len.saturating_sub(1);
+                !operation.replaces_value() || self.included.len() == 1
+            }
+            KeyChange::Resolved(operation, _)
+                if operation.client.as_ref().is_some_and(|id| self.has_id(id)) =>
+            {
+                false
+            }
+            KeyChange::Resolved(_, false) => true,
+            KeyChange::Resolved(operation, true) => {
+                let continues =
+                    self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
+                let held = Held { operation, lifetime: operation.lifetime() };
+                continues && self.resolve(shard, held, &|_| Supply::Nothing) == Verdict::Applied
+            }
+            KeyChange::Strong(write) => {
+                let at = self.state.last();
+                self.only_effects
+                    && write.is_effect()
+                    && self.item().is_some()
+                    && !datatypes::apply(&mut self.state, at, write).reply.is_error()
+            }
+            KeyChange::Other => false,
+        };
+        is_followed && self.followed <= self.len
+    }
+
+    /// The visible value.
+    pub(crate) fn item(&self) -> Option<ItemRef<'_>> {
+        self.state.get(&self.key)
+    }
+
+    /// A state with only this key, for trying out writes.
+    pub fn scratch(&self) -> ShardState {
+        self.state.excerpt(&[&self.key])
+    }
+
+    /// The writes that it has.
+    pub fn included(&self) -> &Dots {
+        &self.included
+    }
+
+    /// The sessions in which its writes were made, joined.
+    pub fn needs(&self) -> &Session {
+        &self.needs
+    }
+
+    /// The number of unresolved writes that it has.
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Whether one of its writes may have this request ID.
+    pub fn has_id(&self, id: &ClientRequestId) -> bool {
+        self.ids.contains(&hash_of(id))
+    }
+
+    /// Whether any unresolved write is visible.
+    pub fn shows_writes(&self) -> bool {
+        self.shown.is_some()
+    }
+
+    /// Whether all its writes assign the whole key, so that the result depends on nothing else.
+    pub fn only_assigns(&self) -> bool {
+        self.only_assigns
+    }
+
+    /// Whether a write continues a value that only another node has.
+    pub fn lacks_copy(&self) -> bool {
+        self.lacks_copy
+    }
+
+    /// Whether the lifetime of a write has ended after the time of the committed state.
+    pub fn is_ahead_of(&self, shard: Committed<'_>) -> bool {
+        self.ended_ms.is_some_and(|at_ms| at_ms > shard.time.wall_ms())
+    }
+
+    /// Joins everything on which the key's readers depend, apart from its committed version: the
+    /// dots of the writes that made the visible value, the times of their sessions, and an expiry
+    /// that the log has reached.
+    pub fn join_dependencies(&self, shard: Committed<'_>, dots: &mut Dots, seen: &mut Timestamp) {
+        self.history.join_dependencies(&self.key, dots, seen);
+        if self.followed > 0 {
+            shard.arbitration.join_dependencies(&self.key, dots, seen);
+        }
+        let ended = self.ended_ms.filter(|_| !self.is_ahead_of(shard)).map(Timestamp::from_wall_ms);
+        *seen = self.shown.max(ended).unwrap_or_default().max(*seen);
+    }
+
+    /// About how much memory it occupies beyond the committed value.
+    pub fn bytes(&self) -> u64 {
+        let is_shared =
+            self.item().and_then(|item| item.value.outside_page()).is_some_and(|it| !it.is_in_one_piece());
+        let own = self.state.allocated_bytes().saturating_sub(if is_shared { self.shared_bytes } else { 0 });
+        VIEW_BYTES + own + self.history.bytes() + 16 * self.ids.len() as u64
+    }
+
+    /// Frees what the view's writes have replaced.
+    pub fn tidy(&mut self) {
+        *self.state.lazy_free() = Default::default();
+    }
+}
+
+/// The expiry that a write of protocol 13 sets.
+fn expiry_of(write: &Write) -> Option<u64> {
+    match write {
+        Write::String(
+            StringWrite::Set { expiry: SetExpiry::AtMs(at_ms), .. }
+            | StringWrite::Put { expiry: SetExpiry::AtMs(at_ms), .. },
+        ) => Some(*at_ms),
+        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => u64::try_from(*at_ms).ok(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StateMachine;
+    use proto::ids::{NodeId, Slot};
+    use proto::tentative::Origin;
+
+    /// A relative expiry would otherwise be in the view's past, and delete its key.
+    #[test]
+    fn a_write_from_a_fast_clock_does_not_move_the_view_ahead() {
+        let machine = StateMachine::shard(Slot(0), 16_384);
+        let (shard, key) = (machine.as_shard().unwrap().into(), Bytes::from("k"));
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
+            predecessor: 0,
+            time: Timestamp::from_wall_ms(30_000),
+            seen: Timestamp::ZERO,
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
+        };
+        let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
+        assert!(
+            view.extend(shard, Held { operation: &operation, lifetime: None }, 1_200, &|_| Supply::Nothing)
+        );
+        assert_eq!(view.scratch().last().wall_ms(), 1_200);
+    }
+}

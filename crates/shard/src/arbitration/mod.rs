@@ -1,0 +1,512 @@
+//! Arbitration: how the log resolves tentative writes (`docs/internals/protocol.md`,
+//! *Arbitration*). Each origin's writes are resolved once and in order. A strong write wins;
+//! otherwise the newest write does.
+//!
+//! [`Arbitration`] is replicated state, like the keys and the dedup table: only log entries change
+//! it, it is identical on every replica, and it is included in snapshots. It keeps the history that
+//! a shard needs to resolve late writes:
+//! * for each origin, the number up to which its writes are resolved, so that each takes effect
+//!   once;
+//! * for keys that were deleted, or written tentatively or in part, a history (`marks`): the newest
+//!   strong write, the newest tentative write, and the dots that readers of the key depend on. A
+//!   key without a history counts as strongly written at its version;
+//! * the commit times of recent batches (`commit_times`);
+//! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
+//!   had seen less is superseded;
+//! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
+//! * the most recently superseded writes (`conflicts`), for operators.
+//!
+//! `resolving` checks a write's order and request ID. `defeats` says what loses, `rules` applies
+//! the rest, and `expiry_rules` adds lifetimes. `strong` and `partial_writes` record strong writes.
+//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
+//! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
+//! outside the replicated state.
+//!
+//! Conservative approximations:
+//! * A strong removal of elements that it does not name counts as a write of all elements.
+//! * A compacted write of another origin counts as newer than any other write of its key or
+//!   element.
+//! * A strong write that changed nothing counts if its reply asserted presence or absence
+//!   (`strong`). It does not count if its condition was not met.
+//!
+//! `weak::tentative` holds the unresolved writes, and `weak::tentative::gc_floor` collects the
+//! promises that raise the gc floor.
+
+mod commit_times;
+mod conflicts;
+mod defeats;
+mod element_marks;
+mod elements;
+mod expiry_rules;
+mod gc_floor;
+mod history_queue;
+mod kept_value;
+mod key_view;
+mod later_history;
+mod marks;
+pub mod overlay;
+mod pairs;
+mod partial_writes;
+mod resolving;
+mod rules;
+mod saved;
+mod slot_marks;
+mod strong;
+mod strong_marks;
+mod watched;
+
+pub use conflicts::Conflict;
+pub use conflicts::format_writes;
+pub use elements::is_there;
+pub use expiry_rules::{Forecast, Supply};
+pub use kept_value::KeptValue;
+pub use key_view::KeyView;
+pub use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_duplicate};
+pub(crate) use resolving::{is_first_attempt, resolve};
+pub(crate) use saved::SavedHistory;
+pub use strong::keys_of;
+pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
+
+use crate::Committed;
+use bytes::Bytes;
+use commit_times::CommitTimes;
+use conflicts::Conflicts;
+use instruments::Planted;
+use later_history::LaterHistory;
+use marks::{KeyHistory, Marks, StoredQueue};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::Slot;
+use proto::slots::slot_of;
+use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
+use proto::versions::Versions;
+use serde::{Deserialize, Serialize};
+use slot_marks::SlotMarks;
+use std::ops::Range;
+use storage::state::{Past, ShardState};
+use watched::Watched;
+
+/// The outcome of a tentative write in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It took effect. Its reply may still be an error of the command itself.
+    Applied,
+    /// It was superseded, in whole or in part, and will never take effect.
+    Superseded(SupersedeReason),
+    /// Its value had expired, so it had no effect.
+    Expired,
+    /// It was resolved before. The entry changed nothing.
+    Repeated,
+    /// A write that comes before it is not resolved. The entry changed nothing, and a holder
+    /// proposes the write again.
+    TooEarly,
+    /// It needs a copy of an expired value. The entry changed nothing, and the leader proposes the
+    /// write again with one.
+    LacksCopy,
+}
+
+/// The snapshot encoding of what a shard has gained with its quota: the time of the latest
+/// compacted history, the flushes of databases, and the later part of each history.
+pub(super) type LaterParts<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
+
+/// The snapshot encoding of what a shard has gained with the rules for mixed levels.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct MixedParts<'a> {
+    since: Timestamp,
+    queue: StoredQueue<'a>,
+    commit_times: CommitTimes,
+}
+
+/// Everything that a shard keeps to resolve tentative writes.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Arbitration {
+    /// For each origin the number of its newest write that is resolved in this shard.
+    resolved: Dots,
+    gc_floor: Timestamp,
+    /// The commit timestamp of the last FLUSHALL: a strong write of every key.
+    flushed: Timestamp,
+    keys: Marks,
+    slots: SlotMarks,
+    /// The newest watermark of each origin, sorted by origin. Dots that it covers are ignored,
+    /// wherever they are still stored.
+    watermarks: Vec<Watermark>,
+    /// A superset of the dots that the histories and slots keep.
+    kept: Dots,
+    /// The position at which the next gc floor entry continues removing dots from histories.
+    fold_from: Option<(Timestamp, Bytes)>,
+    conflicts: Conflicts,
+    superseded: u64,
+    /// No compacted history has a later change than this.
+    #[serde(skip)]
+    compacted: Timestamp,
+    /// The last FLUSHDB of each database since the shard has a quota: a strong write of every key
+    /// in it.
+    #[serde(skip)]
+    flushed_databases: Vec<(Database, Timestamp)>,
+    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
+    #[serde(skip)]
+    rules: u8,
+    /// The time of its first such entry.
+    #[serde(skip)]
+    mixed_since: Timestamp,
+    #[serde(skip)]
+    commit_times: CommitTimes,
+    /// In a copy of an earlier state: the table of that time, whose rows may have been dropped.
+    #[serde(skip)]
+    earlier_commit_times: CommitTimes,
+    /// Local to this replica.
+    #[serde(skip)]
+    watched: Watched,
+    /// A planted bug, to prove that a checker finds it.
+    #[serde(skip)]
+    pub planted: Planted,
+}
+
+impl Arbitration {
+    /// Imports the conflict log of these slots from another cluster's shard. This cluster's origins
+    /// have written nothing yet, so no history is needed.
+    pub(crate) fn take_over(&mut self, other: &Arbitration, slots: &Range<Slot>) {
+        self.gc_floor = self.gc_floor.max(other.gc_floor);
+        self.flushed = self.flushed.max(other.flushed);
+        self.compacted = self.compacted.max(other.compacted);
+        for conflict in other.conflicts.iter().filter(|conflict| slots.contains(&slot_of(&conflict.key))) {
+            self.conflicts.note(conflict.clone());
+            self.superseded = self.superseded.saturating_add(1);
+        }
+        if self.planted.is(Planted::RestoredMarksStay) {
+            self.resolved = other.resolved.clone();
+        }
+    }
+
+    /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
+    pub fn rules(&self) -> u8 {
+        self.rules
+    }
+
+    /// Whether the shard follows the rules of `Versions::MIXED_LEVELS`.
+    pub fn mixes_levels(&self) -> bool {
+        self.rules >= Versions::MIXED_LEVELS
+    }
+
+    /// `seed` is that of the shard's filters.
+    pub(super) fn set_rules(&mut self, version: u8, seed: u64, at: Timestamp) {
+        if !self.mixes_levels() && version >= Versions::MIXED_LEVELS {
+            self.mixed_since = at;
+            self.keys.begin_queue(seed);
+        }
+        self.rules = self.rules.max(version);
+    }
+
+    /// What a snapshot needs once the shard has had a `LogEntry::Rules`.
+    pub(super) fn mixed_parts(&self) -> MixedParts<'_> {
+        let (queue, commit_times) = (self.keys.stored_queue(), self.commit_times.clone());
+        MixedParts { since: self.mixed_since, queue, commit_times }
+    }
+
+    /// Adds those parts after `restore`. Returns `false` if they do not fit.
+    pub(super) fn restore_mixed(&mut self, version: u8, seed: u64, parts: MixedParts<'_>) -> bool {
+        self.set_rules(version, seed, parts.since);
+        if !self.mixes_levels() {
+            return true;
+        }
+        self.commit_times = parts.commit_times;
+        self.keys.restore_queue(parts.queue)
+    }
+
+    /// Records that the entry at `outcome` has applied a part of a batch with this commit time.
+    pub(super) fn note_batch(&mut self, outcome: Timestamp, committed: Timestamp) {
+        if self.mixes_levels() && !self.planted.is(Planted::BatchCountsAtOutcome) {
+            self.commit_times.insert(outcome, committed);
+        }
+    }
+
+    /// Keeps those records within their share of this quota.
+    pub(super) fn fit_commit_times(&mut self, quota_bytes: u64, promises: impl Iterator<Item = Timestamp>) {
+        self.commit_times.fit(quota_bytes, promises);
+    }
+
+    /// When the strong write that the entry at this time has applied was committed.
+    fn commit_time(&self, applied: Timestamp) -> Timestamp {
+        self.commit_times.get(applied).or_else(|| self.earlier_commit_times.get(applied)).unwrap_or(applied)
+    }
+
+    /// The number of an origin's newest write that is resolved in this shard; 0 if none is.
+    pub fn mark(&self, origin: Origin) -> u64 {
+        self.resolved.of(origin)
+    }
+
+    /// Closes an origin: all its other writes count as resolved before.
+    pub(crate) fn close(&mut self, origin: Origin) {
+        self.resolved.add(Dot { origin, number: proto::tentative::LAST_NUMBER });
+    }
+
+    /// Whether an origin is closed.
+    pub(crate) fn is_closed(&self, origin: Origin) -> bool {
+        self.mark(origin) >= proto::tentative::LAST_NUMBER
+    }
+
+    /// The number of the newest resolved write, for all origins.
+    pub fn marks(&self) -> &Dots {
+        &self.resolved
+    }
+
+    /// The gc floor: an assignment whose origin had seen less is superseded.
+    pub fn floor(&self) -> Timestamp {
+        self.gc_floor
+    }
+
+    /// The time up to which histories may have been dropped or compacted.
+    pub fn horizon(&self) -> Timestamp {
+        self.gc_floor.max(self.compacted)
+    }
+
+    /// The time of the newest history that was compacted.
+    pub fn compacted(&self) -> Timestamp {
+        self.compacted
+    }
+
+    /// The last FLUSHDB of a key's database, as far as it is on record.
+    fn flush_of_database(&self, key: &[u8]) -> Timestamp {
+        let flush = self.flushed_databases.iter().find(|(database, _)| *database == Database::of(key));
+        flush.map_or(Timestamp::ZERO, |(_, at)| *at)
+    }
+
+    fn record_flush_of(&mut self, database: Database, at: Timestamp) {
+        self.flushed_databases.retain(|(other, _)| *other != database);
+        self.flushed_databases.push((database, at));
+    }
+
+    /// What a snapshot needs beside the serialized fields.
+    pub(super) fn later_parts(&self) -> LaterParts<&LaterHistory> {
+        (self.compacted, self.flushed_databases.clone(), self.keys.later_parts())
+    }
+
+    /// Completes a state that was just deserialized. Returns `false` if the parts do not fit.
+    pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterParts) -> bool {
+        (self.compacted, self.flushed_databases) = (compacted, flushed_databases);
+        self.keys.restore(histories)
+    }
+
+    /// Whether a watermark could drop a dot.
+    pub fn has_dots(&self) -> bool {
+        !self.kept.is_empty()
+    }
+
+    /// Whether a gc floor or a watermark could drop something.
+    pub fn wants_floor(&self) -> bool {
+        !self.keys.is_empty() || self.slots.have_dots()
+    }
+
+    /// The same without the records of strong writes of elements, which slow nothing down.
+    pub fn wants_floor_soon(&self) -> bool {
+        self.keys.has_indexed() || self.slots.have_dots()
+    }
+
+    /// Whether this gc floor would drop any history.
+    pub fn would_forget(&self, gc_floor: Timestamp) -> bool {
+        self.keys.oldest_plain().is_some_and(|(resolved_at, _)| resolved_at <= gc_floor)
+            || self.keys.oldest_queued().is_some_and(|resolved_at| resolved_at <= gc_floor)
+    }
+
+    /// Every dot that this shard still keeps, and perhaps some more.
+    pub fn all_dots(&self) -> Dots {
+        self.kept.clone()
+    }
+
+    /// The keys that have a history.
+    pub(super) fn keys_with_history(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys.names().map(|name| name.as_slice())
+    }
+
+    /// The number of keys with a history.
+    pub fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Whether no key has a history.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// How many tentative writes were ever superseded, in whole or in part.
+    pub fn superseded(&self) -> u64 {
+        self.superseded
+    }
+
+    /// The newest superseded writes, the oldest first.
+    pub fn conflicts(&self) -> impl Iterator<Item = &Conflict> {
+        self.conflicts.iter()
+    }
+
+    /// About how many bytes of memory it occupies.
+    pub fn bytes(&self) -> u64 {
+        self.history_bytes() + self.conflicts.bytes() as u64
+    }
+
+    /// The part of that which counts toward the quota.
+    pub fn history_bytes(&self) -> u64 {
+        (self.keys.bytes() + self.commit_times.bytes()) as u64
+    }
+
+    /// Whether no key has dependencies. This is the common case, which must cost nothing.
+    fn is_bare(&self) -> bool {
+        !self.keys.has_indexed() && self.slots.is_empty()
+    }
+
+    /// Removes the dots that a watermark covers, and returns the latest time that replaces them.
+    fn strip(&self, dots: &mut Dots) -> Timestamp {
+        let mut at = Timestamp::ZERO;
+        if !self.watermarks.is_empty() {
+            dots.retain(|dot| match self.fold_of(dot) {
+                Some(watermark) => {
+                    at = at.max(watermark.at);
+                    false
+                }
+                None => true,
+            });
+        }
+        at
+    }
+
+    fn fold_of(&self, dot: &Dot) -> Option<&Watermark> {
+        let at = self.watermarks.binary_search_by_key(&dot.origin, |watermark| watermark.origin).ok()?;
+        Some(&self.watermarks[at]).filter(|watermark| watermark.number >= dot.number)
+    }
+
+    /// Joins the dependencies of a key's readers: unresolved dots, and the time that replaces
+    /// resolved ones.
+    pub(crate) fn join_dependencies(&self, key: &[u8], dots: &mut Dots, seen: &mut Timestamp) {
+        if self.is_bare() {
+            return;
+        }
+        let mut more = |kept: &Dots, folded: Timestamp| {
+            let mut kept = kept.clone();
+            *seen = self.strip(&mut kept).max(folded).max(*seen);
+            dots.join(&kept);
+        };
+        if let Some(mark) = self.keys.indexed(key) {
+            more(&mark.dots, mark.folded);
+        }
+        if let Some((kept, folded)) = self.slots.of(key) {
+            more(kept, folded);
+        }
+    }
+
+    /// The dots of these keys, and the time by which others were resolved. `None` if there are
+    /// none: nearly always.
+    pub(crate) fn sources(&self, keys: &[Bytes]) -> Option<(Dots, Timestamp)> {
+        let (mut dots, mut folded) = (Dots::NONE, Timestamp::ZERO);
+        for mark in keys.iter().filter_map(|key| self.keys.indexed(key)) {
+            dots.join(&mark.dots);
+            folded = folded.max(mark.folded);
+        }
+        (!dots.is_empty() || folded > Timestamp::ZERO).then_some((dots, folded))
+    }
+
+    /// Records that the entry at this time derived these keys from others, which had these
+    /// `sources`.
+    pub(crate) fn made_from(
+        &mut self,
+        (dots, folded): &(Dots, Timestamp),
+        keys: &[&Bytes],
+        state: &ShardState,
+        at: Timestamp,
+    ) {
+        for key in keys {
+            let is_written = state.get(key).is_some_and(|item| item.version == at);
+            let mark = self.keys.take(key).or_else(|| is_written.then(|| KeyHistory::strongly(at)));
+            if let Some(mut mark) = mark {
+                mark.dots.join(dots);
+                mark.folded = mark.folded.max(*folded);
+                self.keys.put(key, mark);
+            }
+        }
+    }
+
+    /// Like `made_from`, for dots that may come from other shards.
+    pub(crate) fn inherit(&mut self, dots: &Dots, keys: &[&Bytes], state: &ShardState, at: Timestamp) {
+        self.kept.join(dots);
+        self.made_from(&(dots.clone(), Timestamp::ZERO), keys, state, at);
+    }
+
+    /// Records that a key's whole value was replaced strongly at this time.
+    pub(crate) fn note_replaced(&mut self, key: &[u8], at: Timestamp) {
+        if let Some(KeyHistory { dots, folded, .. }) = self.keys.take(key) {
+            self.keys.put(key, KeyHistory { dots, folded, ..KeyHistory::strongly(at) });
+        }
+    }
+
+    /// Whether a key that is absent, and was absent at this time, may have been there in between.
+    pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
+        match self.keys.get(key) {
+            Some(mark) if mark.resolved_at <= as_of => false,
+            Some(mark) if mark.modified_at() > Timestamp::ZERO => mark.modified_at() > as_of,
+            // An earlier history may have been dropped.
+            _ => {
+                self.horizon().max(self.flushed).max(self.flush_of_database(key)) > as_of
+                    && state.newest_deletion(slot_of(key)) > as_of
+            }
+        }
+    }
+
+    /// The history that a key without one counts as having.
+    fn implied_history(&self, state: &ShardState, key: &[u8]) -> KeyHistory {
+        let mut history = match state.stored(key) {
+            Some(item) => self.history_of_version(item.version, item.past),
+            None if self.compacted > self.gc_floor => {
+                KeyHistory::default().with_unknown_past(true, state.version_of(key).min(self.compacted))
+            }
+            None => KeyHistory::default(),
+        };
+        history.strong = history.strong.max(self.flushed);
+        history.whole = history.strong;
+        history
+    }
+
+    /// The history that an item without one counts as having. Its version is that of a strong
+    /// write, unless its history was compacted.
+    fn history_of_version(&self, version: Timestamp, past: Past) -> KeyHistory {
+        match past.is_compacted() {
+            true => KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version)),
+            false => KeyHistory::new(version),
+        }
+    }
+}
+
+/// The newest recorded strong write of a key. The session of an assignment joins it.
+pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp {
+    let shard = shard.into();
+    let of = |history: &KeyHistory| history.strong.max(history.later.forgotten);
+    let implied = || of(&shard.arbitration.implied_history(shard.state, key));
+    shard.arbitration.keys.get(key).map_or_else(implied, of).max(shard.arbitration.flush_of_database(key))
+}
+
+/// The bytes that protocol 13 counts for a history, or the mark of an element in it.
+const MARK_BYTES: usize = 256;
+
+#[cfg(debug_assertions)]
+impl Arbitration {
+    pub(super) fn weight(&self) -> usize {
+        self.keys.weight()
+    }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(
+            self.watermarks.is_sorted_by(|one, next| one.origin < next.origin),
+            "watermarks are out of order"
+        );
+        // Replies that were stored without their dots depend on `kept`.
+        let check_dots = |dots: &Dots| {
+            for dot in dots.iter() {
+                let is_kept = dot.number <= self.kept.of(dot.origin);
+                assert!(
+                    is_kept || self.fold_of(&dot).is_some(),
+                    "a key depends on a dot that its shard omits"
+                );
+            }
+        };
+        self.keys.check_invariants(&check_dots);
+        self.slots.check_invariants(&check_dots);
+        self.conflicts.check_invariants();
+    }
+}

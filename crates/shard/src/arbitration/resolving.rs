@@ -1,0 +1,201 @@
+//! Resolves a tentative write that the log has committed.
+//!
+//! Order is checked first: each origin's writes are resolved once, in order, and after all writes
+//! of the shard that the origin held. Then the first attempt with a request ID consumes that ID,
+//! whatever its verdict. `rules` decides the rest. Whatever does not take effect is recorded.
+
+use super::Verdict;
+use super::conflicts::Conflict;
+use super::expiry_rules::{self, Forecast, Supply};
+use super::rules::{Context, Resolution, rule};
+use crate::dedup::IdState;
+use crate::{Committed, ShardMachine};
+use datatypes::Report;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::conflict_record::{ConflictRecord, Loss};
+use proto::hlc::Timestamp;
+use proto::ids::NodeId;
+use proto::lifetime::{Lifetime, Supplied};
+use proto::limits::MAX_POPPED_BYTES;
+use proto::ops::single_key;
+use proto::outcome::{Certificate, Outcome};
+use proto::reply::Reply;
+use proto::tentative::{Dot, Operation, SupersedeReason};
+use storage::state::decode_logged_item;
+
+/// What a write's request ID says about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// It is the first attempt, or it has no ID.
+    First,
+    /// Only without a quota: the table cannot store its ID. The origin has already acknowledged the
+    /// write, so it is applied anyway.
+    Untracked,
+    /// Another attempt came first.
+    Duplicate,
+    /// The shard cannot tell its ID from one that was used. It is superseded, so that a false match
+    /// appears in the conflict log.
+    ProbablyDuplicate,
+}
+
+impl Attempt {
+    fn is_duplicate(self) -> bool {
+        matches!(self, Attempt::Duplicate | Attempt::ProbablyDuplicate)
+    }
+}
+
+/// Whether another attempt has used the request ID of a write that this state has not resolved.
+pub fn is_duplicate<'a>(committed: impl Into<Committed<'a>>, operation: &Operation) -> bool {
+    attempt_at(committed.into(), operation).is_duplicate()
+}
+
+pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt {
+    let Some(id) = &operation.client else { return Attempt::First };
+    if operation.details.as_ref().is_some_and(|details| details.is_repeat) {
+        return Attempt::Duplicate;
+    }
+    match shard.dedup.ids.state_of(id) {
+        IdState::Replied(_) | IdState::Applied => Attempt::Duplicate,
+        IdState::New if shard.quota().is_none() => Attempt::First,
+        _ if shard.quota().is_none() => Attempt::Untracked,
+        state => match shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New) {
+            true if shard.filters.is_used(operation, id) => Attempt::Duplicate,
+            true => Attempt::ProbablyDuplicate,
+            false => Attempt::First,
+        },
+    }
+}
+
+/// The same as of an earlier time.
+pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Attempt {
+    let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
+    match (&operation.client, committed.shard.images()) {
+        (Some(id), Some(images)) if !is_repeat && images.consumed_after(id, committed.time) => Attempt::First,
+        _ => attempt_of(committed.shard, operation),
+    }
+}
+
+/// Whether resolving this write would consume its request ID.
+pub(crate) fn is_first_attempt(shard: &ShardMachine, operation: &Operation) -> bool {
+    attempt_of(shard, operation) == Attempt::First
+}
+
+/// What the log would do with a write that has this lifetime, if it came next, at this time.
+pub fn forecast(shard: &ShardMachine, at: Timestamp, operation: &Operation, lifetime: Lifetime) -> Forecast {
+    match attempt_of(shard, operation) {
+        Attempt::Duplicate | Attempt::ProbablyDuplicate => Forecast::NoEffect,
+        _ => expiry_rules::forecast(
+            (&shard.state, &shard.arbitration, &shard.filters),
+            at,
+            operation,
+            lifetime,
+        ),
+    }
+}
+
+/// As the reply for a retry, this stands for the key's string. So the write that GETEX logs need
+/// not contain the value.
+pub const REPLY_IS_VALUE: Reply = Reply::NilArray;
+
+/// The reply that a write's origin has given for a retry, if it has given one.
+fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
+    let reply = operation.details.as_ref()?.reply.as_ref()?;
+    if *reply != REPLY_IS_VALUE {
+        return Some(reply.clone());
+    }
+    let text = shard.state.get(single_key(&operation.write)?).and_then(|item| item.value.text());
+    Some(text.and_then(|text| text.to_bytes(MAX_POPPED_BYTES)).map_or(Reply::Nil, Reply::Bulk))
+}
+
+/// Resolves a tentative write that was committed at this timestamp.
+pub(crate) fn resolve(
+    shard: &mut ShardMachine,
+    at: Timestamp,
+    operation: &Operation,
+    report: &mut Report,
+) -> Verdict {
+    let (origin, arbitration) = (operation.dot.origin, &shard.arbitration);
+    let mark = arbitration.mark(origin);
+    if operation.dot.number <= mark {
+        return Verdict::Repeated;
+    }
+    let follows = operation.predecessor == mark || arbitration.planted.is(Planted::PredecessorNotChecked);
+    let lacks = |held: Dot| held.origin != origin && held.number > arbitration.mark(held.origin);
+    // The new rules keep state that only a shard with a quota stores.
+    let lacks_quota = operation.details.is_some() && shard.quota().is_none();
+    if !follows || operation.held.iter().any(lacks) || lacks_quota {
+        return Verdict::TooEarly;
+    }
+    let attempt = attempt_of(shard, operation);
+    if attempt.is_duplicate() {
+        shard.followed.note_duplicate(operation.dot);
+    }
+    let resolution = match attempt {
+        Attempt::Duplicate => {
+            reached(Mark::NumberedBefore);
+            Resolution::without_effect(
+                Verdict::Applied,
+                Loss::Duplicate(operation.writes().cloned().collect()),
+            )
+        }
+        Attempt::ProbablyDuplicate => {
+            reached(Mark::IdFilterSupersedes);
+            Resolution::superseded(operation.writes(), SupersedeReason::Floor(at))
+        }
+        Attempt::First | Attempt::Untracked => {
+            let scene = (&mut shard.state, &mut shard.arbitration, &shard.filters);
+            rule(
+                scene,
+                Context::Log(at),
+                operation,
+                operation.lifetime(),
+                &mut || attached_copy(operation),
+                report,
+            )
+        }
+    };
+    let Resolution { verdict, reply, version, losses, .. } = resolution;
+    if verdict == Verdict::LacksCopy {
+        reached(Mark::EntryLacksCopy);
+        return verdict;
+    }
+    shard.arbitration.resolved.add(operation.dot);
+    losses.into_iter().for_each(|loss| record(shard, at, operation, loss));
+    if let (Attempt::First, Some(id)) = (attempt, &operation.client) {
+        let has_reply = matches!(verdict, Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected));
+        let given = given_reply(shard, operation);
+        let reply = given.filter(|_| verdict == Verdict::Applied).unwrap_or(reply);
+        let certificate = Certificate { version, as_of: at, served_by: NodeId::default() };
+        if has_reply {
+            shard.dedup.ids.remember(id, Outcome::Done { reply, certificate }, at);
+            shard.independent_replies.record(at, false);
+        } else {
+            shard.dedup.ids.consume(id, at);
+        }
+    }
+    verdict
+}
+
+/// The copy that a write has in the log.
+pub fn attached_copy(operation: &Operation) -> Supply {
+    match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+        None => Supply::Missing,
+        Some(Supplied::Nothing) => Supply::Nothing,
+        Some(Supplied::Value(copy)) => {
+            decode_logged_item(&copy.item).map_or(Supply::Nothing, |item| Supply::Value(copy.with_item(item)))
+        }
+    }
+}
+
+/// Records a loss for the conflict file, and a superseded write also in the conflict log.
+fn record(shard: &mut ShardMachine, at: Timestamp, operation: &Operation, loss: Loss) {
+    let Some(key) = single_key(&operation.write) else { return };
+    if let Loss::Superseded(lost, why) = &loss {
+        shard.arbitration.superseded = shard.arbitration.superseded.saturating_add(1);
+        shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
+    }
+    if !shard.arbitration.planted.is(Planted::LossNotRecorded) {
+        shard.conflict_records.push(ConflictRecord::new(key, operation, at, loss));
+    }
+}

@@ -1,0 +1,240 @@
+//! The trial run of a part: it runs on copies of the locked keys, at the batch's time.
+//!
+//! The leader takes the replies for its vote from it. Locked keys do not change, so a later run
+//! gives the same result, on any replica (`outcome`).
+
+use super::PreparedPart;
+use crate::limits::MAX_VOTE_REPLY_BYTES;
+use crate::{ShardMachine, arbitration, query};
+use bytes::Bytes;
+use datatypes::Report;
+use instruments::Planted;
+use proto::batch::{Effect, Vote};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ops::{HashRead, KeyRead, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write};
+use proto::reply::Reply;
+use proto::watch::ItemSummary;
+use storage::state::{Item, ItemRef, ShardState};
+
+/// A trial run in progress.
+pub(crate) struct Trial<'a> {
+    shard: &'a ShardMachine,
+    prepared: &'a PreparedPart,
+    /// The locked keys, as the writes so far have left them.
+    pub(crate) copies: ShardState,
+    /// The whole shard, once a read has listed or counted keys.
+    whole: Option<ShardState>,
+    /// The writes that `whole` lacks.
+    pending: Vec<&'a Write>,
+}
+
+impl<'a> Trial<'a> {
+    /// Copies the locked keys.
+    pub(crate) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
+        let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
+        let mut copies =
+            ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
+        copies.hold_expiry(shard.state.holds_expiry());
+        if shard.state.records_births() {
+            copies.record_births();
+            copies.use_later_kinds();
+        }
+        for key in prepared.locks.named() {
+            if let Some(item) = prepared.original(&shard.state, key) {
+                copies.load(key, item.to_item());
+            }
+        }
+        Trial { shard, prepared, copies, whole: None, pending: Vec::new() }
+    }
+
+    /// Applies an effect to the copies.
+    pub(crate) fn effect(&mut self, effect: &'a Effect) {
+        self.effect_reporting(effect, &mut Report::new(false));
+    }
+
+    /// The same, adding its changes to a report.
+    pub(crate) fn effect_reporting(&mut self, effect: &'a Effect, report: &mut Report) {
+        self.write_reporting(&effect.write, report);
+        self.prepared.staged.replace_placeholder(&mut self.copies, effect);
+    }
+
+    /// Applies a write to the copies.
+    pub(crate) fn write(&mut self, write: &'a Write) -> Reply {
+        self.write_reporting(write, &mut Report::new(false))
+    }
+
+    /// The same, adding its changes to a report.
+    pub(crate) fn write_reporting(&mut self, write: &'a Write, report: &mut Report) -> Reply {
+        let at = self.copies.last();
+        self.pending.push(write);
+        if !write.is_flush() {
+            return datatypes::apply_reporting(&mut self.copies, at, write, report).reply;
+        }
+        for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
+            self.copies.remove(key, at);
+        }
+        Reply::OK
+    }
+
+    fn read(&mut self, read: &Read) -> Reply {
+        let now_ms = self.copies.last().wall_ms();
+        if keys_of_read(read).is_some() {
+            return query::read(&self.copies, now_ms, read).reply;
+        }
+        query::read(self.whole_shard(), now_ms, read).reply
+    }
+
+    /// The shard with the writes so far, for a read that lists or counts keys.
+    fn whole_shard(&mut self) -> &ShardState {
+        let (at, mut keys) = (self.shard.state.last(), Vec::new());
+        let state = self.whole.get_or_insert_with(|| {
+            keys.extend(self.prepared.locks.named());
+            self.shard.state.overlay()
+        });
+        for write in self.pending.drain(..) {
+            if write.is_flush() {
+                datatypes::flush_copy(state, at, write);
+            } else {
+                keys.extend(arbitration::keys_of(write));
+            }
+        }
+        for key in keys {
+            match self.copies.get(key) {
+                Some(item) => state.put(key, Item::new(item.value.to_value(), at, None)),
+                None => drop(state.remove(key, at)),
+            }
+        }
+        state
+    }
+}
+
+/// Whether a trial run has changed a stream, and only in ways that `WATCH` ignores.
+pub(super) fn is_changed_only_quietly(copies: &ShardState, key: &[u8]) -> bool {
+    copies.get(key).is_some_and(|item| item.past.is_quiet() && item.modified_at() != copies.last())
+}
+
+fn is_flushed(flush: &Write, key: &[u8]) -> bool {
+    flush.flushed_database().is_none_or(|database| database == Database::of(key))
+}
+
+impl ShardMachine {
+    /// The vote for the part that waits.
+    pub fn vote(&self) -> Option<Vote> {
+        let prepared = self.batches.prepared()?;
+        let part = &prepared.part;
+        let is_live = |item: &ItemRef<'_>| {
+            item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(part.time))
+        };
+        let version = |key: &Bytes| Some(prepared.original(&self.state, key).filter(is_live)?.version);
+        let changed = (0..).zip(&part.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
+        let mut vote = Vote {
+            as_of: self.state.last(),
+            versions: part.reads.iter().map(version).collect(),
+            changed_watches: changed.map(|(index, _)| index).collect(),
+            is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < self.earliest_ms(prepared),
+            previous: self.batches.previous,
+            needs_chunks: prepared.staged.are_missing(part),
+            ..Vote::default()
+        };
+        for key in prepared.locks.named() {
+            self.arbitration.join_dependencies(key, &mut vote.dots, &mut vote.resolved_by);
+        }
+        if prepared.locks.is_whole_shard() {
+            vote.dots.join(&self.arbitration.all_dots());
+        }
+        if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
+            vote.replies = vec![Reply::OK; part.steps.len()];
+        } else if !part.steps.is_empty() || !part.effects.is_empty() {
+            self.run_steps(prepared, &mut vote);
+        }
+        Some(vote)
+    }
+
+    /// The earliest time at which the part may run. A key's remaining time to live must not be
+    /// counted from before the key was written.
+    fn earliest_ms(&self, prepared: &PreparedPart) -> u64 {
+        let written_ms = |step: &Step| match step {
+            Step::Read(Read::Key(KeyRead::Ttl { key, .. }) | Read::Hash(HashRead::Ttl { key, .. })) => {
+                let item = prepared.original(&self.state, key)?;
+                // The expiries of the previous batch count from its own time, which is earlier.
+                let is_of_batch = self.batches.previous.is_some_and(|(_, at)| item.version == at);
+                item.changes_at_ms().filter(|_| !is_of_batch).map(|_| item.version.wall_ms())
+            }
+            _ => None,
+        };
+        prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
+    }
+
+    fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote) {
+        let (mut trial, mut bytes) = (Trial::new(self, prepared), 0);
+        for effect in &prepared.part.effects {
+            trial.effect(effect);
+        }
+        vote.replies.reserve_exact(prepared.part.steps.len());
+        for step in &prepared.part.steps {
+            let mut reply = match step {
+                Step::Write(write) => Some(trial.write(write)),
+                Step::Read(read) => (!vote.is_truncated).then(|| trial.read(read)),
+                Step::Publish(_) => Some(Reply::Int(0)),
+            };
+            if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
+                let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
+                let is_written = |key: &Bytes| {
+                    version(trial.copies.get(key)) != version(prepared.original(&self.state, key))
+                };
+                ItemSummary::hide_versions(reply, keys, is_written);
+            }
+            let fits =
+                |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= MAX_VOTE_REPLY_BYTES;
+            let reply = reply.filter(fits).unwrap_or_else(|| {
+                vote.is_truncated = true;
+                Reply::too_large(MAX_VOTE_REPLY_BYTES)
+            });
+            bytes += reply.weight_bytes();
+            vote.replies.push(reply);
+        }
+        let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
+        let is_unwritten = |key: &Bytes| {
+            version(trial.copies.get(key)) == version(prepared.original(&self.state, key))
+                || is_changed_only_quietly(&trial.copies, key)
+        };
+        let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
+        vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
+    }
+
+    /// Whether a watched key has changed, or has expired by the batch's time.
+    fn has_changed(&self, prepared: &PreparedPart, watch: &Watch) -> bool {
+        match (prepared.original(&self.state, &watch.key), watch.version) {
+            (Some(item), Some(version)) => {
+                let time_ms = self.state.expired_by_ms(prepared.part.time);
+                !item.is_unmodified_since(version) || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
+            }
+            (None, None) => {
+                let mut watch = watch.clone();
+                self.arbitration.renew(&self.state, &mut watch);
+                self.arbitration.was_there_since(&self.state, &watch.key, watch.as_of)
+            }
+            _ => true,
+        }
+    }
+}
+
+/// Whether a step's reply is known without a trial run.
+fn always_returns_ok(step: &Step) -> bool {
+    step.as_write().is_some_and(|write| {
+        matches!(write, Write::String(StringWrite::MSet { .. })) || write.as_plain_set().is_some()
+    })
+}
+
+fn is_small(reply: &Reply) -> bool {
+    reply.weight_bytes() <= 256
+}
+
+/// The keys that a part's writes name, each once.
+pub(super) fn written_keys(prepared: &PreparedPart) -> Vec<&Bytes> {
+    let mut keys: Vec<&Bytes> = prepared.part.writes().filter_map(keys_of_write).flatten().collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}

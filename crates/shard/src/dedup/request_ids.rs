@@ -1,0 +1,733 @@
+//! The request IDs that a shard has applied, so that a client can retry a write through any node.
+//!
+//! For each client the table has a *window*: its highest `MAX_REPLIES_PER_CLIENT` numbers. A client
+//! stays until it has been idle for `IDEMPOTENT_REPLY_RETENTION_MS`. An ID outlives its reply:
+//!
+//! 1. Over the quota, the oldest replies are dropped. Their numbers stay in the windows.
+//! 2. If the windows need half of the quota, the longest idle clients are replaced by a filter.
+//!
+//! So a full table rejects no write, and a retry whose reply is gone gets `Expired`. An attempt
+//! that an origin has accepted can arrive much later, so a number that leaves the table also goes
+//! to `origin_filters`.
+//!
+//! Until its first `LogEntry::Quota`, a shard follows the rules of protocol 13: a full table
+//! rejects new IDs, and a dropped reply leaves the window.
+
+use super::weight;
+use crate::filter::{Filter, Name};
+use crate::limits::{
+    IDEMPOTENT_REPLY_RETENTION_MS, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES,
+    MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
+};
+use bytes::Bytes;
+use instruments::marks::{Mark, reached};
+use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
+use proto::log_entry::ClientRequestId;
+use proto::outcome::Outcome;
+use proto::quota::Quota;
+use proto::stored_errors;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem::take;
+
+/// The memory that is counted for a client, for each number in its window, and for a reply beside
+/// its weight. Replicas must agree on these.
+const CLIENT_BYTES: u64 = 376;
+const NUMBER_BYTES: u64 = 8;
+const REPLY_BYTES: u64 = 128;
+/// The most that one write can add to the filter, averaged over consecutive writes.
+const FILTER_BYTES_PER_WRITE: u64 = 4_096;
+/// The `Name::kind` which says that a client had a floor: numbers that had left its window. The
+/// later kinds describe the floor by its bits, so that the filter needs no values.
+const HAS_FLOOR: u8 = 1;
+/// A reply that is dropped at a lower age is reported, because its client may still retry.
+const EARLY_DROP_MS: u64 = 10_000;
+
+/// What the table knows about a request ID.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum IdState<'a> {
+    /// It was not applied.
+    New,
+    /// It was applied, with this outcome.
+    Replied(&'a Outcome),
+    /// It was used, and its reply was dropped or its attempt had no effect.
+    Applied,
+    /// It was applied, unless it only shares a hash with an ID that was.
+    ProbablyApplied,
+    /// It is below its client's window, so it is not known whether it was applied.
+    BelowWindow,
+    /// It was not applied, and the table is full. Only without a quota.
+    NoRoom,
+}
+
+/// The table. The serialized fields are those of protocol 13; `StoredQuotaState` has the others.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RequestIds {
+    clients: BTreeMap<Bytes, Client>,
+    /// Clients by the commit timestamp of their last write, the oldest first.
+    by_age: BTreeSet<(Timestamp, Bytes)>,
+    reply_bytes: usize,
+    #[serde(skip)]
+    quota: Option<Quota>,
+    #[serde(skip)]
+    seed: u64,
+    #[serde(skip)]
+    filter: Filter,
+    /// The IDs that have left the table during this entry, with a time by which each was used.
+    #[serde(skip)]
+    departed: Vec<(ClientRequestId, Timestamp)>,
+    /// Derived: the commit timestamp, client and number of each reply.
+    #[serde(skip)]
+    by_reply_age: BTreeSet<(Timestamp, Bytes, u64)>,
+    /// Derived: the numbers in all windows.
+    #[serde(skip)]
+    numbers: u64,
+    /// Not replicated: the replies that the quota has displaced since `take_dropped_replies`.
+    #[serde(skip)]
+    dropped_replies: u64,
+    /// Not replicated: when the latest reply was dropped early, and its age in milliseconds.
+    #[serde(skip)]
+    early_drop: Option<(Timestamp, u64)>,
+    /// Not replicated: when the log last had a retry whose reply was dropped.
+    #[serde(skip)]
+    missed_retry: Option<Timestamp>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Client {
+    /// Numbers below this one have left the window.
+    kept_from: u64,
+    /// By number. It is encoded like a map, which would allocate far more for a single reply.
+    replies: VecDeque<(u64, Outcome)>,
+    reply_bytes: usize,
+    last: Timestamp,
+    /// The numbers in the window that have no reply, in ascending order.
+    #[serde(skip)]
+    dropped: Vec<u64>,
+}
+
+/// The snapshot encoding of what a table has gained with its quota.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StoredQuotaState {
+    quota: Quota,
+    seed: u64,
+    /// `Client::dropped` of each client, in the order of their names.
+    dropped: Vec<Vec<u64>>,
+}
+
+fn time_of(outcome: &Outcome) -> Timestamp {
+    match outcome {
+        Outcome::Done { certificate, .. } => certificate.as_of,
+        Outcome::Failed(_) => Timestamp::ZERO,
+    }
+}
+
+impl Client {
+    fn place_of(&self, number: u64) -> Result<usize, usize> {
+        self.replies.binary_search_by_key(&number, |(number, _)| *number)
+    }
+
+    fn numbers(&self) -> impl Iterator<Item = u64> {
+        self.replies.iter().map(|(number, _)| *number).chain(self.dropped.iter().copied())
+    }
+
+    fn len(&self) -> usize {
+        self.replies.len() + self.dropped.len()
+    }
+
+    /// Whether both lists ascend, and no number is in both.
+    fn is_ordered(&self) -> bool {
+        self.replies.iter().is_sorted_by(|one, next| one.0 < next.0)
+            && self.dropped.is_sorted_by(|one, next| one < next)
+            && self.dropped.iter().all(|number| self.place_of(*number).is_err())
+    }
+}
+
+impl RequestIds {
+    /// Looks up an ID.
+    pub fn state_of(&self, id: &ClientRequestId) -> IdState<'_> {
+        let client = self.clients.get(&id.client);
+        if let Some(client) = client {
+            if let Ok(place) = client.place_of(id.number) {
+                return IdState::Replied(&client.replies[place].1);
+            }
+            if client.dropped.binary_search(&id.number).is_ok() {
+                return IdState::Applied;
+            }
+        }
+        let mut is_below = client.is_some_and(|client| id.number < client.kept_from);
+        if !self.filter.is_empty() {
+            let has =
+                |kind, number| self.filter.matches(Name { bytes: &id.client, number, kind }, Timestamp::ZERO);
+            if has(0, id.number) {
+                return IdState::ProbablyApplied;
+            }
+            // A number is below a floor if they first differ in a bit that only the floor has.
+            let mut zeros = (0..64).filter(|bit| id.number >> bit & 1 == 0);
+            is_below = is_below
+                || has(HAS_FLOOR, 0) && zeros.any(|bit| has(HAS_FLOOR + 1 + bit, id.number >> bit | 1));
+        }
+        match is_below {
+            true => IdState::BelowWindow,
+            false if self.lacks_room(client.is_none()) => IdState::NoRoom,
+            false => IdState::New,
+        }
+    }
+
+    fn lacks_room(&self, for_new_client: bool) -> bool {
+        self.quota.is_none()
+            && (self.reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
+                || for_new_client && self.clients.len() >= MAX_IDEMPOTENT_CLIENTS)
+    }
+
+    /// The stored outcome of an idempotent write, or the reason to reject it. `None` if it must be
+    /// applied now.
+    pub fn repeated(&self, id: &ClientRequestId) -> Option<Outcome> {
+        let failure = match self.state_of(id) {
+            IdState::New => return None,
+            IdState::Replied(outcome) => return Some(outcome.clone()),
+            IdState::Applied | IdState::ProbablyApplied | IdState::BelowWindow => {
+                Failure::new(ErrorKind::Expired, stored_errors::REQUEST_ID_EXPIRED)
+            }
+            IdState::NoRoom => Failure::new(ErrorKind::Retry, stored_errors::TOO_MANY_CLIENTS),
+        };
+        Some(Outcome::Failed(failure))
+    }
+
+    /// Whether `id` is certain to be new after the writes with the IDs `earlier` have been applied.
+    pub fn stays_new(&self, id: &ClientRequestId, earlier: &BTreeSet<ClientRequestId>) -> bool {
+        // Without a quota, the earlier replies could fill the table.
+        let Some(quota) = self.quota else { return false };
+        let writes = earlier.len() as u64 + 1;
+        let stays_empty = self.filter.is_empty()
+            && self.counted_client_bytes() + writes * (CLIENT_BYTES + NUMBER_BYTES) <= quota.reply_bytes / 2;
+        let may_shorten = !stays_empty
+            && (self.filter.is_shortened()
+                || self.filter.bytes() + writes * FILTER_BYTES_PER_WRITE > quota.filter_bytes / 2);
+        // The window passes a number only if more than a window of numbers are higher.
+        let higher = earlier.range(id..).take_while(|other| other.client == id.client);
+        let stored = self.clients.get(&id.client).into_iter().flat_map(Client::numbers);
+        let higher = higher.map(|other| other.number).chain(stored.filter(|number| *number > id.number));
+        self.state_of(id) == IdState::New
+            && !earlier.contains(id)
+            && !may_shorten
+            && higher.take(MAX_REPLIES_PER_CLIENT + 1).count() <= MAX_REPLIES_PER_CLIENT
+    }
+
+    /// Records the outcome of an idempotent write at commit timestamp `at`.
+    pub fn remember(&mut self, id: &ClientRequestId, outcome: Outcome, at: Timestamp) {
+        self.with_client(&id.client, at, |table, name, client| {
+            table.add(name, client, id.number, Some(outcome));
+        });
+        self.enforce_quota(at);
+    }
+
+    /// Records that a weak attempt without effect has used this ID at commit timestamp `at`.
+    pub fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
+        if self.quota.is_some() {
+            self.with_client(&id.client, at, |table, name, client| table.add(name, client, id.number, None));
+            self.enforce_quota(at);
+        }
+    }
+
+    fn depart(&mut self, name: &Bytes, number: u64, used_by: Timestamp) {
+        if self.quota.is_some() {
+            self.departed.push((ClientRequestId { client: name.clone(), number }, used_by));
+        }
+    }
+
+    /// Takes an ID that has left the table, with a time by which it was used.
+    #[inline]
+    pub(crate) fn take_departed(&mut self) -> Option<(ClientRequestId, Timestamp)> {
+        self.departed.pop()
+    }
+
+    /// Changes a client, which last wrote at `at`, and trims its window.
+    fn with_client(
+        &mut self,
+        name: &[u8],
+        at: Timestamp,
+        change: impl FnOnce(&mut Self, &Bytes, &mut Client),
+    ) {
+        // The name may be a slice of a large entry.
+        let new = || (Bytes::copy_from_slice(name), Client::default());
+        let (name, mut client) = self.clients.remove_entry(name).unwrap_or_else(new);
+        self.by_age.remove(&(client.last, name.clone()));
+        self.by_age.insert((at, name.clone()));
+        client.last = at;
+        change(self, &name, &mut client);
+        self.trim(&name, &mut client);
+        self.clients.insert(name, client);
+    }
+
+    fn add(&mut self, name: &Bytes, client: &mut Client, number: u64, outcome: Option<Outcome>) {
+        let (Err(place), Err(dropped_place)) =
+            (client.place_of(number), client.dropped.binary_search(&number))
+        else {
+            // Shards of a backup that are merged can have the same ID.
+            return;
+        };
+        self.numbers += 1;
+        let Some(outcome) = outcome else { return client.dropped.insert(dropped_place, number) };
+        let bytes = weight(&outcome);
+        client.reply_bytes = client.reply_bytes.saturating_add(bytes);
+        self.reply_bytes = self.reply_bytes.saturating_add(bytes);
+        self.by_reply_age.insert((time_of(&outcome), name.clone(), number));
+        if client.replies.is_empty() {
+            client.replies.reserve_exact(1);
+        }
+        client.replies.insert(place, (number, outcome));
+    }
+
+    /// Enforces the limits for one client.
+    fn trim(&mut self, name: &Bytes, client: &mut Client) {
+        while client.reply_bytes > MAX_REPLY_BYTES_PER_CLIENT && client.replies.len() > 1 {
+            self.drop_reply(name, client, 0);
+        }
+        while client.len() > MAX_REPLIES_PER_CLIENT || self.quota.is_none() && !client.dropped.is_empty() {
+            let first_dropped = client.dropped.first();
+            if client.replies.front().is_some_and(|(first, _)| first_dropped.is_none_or(|it| first < it)) {
+                self.drop_reply(name, client, 0);
+            }
+            let lowest = client.dropped.remove(0);
+            client.kept_from = client.kept_from.max(lowest.saturating_add(1));
+            self.depart(name, lowest, client.last);
+            self.numbers -= 1;
+        }
+    }
+
+    /// Drops a reply, and keeps its number.
+    fn drop_reply(&mut self, name: &Bytes, client: &mut Client, place: usize) {
+        let (number, outcome) = client.replies.remove(place).expect("the reply exists");
+        let bytes = weight(&outcome);
+        client.reply_bytes = client.reply_bytes.saturating_sub(bytes);
+        self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
+        self.by_reply_age.remove(&(time_of(&outcome), name.clone(), number));
+        client.dropped.insert(client.dropped.partition_point(|lower| *lower < number), number);
+        if client.replies.len() <= client.replies.capacity() / 4 {
+            client.replies.shrink_to_fit();
+        }
+    }
+
+    /// Removes the client that has been idle for longest.
+    fn remove_oldest(&mut self) -> Option<(Bytes, Client)> {
+        let (name, client) = self.clients.remove_entry(&self.by_age.pop_first()?.1)?;
+        self.reply_bytes = self.reply_bytes.saturating_sub(client.reply_bytes);
+        self.numbers -= client.len() as u64;
+        for (number, outcome) in &client.replies {
+            self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
+        }
+        client.numbers().for_each(|number| self.depart(&name, number, client.last));
+        Some((name, client))
+    }
+
+    /// The newest reply and its client always stay, so a retry that follows at once gets its reply.
+    fn enforce_quota(&mut self, now: Timestamp) {
+        let Some(quota) = self.quota else { return };
+        while self.counted_client_bytes() > quota.reply_bytes / 2 && self.clients.len() > 1 {
+            reached(Mark::ClientReplacedByHashes);
+            let Some((name, client)) = self.remove_oldest() else { break };
+            client.replies.iter().for_each(|(_, outcome)| self.note_drop(time_of(outcome), now));
+            let floor = client.kept_from;
+            let bits =
+                (0..64).filter(|bit| floor >> bit & 1 == 1).map(|bit| (HAS_FLOOR + 1 + bit, floor >> bit));
+            let numbers = client.numbers().map(|number| (0, number));
+            for (kind, number) in numbers.chain((floor > 0).then_some((HAS_FLOOR, 0))).chain(bits) {
+                self.filter.insert(self.seed, Name { bytes: &name, number, kind }, client.last);
+            }
+        }
+        while self.table_bytes() > quota.reply_bytes && self.by_reply_age.len() > 1 {
+            reached(Mark::ReplyDroppedForQuota);
+            let (at, name, number) = self.by_reply_age.first().expect("it is not empty").clone();
+            let mut client = take(self.clients.get_mut(&name).expect("a reply has a client"));
+            let place = client.place_of(number).expect("the client has the reply");
+            self.drop_reply(&name, &mut client, place);
+            self.clients.insert(name, client);
+            self.note_drop(at, now);
+        }
+    }
+
+    fn note_drop(&mut self, replied_at: Timestamp, now: Timestamp) {
+        self.dropped_replies += 1;
+        let age_ms = now.wall_ms().saturating_sub(replied_at.wall_ms());
+        if age_ms < EARLY_DROP_MS {
+            self.early_drop = Some((now, age_ms));
+        }
+    }
+
+    fn counted_reply_bytes(&self) -> u64 {
+        (self.reply_bytes as u64).saturating_add(self.by_reply_age.len() as u64 * REPLY_BYTES)
+    }
+
+    fn counted_client_bytes(&self) -> u64 {
+        self.clients.len() as u64 * CLIENT_BYTES + self.numbers * NUMBER_BYTES
+    }
+
+    /// Sets the quota at commit timestamp `at`. Only the first `seed` counts.
+    pub fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
+        match self.quota.replace(quota) {
+            None => self.seed = seed,
+            Some(old) if old.filter_bytes < quota.filter_bytes => self.filter.start_over(),
+            Some(_) => {}
+        }
+        self.enforce_quota(at);
+    }
+
+    /// The key of the filter's hashes.
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// The filter of the clients that no longer fit.
+    pub(crate) fn filter(&self) -> &Filter {
+        &self.filter
+    }
+
+    /// The size of what `shrink_filter` would shrink, or 0. The filter may always use half of the
+    /// quota for filters, so that `stays_new` need not know about the others.
+    pub(crate) fn shrinkable_bytes(&self) -> u64 {
+        let has_excess = self.quota.is_some_and(|quota| self.filter.bytes() > quota.filter_bytes / 2);
+        if has_excess { self.filter.shrinkable_bytes() } else { 0 }
+    }
+
+    /// Takes one small step in shrinking the filter.
+    pub(crate) fn shrink_filter(&mut self) {
+        self.filter.shrink();
+    }
+
+    /// Merges in the table of another shard, whose last entry has the time `at`. If that has a
+    /// quota, this one must have one too.
+    pub fn join(&mut self, other: &RequestIds, at: Timestamp) {
+        for (name, known) in &other.clients {
+            let last = self.clients.get(name).map_or(known.last, |client| client.last.max(known.last));
+            self.with_client(name, last, |table, name, client| {
+                client.kept_from = client.kept_from.max(known.kept_from);
+                known
+                    .replies
+                    .iter()
+                    .for_each(|(n, outcome)| table.add(name, client, *n, Some(outcome.clone())));
+                known.dropped.iter().for_each(|number| table.add(name, client, *number, None));
+            });
+        }
+        self.filter.join(&other.filter);
+        self.enforce_quota(at);
+    }
+
+    /// Compensates for a forward clock step of `by_ms`, which must not count as client idle time.
+    pub fn keep_longer(&mut self, by_ms: u64) {
+        let later = |time: Timestamp| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms));
+        self.clients.values_mut().for_each(|client| client.last = later(client.last));
+        self.index_by_age();
+        self.filter.shift(later);
+    }
+
+    fn index_by_age(&mut self) {
+        self.by_age = self.clients.iter().map(|(name, client)| (client.last, name.clone())).collect();
+    }
+
+    /// Drops the clients that have been idle for too long at commit timestamp `now`.
+    #[inline]
+    pub fn age(&mut self, now: Timestamp) {
+        let is_old = |last: Timestamp| last.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS <= now.wall_ms();
+        while self.by_age.first().is_some_and(|(last, _)| is_old(*last)) {
+            self.remove_oldest();
+        }
+        if !self.filter.is_empty() {
+            self.filter.release(Timestamp::from_wall_ms(
+                now.wall_ms().saturating_sub(IDEMPOTENT_REPLY_RETENTION_MS),
+            ));
+        }
+    }
+
+    /// What a snapshot needs beside the serialized fields and the filter; `None` without a quota.
+    pub(crate) fn stored_quota_state(&self) -> Option<StoredQuotaState> {
+        let quota = self.quota?;
+        let dropped = self.clients.values().map(|client| client.dropped.clone()).collect();
+        Some(StoredQuotaState { quota, seed: self.seed, dropped })
+    }
+
+    /// Completes a table that was just deserialized. Returns `false` if the parts do not fit.
+    pub(crate) fn restore(&mut self, stored: Option<(StoredQuotaState, Filter)>) -> bool {
+        if let Some((StoredQuotaState { quota, seed, dropped }, mut filter)) = stored {
+            if dropped.len() != self.clients.len() || !filter.restore() {
+                return false;
+            }
+            self.clients.values_mut().zip(dropped).for_each(|(client, dropped)| client.dropped = dropped);
+            (self.quota, self.seed, self.filter) = (Some(quota), seed, filter);
+        }
+        self.index_by_age();
+        for (name, client) in &self.clients {
+            self.numbers += client.len() as u64;
+            let replies = client.replies.iter();
+            self.by_reply_age.extend(replies.map(|(number, it)| (time_of(it), name.clone(), *number)));
+        }
+        self.clients.values().all(Client::is_ordered)
+    }
+
+    /// Whether no ID is known.
+    pub fn is_empty(&self) -> bool {
+        self.clients.is_empty() && self.filter.is_empty()
+    }
+
+    /// About how much memory the table occupies.
+    pub fn bytes(&self) -> u64 {
+        self.table_bytes().saturating_add(self.filter.bytes())
+    }
+
+    /// The same without the filter.
+    pub fn table_bytes(&self) -> u64 {
+        self.counted_reply_bytes().saturating_add(self.counted_client_bytes())
+    }
+
+    /// Whether writes with new IDs are being rejected.
+    pub fn is_full(&self) -> bool {
+        self.lacks_room(true)
+    }
+
+    /// The age of the latest reply that was dropped early, if that was within the retention time
+    /// before `now_ms`.
+    pub fn early_drop_age_ms(&self, now_ms: u64) -> Option<u64> {
+        let (at, age_ms) = self.early_drop?;
+        (now_ms < at.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS).then_some(age_ms)
+    }
+
+    /// Records that the log has a retry of this ID at commit timestamp `at`.
+    pub(crate) fn note_retry(&mut self, id: &ClientRequestId, at: Timestamp) {
+        if matches!(self.state_of(id), IdState::Applied | IdState::ProbablyApplied) {
+            self.missed_retry = Some(at);
+        }
+    }
+
+    /// Whether a retry has found its reply dropped, within the retention time before `now_ms`.
+    pub fn has_missed_retry(&self, now_ms: u64) -> bool {
+        self.missed_retry.is_some_and(|at| now_ms < at.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS)
+    }
+
+    /// The number of replies that the quota has displaced since the last call.
+    pub(crate) fn take_dropped_replies(&mut self) -> u64 {
+        take(&mut self.dropped_replies)
+    }
+}
+
+#[cfg(debug_assertions)]
+impl RequestIds {
+    pub(super) fn check_invariants(&self) {
+        let (mut bytes, mut replies, mut numbers) = (0, 0, 0);
+        for (name, client) in &self.clients {
+            assert!(self.by_age.contains(&(client.last, name.clone())), "a client would never be dropped");
+            assert!(client.len() <= MAX_REPLIES_PER_CLIENT, "a client's window is too wide");
+            assert!(client.dropped.is_sorted(), "a client's numbers are out of order");
+            let (mut previous, mut of_client) = (None, 0);
+            for (number, outcome) in &client.replies {
+                assert!(previous.replace(*number) < Some(*number), "a client's replies are out of order");
+                assert!(client.dropped.binary_search(number).is_err(), "a reply is both stored and dropped");
+                let place = (time_of(outcome), name.clone(), *number);
+                assert!(self.by_reply_age.contains(&place), "the quota would never drop a reply");
+                of_client += weight(outcome);
+            }
+            assert_eq!(client.reply_bytes, of_client, "a client has miscounted its replies");
+            bytes += of_client;
+            replies += client.replies.len();
+            numbers += client.len();
+        }
+        assert_eq!(self.by_age.len(), self.clients.len(), "the index has a client that was dropped");
+        assert_eq!(self.by_reply_age.len(), replies, "the index has a reply that was dropped");
+        assert_eq!(self.reply_bytes, bytes, "the request IDs have miscounted their replies");
+        assert_eq!(self.numbers, numbers as u64, "the request IDs have miscounted their numbers");
+        if let Some(quota) = self.quota {
+            assert!(self.table_bytes() <= quota.reply_bytes || replies <= 1, "replies exceed their quota");
+            let fit = self.counted_client_bytes() <= quota.reply_bytes / 2;
+            assert!(fit || self.clients.len() <= 1, "clients exceed their quota");
+        }
+        assert!(self.departed.is_empty(), "an ID has left the table, and is in no origin's filter");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::outcome::Certificate;
+    use proto::reply::Reply;
+
+    const SMALL: Quota = Quota { history_bytes: 0, reply_bytes: 5_000, filter_bytes: 16_000 };
+    const LARGE: Quota = Quota::of_budget(128 << 20);
+
+    fn id(name: impl ToString, number: u64) -> ClientRequestId {
+        ClientRequestId { client: name.to_string().into(), number }
+    }
+
+    fn ms(ms: u64) -> Timestamp {
+        Timestamp::from_wall_ms(ms)
+    }
+
+    fn table(quota: Option<Quota>) -> RequestIds {
+        RequestIds { quota, ..RequestIds::default() }
+    }
+
+    /// Applies a write with a reply of this size, unless its ID is known. Returns whether it has.
+    fn write(table: &mut RequestIds, id: &ClientRequestId, bytes: usize, at_ms: u64) -> bool {
+        table.age(ms(at_ms));
+        let certificate = Certificate { as_of: ms(at_ms), ..Certificate::default() };
+        let is_new = table.repeated(id).is_none();
+        if is_new {
+            table.remember(id, Outcome::Done { reply: Reply::bulk(vec![0; bytes]), certificate }, ms(at_ms));
+        }
+        while table.quota.is_some_and(|quota| table.filter.bytes() > quota.filter_bytes) {
+            table.shrink_filter();
+        }
+        table.departed.clear();
+        is_new
+    }
+
+    fn has_reply(table: &RequestIds, id: &ClientRequestId) -> bool {
+        matches!(table.state_of(id), IdState::Replied(_))
+    }
+
+    fn through_snapshot(table: &RequestIds) -> RequestIds {
+        let bytes =
+            postcard::to_stdvec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
+        let (mut restored, stored): (RequestIds, _) = postcard::from_bytes(&bytes).unwrap();
+        assert!(restored.restore(stored));
+        RequestIds {
+            dropped_replies: table.dropped_replies,
+            early_drop: table.early_drop,
+            missed_retry: table.missed_retry,
+            ..restored
+        }
+    }
+
+    #[test]
+    fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
+        for quota in [None, Some(LARGE)] {
+            let mut table = table(quota);
+            (1..=65).for_each(|number| assert!(write(&mut table, &id("c", number), 1, number)));
+            assert!(has_reply(&table, &id("c", 2)) && has_reply(&table, &id("c", 65)));
+            assert_eq!(table.state_of(&id("c", 1)), IdState::BelowWindow);
+            table.age(ms(65 + IDEMPOTENT_REPLY_RETENTION_MS));
+            assert_eq!((table.is_empty(), table.bytes()), (true, 0));
+        }
+    }
+
+    #[test]
+    fn the_oldest_replies_are_dropped_and_their_ids_stay() {
+        let mut table = table(Some(SMALL));
+        for (at_ms, (name, number)) in (1..).zip([("busy", 1), ("idle", 1), ("busy", 3), ("busy", 4)]) {
+            assert!(write(&mut table, &id(name, number), 1_000, at_ms));
+        }
+        assert_eq!(table.state_of(&id("busy", 1)), IdState::Applied);
+        assert!(has_reply(&table, &id("idle", 1)), "replies go by their own age, not by their client's");
+        assert_eq!(table.state_of(&id("busy", 2)), IdState::New);
+        assert_eq!((table.take_dropped_replies(), table.early_drop_age_ms(5)), (1, Some(3)));
+        assert_eq!(table.early_drop_age_ms(4 + IDEMPOTENT_REPLY_RETENTION_MS), None);
+        table.note_retry(&id("idle", 1), ms(5));
+        assert!(!table.has_missed_retry(5));
+        table.note_retry(&id("busy", 1), ms(5));
+        assert!(table.has_missed_retry(5) && !table.has_missed_retry(5 + IDEMPOTENT_REPLY_RETENTION_MS));
+        assert!(write(&mut table, &id("large", 1), 9_000, 5) && has_reply(&table, &id("large", 1)));
+    }
+
+    #[test]
+    fn a_large_reply_displaces_its_clients_replies_but_not_their_ids() {
+        let mut table = table(Some(LARGE));
+        write(&mut table, &id("c", 2), 1, 1);
+        write(&mut table, &id("c", 3), MAX_REPLY_BYTES_PER_CLIENT, 2);
+        assert_eq!([1, 2].map(|number| table.state_of(&id("c", number))), [IdState::New, IdState::Applied]);
+    }
+
+    #[test]
+    fn more_names_than_protocol_13_allows_are_accepted_and_remembered() {
+        let (mut table, names) = (table(Some(LARGE)), MAX_IDEMPOTENT_CLIENTS + 5_000);
+        assert!((0..names).all(|name| write(&mut table, &id(name, 1), 1, 1)));
+        assert!((0..names).all(|name| table.repeated(&id(name, 1)).is_some()));
+        assert!(table.clients.len() < names && !table.is_full());
+    }
+
+    #[test]
+    fn a_client_that_was_replaced_by_hashes_keeps_its_window_for_the_retention_time() {
+        let mut table = table(Some(SMALL));
+        (1..=70).for_each(|number| assert!(write(&mut table, &id("c", 2 * number), 1, 1_000)));
+        (0..20).for_each(|name| assert!(write(&mut table, &id(name, 1), 1, 1_001)));
+        assert!(!table.clients.contains_key(&b"c"[..]));
+        table.keep_longer(5_000);
+        assert!(write(&mut table, &id("c", 141), 1, 5_999 + IDEMPOTENT_REPLY_RETENTION_MS));
+        let states = [12, 13, 14].map(|number| table.state_of(&id("c", number)));
+        assert_eq!(states, [IdState::BelowWindow, IdState::New, IdState::ProbablyApplied]);
+        table.age(ms(6_001 + IDEMPOTENT_REPLY_RETENTION_MS));
+        assert!(table.filter.is_empty());
+    }
+
+    #[test]
+    fn far_more_ids_than_fit_stay_within_the_quota_and_none_is_applied_twice() {
+        let mut table = table(Some(SMALL));
+        let whole_hashes = SMALL.filter_bytes / 9;
+        let mut applied = Vec::new();
+        for name in 0..5 * whole_hashes {
+            applied.extend(write(&mut table, &id(name, 1), 1, name + 1).then_some(name));
+            if name == whole_hashes {
+                assert!(table.filter.false_match_rate() < 1e-6);
+            } else if name == whole_hashes * 3 / 2 {
+                assert_eq!(applied.len() as u64, name + 1, "slightly shorter hashes reject no ID");
+            }
+        }
+        assert!(table.filter.false_match_rate() >= 1e-6);
+        assert!(table.bytes() <= SMALL.bytes());
+        assert!(applied.iter().all(|name| table.repeated(&id(name, 1)).is_some()));
+        assert_eq!(table.state_of(&id(0, 1)), IdState::ProbablyApplied);
+        assert_eq!(through_snapshot(&table), table);
+    }
+
+    /// Each batch has IDs of a few busy clients, out of order, and of many others.
+    #[test]
+    fn predictions_for_a_batch_come_true_and_snapshots_lose_nothing() {
+        let mut table = table(Some(Quota { filter_bytes: 4_000_000, ..SMALL }));
+        let (mut applied, mut predicted) = (BTreeSet::new(), 0);
+        for batch in 0..30_u64 {
+            let ids = (0..200_u64).map(|place| {
+                let random = xxhash_rust::xxh3::xxh3_64_with_seed(&place.to_le_bytes(), batch);
+                id(if place % 4 == 0 { random % 50 } else { 0 }, batch * 150 + (random >> 32) % 300)
+            });
+            let (before, mut earlier) = (table.clone(), BTreeSet::new());
+            for id in ids {
+                let is_predicted = before.stays_new(&id, &earlier);
+                let is_applied = write(&mut table, &id, 100, 1 + batch * 5_000);
+                assert!(is_applied || !is_predicted, "{id:?}");
+                assert!(!is_applied || applied.insert(id.clone()), "{id:?} was applied twice");
+                predicted += u64::from(is_predicted);
+                earlier.insert(id);
+            }
+            assert_eq!(through_snapshot(&table), table);
+        }
+        assert!(predicted > 3_000, "only {predicted} were predicted");
+    }
+
+    #[test]
+    fn the_tables_of_two_shards_are_merged() {
+        let (mut one, mut two) = (table(None), table(Some(SMALL)));
+        write(&mut one, &id("a", 1), 1, 5);
+        write(&mut two, &id("b", 7), 1, 1);
+        (0..20).for_each(|name| assert!(write(&mut two, &id(name, 1), 1_000, 2)));
+        write(&mut two, &id("a", 2), 1, 9);
+        one.set_quota(SMALL, 7, ms(5));
+        one.join(&two, ms(9));
+        assert!(has_reply(&one, &id("a", 1)) && has_reply(&one, &id("a", 2)));
+        assert!((0..20).all(|name| one.repeated(&id(name, 1)).is_some()));
+        assert_eq!(
+            [7, 8].map(|number| one.state_of(&id("b", number))),
+            [IdState::ProbablyApplied, IdState::New]
+        );
+        one.age(ms(6 + IDEMPOTENT_REPLY_RETENTION_MS));
+        assert_eq!(one.clients.len(), 1, "each is as old as its newest write");
+    }
+
+    #[test]
+    fn a_client_is_forgotten_when_the_time_has_passed_and_not_when_clocks_were_set_forward() {
+        let (mut table, hour_ms) = (table(None), 3_600_000);
+        write(&mut table, &id("c", 1), 1, 1_000);
+        table.keep_longer(hour_ms);
+        table.age(ms(2_000 + hour_ms));
+        assert!(has_reply(&table, &id("c", 1)));
+        table.age(ms(1_000 + hour_ms + IDEMPOTENT_REPLY_RETENTION_MS));
+        assert_eq!(table.state_of(&id("c", 1)), IdState::New);
+    }
+}

@@ -1,0 +1,369 @@
+//! Freezes a group's state for a snapshot, and restores it from one.
+//!
+//! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
+
+use super::StateMachine;
+use super::arbitration::{Arbitration, LaterParts, MixedParts};
+use super::batch::Batches;
+use super::bookkeeping::AppliedQuota;
+use super::dedup::{DedupTable, StoredQuotaState};
+use super::filter::Filter;
+use super::history::{Account, ChangeHistory, StoredHistory};
+use super::legacy::two_phase::TwoPhase;
+use super::origin_filters::{OriginFilters, Rows};
+use super::origins::Origins;
+use crate::rebuilds::Rebuilds;
+use bytes::Bytes;
+use instruments::{Planted, impossible};
+use metadata::state::MetadataState;
+use proto::hlc::Timestamp;
+use proto::ids::Slot;
+use proto::migration::Stage;
+use proto::slots::slot_of;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use storage::state::{Item, ShardState, SlotState};
+
+/// No table is counted as larger than this, so the sum over all shards cannot overflow. The counts
+/// cannot be derived again: digests cover them, and earlier releases counted some replies twice.
+const MAX_COUNTED_BYTES: u64 = 1 << 44;
+
+/// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
+/// origins, the transactions without a sequencer, the batches, the history of changes, the staged
+/// values, what the shard has gained with its quota, its filters, its stage of migration, the
+/// version of its rules, the filters for hints, and what arbitration has gained with those rules.
+/// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
+#[derive(Deserialize)]
+struct ShardTables {
+    last: Timestamp,
+    dedup: DedupTable,
+    arbitration: Arbitration,
+    rebuilds: Rebuilds,
+}
+
+impl ShardTables {
+    /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
+    fn restore_later_parts(
+        &mut self,
+        bytes: &[u8],
+    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage)> {
+        type Stored =
+            (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
+        if bytes.is_empty() {
+            return self.dedup.ids.restore(None).then(Default::default);
+        }
+        let Ok(((quota @ Some(_), Some(ids), later, Some((mut filters, of_clients))), rest)) =
+            postcard::take_from_bytes::<Stored>(bytes)
+        else {
+            return None;
+        };
+        let (accounts, rest) = optional::<Vec<Account>>(rest)?;
+        let (migration, rest) = optional::<Stage>(rest)?;
+        let ((rules, of_hints, mixed), _) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
+        (self.dedup.ids.restore(Some((ids, of_clients)))
+            && self.arbitration.restore(later)
+            && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
+            && filters.restore(of_hints.unwrap_or_default()))
+        .then_some((quota, filters, accounts, migration))
+    }
+}
+
+/// The same by reference, for encoding, with the list of origins.
+#[derive(Serialize)]
+struct ShardTablesRef<'a> {
+    last: Timestamp,
+    dedup: &'a DedupTable,
+    arbitration: &'a Arbitration,
+    rebuilds: &'a Rebuilds,
+    origins: &'a Origins,
+}
+
+impl Frozen {
+    /// A hash of the data and its tables. It does not change while nothing is written.
+    pub fn digest(&self) -> u128 {
+        let mut hash = xxhash_rust::xxh3::Xxh3::new();
+        for (slot, state) in &self.slots {
+            hash.update(&slot.0.to_le_bytes());
+            hash.update(&state.digest().to_le_bytes());
+        }
+        // Skip the timestamp, which advances without writes.
+        let tables = postcard::take_from_bytes::<Timestamp>(&self.tables);
+        hash.update(tables.map_or(&self.tables[..], |(_, rest)| rest));
+        hash.digest128()
+    }
+
+    /// Gives these keys the values that they have in `state`, with versions up to `last`.
+    pub fn copy_keys(&mut self, state: &ShardState, keys: &[Bytes], last: Timestamp) {
+        for key in keys {
+            let Ok(at) = self.slots.binary_search_by_key(&slot_of(key), |(slot, _)| *slot) else { continue };
+            let slot = Arc::make_mut(&mut self.slots[at].1);
+            match state.get(key) {
+                Some(item) => {
+                    slot.put(
+                        key,
+                        Item::new(item.value.to_value(), item.version.min(last), item.expires_at_ms()),
+                    );
+                }
+                None => drop(slot.remove(key)),
+            }
+        }
+    }
+
+    /// The number of keys.
+    pub fn keys(&self) -> u64 {
+        self.slots.iter().map(|(_, slot)| slot.len() as u64).sum()
+    }
+}
+
+/// A frozen copy of a state machine. It is cheap to take, and later entries do not change it.
+#[derive(Clone, Debug, Default)]
+pub struct Frozen {
+    /// The slots of a shard with their content; none for the metadata group.
+    pub slots: Vec<(Slot, Arc<SlotState>)>,
+    /// Everything else, encoded.
+    pub tables: Bytes,
+    /// The rebuilt replicas, encoded separately. A snapshot offer names them before the tables are
+    /// sent.
+    pub rebuilds: Bytes,
+}
+
+impl StateMachine {
+    /// A copy of the state as it is now, for a snapshot.
+    pub fn freeze(&self) -> Frozen {
+        let prepared = self.as_shard().and_then(|shard| shard.batches.prepared());
+        self.freeze_with(self.history(), &prepared.map_or_else(Vec::new, |prepared| prepared.staged.encode()))
+    }
+
+    /// The same for a backup. A restored cluster has no use for the history or staged values.
+    pub fn freeze_for_backup(&self) -> Frozen {
+        self.freeze_with(None, &[])
+    }
+
+    fn freeze_with(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Frozen {
+        let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
+        Frozen { slots, tables: self.tables(history, staged, true), rebuilds: encode(self.rebuilds()) }
+    }
+
+    /// The history of changes, if any key is watched.
+    pub fn history(&self) -> Option<&ChangeHistory> {
+        self.as_shard()?.history.as_deref()
+    }
+
+    /// The same, to manage its backlog.
+    pub fn history_mut(&mut self) -> Option<&mut ChangeHistory> {
+        if let StateMachine::Shard(shard) = self { shard.history.as_deref_mut() } else { None }
+    }
+
+    /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
+    fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes], with_filters: bool) -> Bytes {
+        match self {
+            StateMachine::Shard(shard) => {
+                let tables = ShardTablesRef {
+                    last: shard.state.last(),
+                    dedup: &shard.dedup,
+                    arbitration: &shard.arbitration,
+                    rebuilds: &shard.rebuilds,
+                    origins: &shard.origins,
+                };
+                match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
+                    _ if shard.quota.is_some() => {
+                        let lacks_locks = shard.arbitration.planted.is(Planted::LocksNotInSnapshot);
+                        let nothing = (&TwoPhase::default(), &Batches::default());
+                        let locks = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
+                        let later = (
+                            shard.quota,
+                            shard.dedup.ids.stored_quota_state(),
+                            shard.arbitration.later_parts(),
+                        );
+                        let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
+                        let tables = (tables, locks, history, staged, later, filters);
+                        match history {
+                            _ if shard.arbitration.rules() > 0 => encode(&(
+                                tables,
+                                history.map(ChangeHistory::accounts).unwrap_or_default(),
+                                shard.migration,
+                                (
+                                    shard.arbitration.rules(),
+                                    with_filters.then(|| shard.filters.rows_of_hints()),
+                                    shard.arbitration.mixed_parts(),
+                                ),
+                            )),
+                            _ if shard.migration != Stage::default() => encode(&(
+                                tables,
+                                history.map(ChangeHistory::accounts).unwrap_or_default(),
+                                shard.migration,
+                            )),
+                            Some(history) => encode(&(tables, history.accounts())),
+                            None => encode(&tables),
+                        }
+                    }
+                    _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
+                    _ if !staged.is_empty() => {
+                        encode(&(tables, &shard.two_phase, &shard.batches, history, staged))
+                    }
+                    _ if history.is_some() => encode(&(tables, &shard.two_phase, &shard.batches, history)),
+                    (true, true) => encode(&tables),
+                    (false, true) => encode(&(tables, &shard.two_phase)),
+                    (_, false) => encode(&(tables, &shard.two_phase, &shard.batches)),
+                }
+            }
+            StateMachine::Metadata(metadata) => {
+                encode(&(metadata.last, metadata.state.encode(), &metadata.rebuilds))
+            }
+        }
+    }
+
+    /// The planted bug: a snapshot without the dedup table.
+    pub fn freeze_without_dedup(&self) -> Frozen {
+        let mut frozen = self.freeze();
+        if let StateMachine::Shard(shard) = self {
+            let (last, arbitration) = (shard.state.last(), &shard.arbitration);
+            let (dedup, rebuilds, origins) = (&DedupTable::default(), &shard.rebuilds, &shard.origins);
+            frozen.tables = encode(&ShardTablesRef { last, dedup, arbitration, rebuilds, origins });
+        }
+        frozen
+    }
+
+    /// Replaces the whole state by that of a snapshot. `slots` must be all slots of the shard, or
+    /// none for the metadata group. Returns `false`, and changes nothing, if the tables are
+    /// invalid or a slot belongs to another shard.
+    pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
+        let Some(shard) = self.as_shard() else { return self.restore_loaded(None, tables) };
+        if !slots.keys().all(|slot| shard.state.covers(*slot)) {
+            return false;
+        }
+        let mut state = ShardState::new(shard.first, shard.count);
+        slots.into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        self.restore_loaded(Some(state), tables)
+    }
+
+    /// The same with slots that are already loaded.
+    pub fn restore_loaded(&mut self, state: Option<ShardState>, tables: &[u8]) -> bool {
+        match self {
+            StateMachine::Shard(shard) => {
+                let Some(mut state) = state else { return impossible() };
+                let Ok((mut decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
+                    return false;
+                };
+                let (origins, rest) = if rest.is_empty() {
+                    let (rebuilds, arbitration) = (&decoded.rebuilds, &decoded.arbitration);
+                    (Origins::of_earlier_tables(&shard.initial_members, rebuilds, arbitration), rest)
+                } else {
+                    let Ok(found) = postcard::take_from_bytes(rest) else { return false };
+                    found
+                };
+                let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
+                let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
+                let Some((history, rest)) = optional::<Option<StoredHistory>>(rest) else {
+                    return false;
+                };
+                let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
+                let Some((quota, filters, accounts, migration)) = decoded.restore_later_parts(rest) else {
+                    return false;
+                };
+                let history = match history.map(|history| history.restore(quota.map(|_| accounts))) {
+                    Some(None) => return false,
+                    restored => restored.flatten().map(Box::new),
+                };
+                let counts = [
+                    decoded.dedup.ids.bytes(),
+                    batches.prepared().map_or(0, |prepared| prepared.staged.bytes()),
+                ];
+                let is_valid = batches.restore_staged(&staged)
+                    && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
+                    && (quota.is_none() || filters.are_for(&origins))
+                    && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
+                if !is_valid {
+                    return false;
+                }
+                let StateMachine::Shard(shard) = self else { return impossible() };
+                state.hold_expiry(migration.is_migrating());
+                if quota.is_some() {
+                    state.record_births();
+                    state.use_later_kinds();
+                }
+                state.advance(decoded.last);
+                let old = std::mem::replace(&mut shard.state, state);
+                shard.state.lazy_free().absorb(&mut old.into_lazy_free());
+                shard.dedup = decoded.dedup;
+                shard.rebuilds = decoded.rebuilds;
+                (shard.origins, shard.migration) = (origins, migration);
+                (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
+                shard.followed.since = None;
+                shard.two_phase = two_phase;
+                shard.batches = batches;
+                shard.history = history;
+                let planted = shard.arbitration.planted;
+                shard.arbitration = decoded.arbitration;
+                shard.arbitration.planted = planted;
+                shard.rebase();
+                true
+            }
+            StateMachine::Metadata(metadata) => {
+                let Ok((last, bytes, rebuilds)) =
+                    postcard::from_bytes::<(Timestamp, Bytes, Rebuilds)>(tables)
+                else {
+                    return false;
+                };
+                let Ok(state) = MetadataState::decode(&bytes) else { return false };
+                metadata.last = last;
+                metadata.state = state;
+                metadata.rebuilds = rebuilds;
+                true
+            }
+        }
+    }
+
+    /// Imports this shard's slots from a shard of another cluster, to restore a backup: the data
+    /// with versions and expiries, the request IDs and the conflict log. That cluster's write
+    /// channels, replicas and origins are omitted.
+    pub fn take_over(&mut self, other: &StateMachine) {
+        let (StateMachine::Shard(shard), StateMachine::Shard(other)) = (self, other) else { return };
+        let own = shard.first..Slot(shard.first.0 + shard.count);
+        let (last, slots) = (shard.state.last().max(other.state.last()), other.state.freeze());
+        for (slot, content) in slots.into_iter().filter(|(slot, _)| own.contains(slot)) {
+            shard.state.replace_slot(slot, content);
+        }
+        shard.state.advance(last);
+        shard.arbitration.take_over(&other.arbitration, &own);
+        if let (None, Some(AppliedQuota { quota, .. })) = (shard.quota, other.quota) {
+            shard.set_quota(quota, other.dedup.ids.seed(), last);
+        }
+        shard.dedup.ids.join(&other.dedup.ids, last);
+        shard.enforce_quota();
+    }
+
+    /// A hash of the whole replicated state. It visits the tables and every slot, which is too
+    /// expensive to do for every entry.
+    pub fn digest(&self) -> u128 {
+        let mut hash = xxhash_rust::xxh3::Xxh3::new();
+        hash.update(&self.tables(None, &[], false));
+        if let Some(history) = self.history() {
+            hash.update(&history.summary());
+        }
+        if let StateMachine::Shard(shard) = self {
+            if shard.quota.is_some() {
+                let mut summary = Vec::new();
+                shard.filters.summarize(&mut summary);
+                shard.dedup.ids.filter().summarize(&mut summary);
+                hash.update(&encode(&summary));
+            }
+            for (slot, digest) in shard.state.touched_slot_digests() {
+                hash.update(&slot.0.to_le_bytes());
+                hash.update(&digest.to_le_bytes());
+            }
+        }
+        hash.digest128()
+    }
+}
+
+/// Decodes a trailing part of the tables, which may be omitted. `None` if it is malformed.
+fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+    if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
+}
+
+fn encode<T: Serialize>(value: &T) -> Bytes {
+    Bytes::from(postcard::to_stdvec(value).expect("encoding to memory cannot fail"))
+}

@@ -1,0 +1,197 @@
+//! A shard's recent changes under the watched scopes. It is replicated state, except for its
+//! `backlog`; `recording` fills it.
+//!
+//! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
+//! scope, the history has every change after its `complete_after`, and with the backlog every
+//! change after its `readable_after`. Changes up to the scope's safe time are final, except that
+//! the oldest are dropped.
+
+mod backlog;
+mod changes;
+mod recording;
+mod scopes;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use changes::Account;
+pub(crate) use scopes::Recording;
+pub(crate) use stored::StoredHistory;
+
+use backlog::BacklogLimits;
+use changes::{Changes, Entry};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::watch::{Scope, StoredChange};
+use scopes::Scopes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
+
+/// How a history finds changes and stays within its size. This is part of the log's semantics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Rules {
+    /// Protocol 13: it drops its oldest change, and has a fixed number of scopes.
+    #[default]
+    OneQueue,
+    /// From the shard's first quota on: each change is charged to the narrowest scope of its key,
+    /// and the scope with the most bytes loses its oldest. Scopes may take half of the size.
+    Accounts,
+}
+
+/// The changes, and the scopes under which they are recorded.
+#[derive(Debug, Default)]
+pub struct ChangeHistory {
+    rules: Rules,
+    scopes: Scopes,
+    changes: Changes,
+    max_bytes: u64,
+    /// A hash of the times and keys of all changes that were added.
+    checksum: u64,
+    /// This replica has every recorded change after this time.
+    lost_up_to: Timestamp,
+    backlog: BacklogLimits,
+}
+
+impl ChangeHistory {
+    fn beginning_at(at: Timestamp) -> ChangeHistory {
+        ChangeHistory { lost_up_to: at, ..ChangeHistory::default() }
+    }
+
+    /// Ends the rules of protocol 13.
+    pub(super) fn use_accounts(&mut self) {
+        if std::mem::replace(&mut self.rules, Rules::Accounts) == Rules::OneQueue {
+            self.close_accounts(vec![Account::default()]);
+            self.trim();
+        }
+    }
+
+    /// The approximate size in memory, without the backlog.
+    pub fn bytes(&self) -> u64 {
+        self.changes.bytes() + if self.rules == Rules::Accounts { self.scopes.bytes() } else { 0 }
+    }
+
+    /// The size above which changes are dropped.
+    pub fn max_bytes(&self) -> u64 {
+        self.max_bytes
+    }
+
+    fn max_scope_bytes(&self) -> u64 {
+        if self.rules == Rules::Accounts { self.max_bytes / 2 } else { 0 }
+    }
+
+    fn max_change_bytes(&self) -> u64 {
+        self.max_bytes - self.scopes.bytes().min(self.max_scope_bytes())
+    }
+
+    /// The number of recorded scopes.
+    pub fn scope_count(&self) -> usize {
+        self.scopes.len()
+    }
+
+    /// The recording that serves a scope: its own, or that of its database if there is no room.
+    pub fn recording(&self, scope: &Scope) -> Option<Recording> {
+        self.scopes.recording(scope, self.max_scope_bytes())
+    }
+
+    /// The changes after a time, under all scopes and including the backlog.
+    pub fn after(&self, time: Timestamp) -> impl Iterator<Item = &StoredChange> {
+        self.changes.after(time)
+    }
+
+    /// Whether `after` lacks no change that was recorded, and no scope has been flushed since.
+    pub fn has_all_after(&self, time: Timestamp) -> bool {
+        self.lost_up_to <= time
+    }
+
+    /// Whether the changes of this key are recorded.
+    #[inline]
+    pub fn records(&self, key: &[u8]) -> bool {
+        self.scopes.account_of(key).is_some()
+    }
+
+    /// Sets the size, and starts or renews the recording of some scopes.
+    fn renew(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
+        self.max_bytes = max_bytes;
+        for scope in scopes {
+            if self.rules == Rules::Accounts {
+                self.checksum = xxh3_64_with_seed(scope.bytes(), self.checksum ^ at.0);
+                if !self.scopes.has_room(scope, self.max_scope_bytes()) {
+                    let retired = self.scopes.retire_unused(at);
+                    self.close_accounts(retired);
+                }
+            }
+            if self.scopes.has_room(scope, self.max_scope_bytes()) {
+                self.scopes.renew(scope, at, self.rules);
+            } else {
+                self.scopes.renew(&Scope::of_database(scope.database()), at, self.rules);
+            }
+        }
+        self.trim();
+    }
+
+    /// Ends the recordings that were not renewed. Returns whether none is left.
+    fn expire(&mut self, at: Timestamp) -> bool {
+        let ended = self.scopes.expire(at, self.rules);
+        self.close_accounts(ended);
+        self.scopes.len() == 0
+    }
+
+    /// Charges the changes of these accounts to the scopes that still contain them.
+    fn close_accounts(&mut self, accounts: Vec<Account>) {
+        for account in accounts {
+            self.changes.close(account, |key| self.scopes.account_of(key));
+        }
+    }
+
+    /// Appends a change, which must not be earlier than the last one.
+    fn push(&mut self, change: StoredChange) {
+        self.checksum = xxh3_64_with_seed(&change.key, self.checksum ^ change.at.0);
+        let account = (self.rules == Rules::Accounts).then(|| self.scopes.account_of(&change.key)).flatten();
+        self.changes.push(Entry { change, account: Some(account.unwrap_or_default()) });
+        self.trim();
+    }
+
+    /// Removes the changes after a time, so that the caller can add them again in another order.
+    fn take_after(&mut self, time: Timestamp) -> Vec<Entry> {
+        self.changes.take((time.next(), ALL_TIMES.1), |_| true)
+    }
+
+    /// Appends a change that `take_after` has returned.
+    fn push_again(&mut self, entry: Entry) {
+        if entry.account.is_some() { self.push(entry.change) } else { self.changes.push(entry) }
+    }
+
+    fn trim(&mut self) {
+        while self.changes.bytes() > self.max_change_bytes()
+            && let Some(dropped) = self.changes.drop_one()
+        {
+            self.scopes.update_containing(&dropped.key, |recording| recording.drop_change(dropped.at));
+        }
+        self.trim_backlog(None);
+    }
+
+    /// Records a flush of one database or of all. It has no changes of its own, so every earlier
+    /// position becomes too old.
+    fn flush(&mut self, database: Option<Database>, at: Timestamp) {
+        let is_flushed = |key: &[u8]| database.is_none_or(|database| Database::of(key) == database);
+        self.scopes.update(|name, recording| {
+            if is_flushed(name) {
+                recording.drop_change(at);
+                recording.lose_change(at);
+                self.lost_up_to = self.lost_up_to.max(at);
+            }
+        });
+        self.changes.take(ALL_TIMES, |entry| is_flushed(&entry.change.key));
+    }
+}
+
+#[cfg(debug_assertions)]
+impl ChangeHistory {
+    /// `last` is the time of the shard's last entry.
+    pub(super) fn check_invariants(&self, last: Timestamp) {
+        self.scopes.check_invariants();
+        self.changes.check_invariants(last);
+        assert!(self.changes.bytes() <= self.max_change_bytes(), "the history of changes exceeds its size");
+    }
+}

@@ -1,0 +1,334 @@
+//! The earlier versions of a shard's keys, for reads at the node's cut (`weak::stable`).
+//!
+//! An *image* is a key as it was before an entry changed, expired or evicted it, or resolved a
+//! tentative write of it. A key's state at a time is its first image after that time, or else its
+//! current state. `imaging` takes the images, and `past` reads them.
+//!
+//! This is not replicated state. A restart rebuilds it from the log.
+//!
+//! Invariants:
+//! * Every change after the later of `base` and `dropped` has an image.
+//! * The times of one key's images do not decrease.
+
+use super::arbitration::SavedHistory;
+use super::earlier_deletions::EarlierDeletions;
+use bytes::Bytes;
+use maps::IdMap;
+use proto::hlc::Timestamp;
+use proto::ids::Slot;
+use proto::log_entry::ClientRequestId;
+use proto::session::Session;
+use proto::slots::slot_of;
+use proto::tentative::{Dots, Operation, Origin};
+use std::collections::{BTreeSet, VecDeque};
+use storage::state::{Item, LazyFree};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// A key before one entry.
+#[derive(Debug)]
+pub(super) struct Image {
+    pub(super) key: Bytes,
+    /// The time of the change. For the part of a batch, this is the batch's commit time.
+    pub(super) at: Timestamp,
+    /// The item, even if it was overdue.
+    pub(super) item: Option<Item>,
+    pub(super) history: SavedHistory,
+    /// If a batch had locked the key: from when until when. The key does not expire meanwhile.
+    pub(super) lock: Option<(Timestamp, Timestamp)>,
+    /// The tentative write that the entry resolved, and whether it took effect.
+    pub(super) write: Option<Box<(Operation, bool)>>,
+    /// The hash of the request ID that the entry consumed.
+    pub(super) id: Option<u64>,
+    /// About how much memory only this image keeps alive.
+    pub(super) bytes: u64,
+}
+
+/// The images of one key.
+#[derive(Debug, Default)]
+pub struct KeyImages {
+    /// Their numbers, and the numbers of those that have a write.
+    numbers: VecDeque<u64>,
+    writes: VecDeque<u64>,
+    /// The time of the newest change that no overlay can show: all but tentative writes.
+    pub strong_at: Timestamp,
+    /// The time of the newest change other than an applied write of this node's origin.
+    pub foreign_at: Timestamp,
+    /// Those own writes, and what they depend on.
+    pub own_needs: Session,
+}
+
+/// The images of one shard.
+#[derive(Debug)]
+pub struct Images {
+    own: Origin,
+    /// Keys the hashes of keys and request IDs, which clients choose.
+    seed: u64,
+    /// The oldest time at which the shard can be read.
+    base: Timestamp,
+    /// The dots on which the state at `base` depends, until they are stable.
+    base_dots: Dots,
+    /// The cut has reached this time.
+    dropped: Timestamp,
+    queue: VecDeque<Image>,
+    /// The number of the first image in `queue`.
+    first: u64,
+    by_key: IdMap<u64, KeyImages>,
+    /// When each request ID was consumed.
+    ids: IdMap<u64, Timestamp>,
+    pub(super) deletions: EarlierDeletions<Slot>,
+    batch_deletions: EarlierDeletions<u64>,
+    /// The images that were taken of locked keys since the lock began.
+    under_lock: Vec<u64>,
+    /// While an outcome is applied: those of these keys on which the batch's writes had no effect.
+    pub(super) unchanged: BTreeSet<Bytes>,
+    /// The writes of the images before this number have stable dots.
+    checked: u64,
+    bytes: u64,
+}
+
+impl Images {
+    /// No images yet. `base` and `base_dots` describe the present state.
+    pub(super) fn new(own: Origin, seed: u64, base: Timestamp, base_dots: Dots) -> Images {
+        Images {
+            own,
+            seed,
+            base,
+            base_dots,
+            dropped: Timestamp::ZERO,
+            queue: VecDeque::new(),
+            first: 0,
+            by_key: IdMap::default(),
+            ids: IdMap::default(),
+            deletions: EarlierDeletions::new(),
+            batch_deletions: EarlierDeletions::new(),
+            under_lock: Vec::new(),
+            unchanged: BTreeSet::new(),
+            checked: 0,
+            bytes: 0,
+        }
+    }
+
+    /// Starts again from the present state, after a change that images cannot undo.
+    pub(super) fn rebase(&mut self, base: Timestamp, base_dots: Dots, remains: &mut LazyFree) {
+        let (first, dropped) = (self.taken(), self.dropped);
+        let new =
+            Images { first, checked: first, dropped, ..Images::new(self.own, self.seed, base, base_dots) };
+        std::mem::replace(self, new).free(remains);
+    }
+
+    /// Frees all images, large values incrementally.
+    pub(super) fn free(self, remains: &mut LazyFree) {
+        self.queue
+            .into_iter()
+            .filter_map(|image| image.item)
+            .for_each(|item| remains.take_value(&item.value));
+    }
+
+    /// The oldest time at which the shard can be read.
+    pub(crate) fn base(&self) -> Timestamp {
+        self.base
+    }
+
+    /// Whether a change at this time needs an image.
+    pub(super) fn are_needed_at(&self, at: Timestamp) -> bool {
+        at > self.dropped
+    }
+
+    /// About how much memory they occupy.
+    pub fn bytes(&self) -> u64 {
+        self.bytes + self.deletions.bytes() + self.batch_deletions.bytes()
+    }
+
+    /// How many images were ever taken.
+    pub fn taken(&self) -> u64 {
+        self.first + self.queue.len() as u64
+    }
+
+    fn get(&self, number: u64) -> &Image {
+        &self.queue[(number - self.first) as usize]
+    }
+
+    fn hash(&self, key: &[u8]) -> u64 {
+        xxh3_64_with_seed(key, self.seed)
+    }
+
+    pub(super) fn hash_of_id(&self, id: &ClientRequestId) -> u64 {
+        xxh3_64_with_seed(&id.client, self.seed ^ id.number)
+    }
+
+    /// The key of the newest image, if it is this one. The images of a busy key can share it.
+    pub(super) fn newest_key(&self, key: &[u8]) -> Option<Bytes> {
+        self.queue.back().map(|image| &image.key).filter(|newest| *newest == key).cloned()
+    }
+
+    pub(super) fn push(&mut self, image: Image) {
+        let (number, hash) = (self.taken(), self.hash(&image.key));
+        let of_key = self.by_key.entry(hash).or_default();
+        of_key.numbers.push_back(number);
+        match image.write.as_deref() {
+            Some((write, true)) if write.dot.origin == self.own => {
+                of_key.own_needs.see(write.dep_hlc);
+                of_key.own_needs.dots.join(&write.dots);
+                of_key.own_needs.dots.add(write.dot);
+            }
+            Some(_) => of_key.foreign_at = of_key.foreign_at.max(image.at),
+            None => {
+                of_key.strong_at = of_key.strong_at.max(image.at);
+                of_key.foreign_at = of_key.foreign_at.max(image.at);
+            }
+        }
+        of_key.writes.extend(image.write.as_ref().map(|_| number));
+        self.ids.extend(image.id.map(|id| (id, image.at)));
+        if image.lock.is_some_and(|(_, until)| until == Timestamp(u64::MAX)) {
+            self.under_lock.push(number);
+        }
+        self.bytes += image.bytes;
+        self.queue.push_back(image);
+    }
+
+    /// Whether a key has an image from under the present lock.
+    pub(super) fn has_under_lock(&self, key: &[u8]) -> bool {
+        let newest = self.by_key.get(&self.hash(key)).and_then(|of_key| of_key.numbers.back());
+        newest.is_some_and(|number| self.under_lock.binary_search(number).is_ok())
+    }
+
+    /// Dates the images of the keys that have expired under a lock, which ends at `until`. An
+    /// expiry counts no earlier than that, and a key that the batch has `written` changes then.
+    pub(super) fn unlock(&mut self, until: Timestamp, written: impl Fn(&[u8]) -> bool) {
+        for number in std::mem::take(&mut self.under_lock) {
+            let Some(place) = number.checked_sub(self.first) else { continue };
+            let image = &mut self.queue[place as usize];
+            image.at = if written(&image.key) { until } else { image.at.max(until) };
+            image.lock = image.lock.map(|(since, _)| (since, until));
+            let (at, hash) = (image.at, xxh3_64_with_seed(&image.key, self.seed));
+            if let Some(of_key) = self.by_key.get_mut(&hash) {
+                (of_key.strong_at, of_key.foreign_at) = (of_key.strong_at.max(at), of_key.foreign_at.max(at));
+            }
+        }
+    }
+
+    /// Records that a key which existed for a batch is absent after the outcome at this time.
+    pub(super) fn keep_batch_deletion(&mut self, key: &[u8], committed: Timestamp, at: Timestamp) {
+        self.batch_deletions.keep(self.hash(key), committed, at);
+    }
+
+    /// The version that an absent key had at this time, if a later deletion has replaced it.
+    pub(super) fn deletion_at(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+        let of_slot = self.deletions.newest_by(slot_of(key), time)?;
+        Some(self.batch_deletions.newest_by(self.hash(key), time).map_or(of_slot, |at| at.max(of_slot)))
+    }
+
+    /// Drops the images that the cut has reached.
+    pub(super) fn drop_up_to(&mut self, cut: Timestamp, remains: &mut LazyFree) {
+        self.dropped = self.dropped.max(cut);
+        self.deletions.drop_up_to(cut);
+        self.batch_deletions.drop_up_to(cut);
+        while let Some(image) = self.queue.pop_front_if(|image| image.at <= cut) {
+            let hash = self.hash(&image.key);
+            let of_key = self.by_key.get_mut(&hash).expect("each image is indexed");
+            of_key.numbers.pop_front();
+            of_key.writes.pop_front_if(|number| *number == self.first);
+            if of_key.numbers.is_empty() {
+                self.by_key.swap_remove(&hash);
+            }
+            if let Some(id) = image.id.filter(|id| self.ids.get(id) == Some(&image.at)) {
+                self.ids.swap_remove(&id);
+            }
+            image.item.iter().for_each(|item| remains.take_value(&item.value));
+            (self.first, self.bytes) = (self.first + 1, self.bytes - image.bytes);
+        }
+        if self.queue.is_empty() {
+            self.queue.shrink_to(KEPT_CAPACITY);
+            self.by_key.shrink_to(KEPT_CAPACITY);
+            self.ids.shrink_to(KEPT_CAPACITY);
+        }
+    }
+
+    /// The latest time up to which the state depends only on dots for which `are_stable` holds.
+    /// `None` if there is no such limit.
+    pub(super) fn stable_until(&mut self, are_stable: impl Fn(&Dots) -> bool) -> Option<Timestamp> {
+        if !are_stable(&self.base_dots) {
+            return Some(Timestamp::ZERO);
+        }
+        self.base_dots = Dots::NONE;
+        self.checked = self.checked.max(self.first);
+        while self.checked < self.taken() {
+            let image = self.get(self.checked);
+            if let Some((write, _)) = image.write.as_deref()
+                && !(are_stable(&write.dots) && are_stable(&[write.dot].into_iter().collect()))
+            {
+                return Some(Timestamp(image.at.0 - 1));
+            }
+            self.checked += 1;
+        }
+        None
+    }
+
+    /// The images of a key, if it has changed after this time.
+    pub fn after(&self, key: &[u8], time: Timestamp) -> Option<&KeyImages> {
+        if self.queue.is_empty() {
+            return None;
+        }
+        self.by_key
+            .get(&self.hash(key))
+            .filter(|it| it.numbers.back().is_some_and(|last| self.get(*last).at > time))
+    }
+
+    fn later<'a>(&'a self, numbers: &'a VecDeque<u64>, time: Timestamp) -> impl Iterator<Item = &'a Image> {
+        let first = numbers.partition_point(|number| self.get(*number).at <= time);
+        numbers.range(first..).map(|number| self.get(*number))
+    }
+
+    /// The image that has a key's state at this time, unless the current state has it.
+    pub(super) fn at(&self, key: &[u8], time: Timestamp) -> Option<&Image> {
+        self.later(&self.after(key, time)?.numbers, time).find(|image| image.key == key)
+    }
+
+    /// That image for every key that has changed after this time.
+    pub(super) fn all_at(&self, time: Timestamp) -> impl Iterator<Item = &Image> {
+        self.by_key.values().filter_map(move |of_key| self.later(&of_key.numbers, time).next())
+    }
+
+    /// The tentative writes of a key that were resolved after this time, each with the time of its
+    /// entry.
+    pub fn writes_after<'a>(
+        &'a self,
+        key: &'a [u8],
+        time: Timestamp,
+    ) -> impl Iterator<Item = (&'a Operation, Timestamp)> {
+        let images = self.after(key, time).into_iter().flat_map(move |it| self.later(&it.writes, time));
+        images.filter(move |it| it.key == key).filter_map(|it| Some((&it.write.as_deref()?.0, it.at)))
+    }
+
+    /// The same for all keys.
+    pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (&Operation, Timestamp)> {
+        self.queue
+            .iter()
+            .filter(move |it| it.at > time)
+            .filter_map(|it| Some((&it.write.as_deref()?.0, it.at)))
+    }
+
+    /// Whether an entry after this time has consumed a request ID.
+    pub(super) fn consumed_after(&self, id: &ClientRequestId, time: Timestamp) -> bool {
+        self.ids.get(&self.hash_of_id(id)).is_some_and(|at| *at > time)
+    }
+}
+
+/// The tables keep room for this many images while they are empty.
+const KEPT_CAPACITY: usize = 64;
+
+#[cfg(debug_assertions)]
+impl Images {
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.bytes, self.queue.iter().map(|image| image.bytes).sum(), "images are miscounted");
+        let indexed: usize = self.by_key.values().map(|of_key| of_key.numbers.len()).sum();
+        assert_eq!(indexed, self.queue.len(), "an image cannot be found, or would never be dropped");
+        for of_key in self.by_key.values() {
+            let times = of_key.numbers.iter().map(|number| self.get(*number).at);
+            assert!(times.is_sorted(), "the images of a key are out of order");
+            assert!(of_key.strong_at <= of_key.foreign_at, "a strong write could pass for an own one");
+        }
+        assert!(self.unchanged.is_empty(), "the next batch would lose an image");
+        assert!(self.ids.len() <= self.queue.len(), "a request ID would never be dropped");
+    }
+}

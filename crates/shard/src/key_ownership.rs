@@ -1,0 +1,130 @@
+//! Checks that the keys of a request, an entry or a snapshot belong to a group.
+//!
+//! A shard's state is an array of its own slots, and an access outside it would stop the node. So
+//! keys from a peer or a disk are checked first. The metadata group has no keys.
+
+use super::StateMachine;
+use super::arbitration::Arbitration;
+use super::batch::{Batches, PreparedPart};
+use super::legacy::two_phase::TwoPhase;
+use bytes::Bytes;
+use proto::batch::BatchPart;
+use proto::eviction::Victims;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write, WriteScope, keys_of_read};
+use proto::slots::slot_of;
+
+impl StateMachine {
+    pub fn owns_key(&self, key: &[u8]) -> bool {
+        self.as_shard().is_some_and(|shard| shard.state.covers(slot_of(key)))
+    }
+
+    fn owns_all(&self, keys: &[&Bytes]) -> bool {
+        keys.iter().all(|key| self.owns_key(key))
+    }
+
+    pub fn owns_read(&self, read: &Read) -> bool {
+        match read {
+            Read::String(StringRead::Get { key }) => self.owns_key(key),
+            _ => self.owns_all(&keys_of_read(read).unwrap_or_default()),
+        }
+    }
+
+    pub fn owns_write(&self, write: &Write) -> bool {
+        match write.scope() {
+            WriteScope::Key(key) => self.owns_key(key),
+            WriteScope::Pairs(pairs) => pairs.iter().all(|(key, _)| self.owns_key(key)),
+            scope => self.owns_all(&scope.keys()),
+        }
+    }
+
+    pub fn owns_steps(&self, watches: &[Watch], steps: &[Step]) -> bool {
+        watches.iter().all(|watch| self.owns_key(&watch.key))
+            && steps.iter().all(|step| match step {
+                Step::Write(write) => self.owns_write(write),
+                Step::Read(read) => self.owns_read(read),
+                Step::Publish(_) => true,
+            })
+    }
+
+    fn owns_transaction(&self, transaction: &Transaction) -> bool {
+        self.owns_steps(&transaction.watches, &transaction.steps)
+    }
+
+    pub fn owns_part(&self, part: &BatchPart) -> bool {
+        part.reads.iter().all(|key| self.owns_key(key))
+            && part.effects.iter().all(|effect| self.owns_write(&effect.write))
+            && self.owns_steps(&part.watches, &part.steps)
+    }
+
+    pub(super) fn owns_tables(
+        &self,
+        arbitration: &Arbitration,
+        two_phase: &TwoPhase,
+        batches: &Batches,
+    ) -> bool {
+        let owns_prepared = |PreparedPart { part, locks, saved, .. }: &PreparedPart| {
+            self.owns_part(part) && locks.named().iter().chain(saved.keys()).all(|key| self.owns_key(key))
+        };
+        arbitration.keys_with_history().all(|key| self.owns_key(key))
+            && two_phase.prepared().is_none_or(|prepared| self.owns_transaction(&prepared.transaction))
+            && batches.prepared().is_none_or(owns_prepared)
+    }
+
+    pub fn owns_victims(&self, victims: &Victims) -> bool {
+        victims.keys.iter().all(|(key, _)| self.owns_key(key))
+    }
+
+    pub fn owns_action(&self, action: &EntryAction) -> bool {
+        match action {
+            EntryAction::Apply(write) => self.owns_write(write),
+            EntryAction::Read(read) => {
+                EntryAction::decode_read(read).is_some_and(|read| self.owns_read(&read))
+            }
+            EntryAction::Together(transaction) => self.owns_transaction(transaction),
+            EntryAction::Prepare(part) => self.owns_transaction(&part.transaction),
+            EntryAction::Commit(part) => self.owns_transaction(&part.transaction),
+            // A script's keys are checked when it runs, and the sequencer has those of all shards.
+            EntryAction::Run(_)
+            | EntryAction::Sequence { .. }
+            | EntryAction::Nothing
+            | EntryAction::RejectOutOfMemory
+            | EntryAction::RejectDiskFull
+            | EntryAction::RejectLocked
+            | EntryAction::Return(_) => true,
+        }
+    }
+
+    pub fn owns_entry(&self, entry: &LogEntry) -> bool {
+        match entry {
+            // A read that does not decode still uses its number.
+            LogEntry::Write { action: EntryAction::Read(read), .. } => {
+                EntryAction::decode_read(read).is_none_or(|read| self.owns_read(&read))
+            }
+            LogEntry::Write { action, .. } => self.owns_action(action),
+            LogEntry::Tentative { operation, .. } => operation.writes().all(|write| self.owns_write(write)),
+            LogEntry::BatchPrepare { part, .. } => self.owns_part(part),
+            LogEntry::Evict { victims, .. } => self.owns_victims(victims),
+            LogEntry::Empty { .. }
+            | LogEntry::Metadata { .. }
+            | LogEntry::GcFloor { .. }
+            | LogEntry::Rebuilt { .. }
+            | LogEntry::Closed { .. }
+            | LogEntry::Stepped { .. }
+            | LogEntry::Expire { .. }
+            | LogEntry::Admitted { .. }
+            | LogEntry::Left { .. }
+            | LogEntry::Migration { .. }
+            | LogEntry::Rules { .. }
+            | LogEntry::HintOrigins { .. }
+            | LogEntry::Decided { .. }
+            | LogEntry::Finished { .. }
+            | LogEntry::BatchCommit { .. }
+            | LogEntry::BatchOutcome { .. }
+            | LogEntry::RecordChanges { .. }
+            | LogEntry::RecordScopes { .. }
+            | LogEntry::Quota { .. }
+            | LogEntry::Promises { .. } => true,
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Code that only applies the entries of protocol 13 and earlier.
+//!
+//! No node proposes such entries, but a log may still have them, and they keep their effect. The
+//! simulator does not reach this code. `tests/released_entries.rs` and
+//! `tests/rules/stored_transactions.rs` cover it.
+//!
+//! The other rules of those protocols are branches within their successors. They apply to a shard
+//! before its first quota (`bookkeeping`, `dedup::request_ids`, `history`), and to tentative writes
+//! without details (`arbitration`).
+
+pub(crate) mod changes;
+pub mod two_phase;

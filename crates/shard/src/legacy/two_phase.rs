@@ -1,0 +1,183 @@
+//! A shard's side of two-phase commit without a sequencer, which protocol versions below 13 used.
+//! Their logs and snapshots contain it. `batch` is its successor.
+//!
+//! A shard that has prepared its part applies nothing else until the entry with the outcome,
+//! because its leader proposes nothing else (`group::two_phase`). No locks are needed, and the part
+//! is applied to the state that it was prepared for.
+//!
+//! The deciding shard keeps a commit record until all participants have the outcome. A participant
+//! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
+//! deciding shard aborts it permanently.
+
+use crate::limits::MAX_UNFINISHED_TRANSACTIONS;
+use crate::{Applied, ShardMachine};
+use instruments::Planted;
+use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, NodeId};
+use proto::ops::Transaction;
+use proto::outcome::{Certificate, Outcome};
+use proto::reply::Reply;
+use proto::stored_errors;
+use proto::tentative::Dots;
+use proto::two_phase::{Commit, Prepare, TransactionId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a shard knows of transactions over several shards.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TwoPhase {
+    prepared: Option<Box<Prepared>>,
+    /// What may not be prepared or committed here any more, by its latest time.
+    refused: BTreeSet<(Timestamp, TransactionId)>,
+    /// What was committed here, until all participants have it.
+    committed: BTreeMap<TransactionId, Committed>,
+}
+
+/// A part that waits for the outcome.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Prepared {
+    /// The transaction.
+    pub id: TransactionId,
+    /// When it was prepared.
+    pub at: Timestamp,
+    /// The part, without what was watched: that has been found as it was.
+    pub transaction: Transaction,
+}
+
+/// A transaction that was committed here.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Committed {
+    /// When.
+    pub at: Timestamp,
+    /// The shards that must learn of it.
+    pub participants: Vec<GroupId>,
+}
+
+/// The fate of a transaction, as far as the shard that decides knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It was committed at this time.
+    Committed(Timestamp),
+    /// It never will be.
+    Refused,
+    /// It may still be committed.
+    Open,
+}
+
+impl TwoPhase {
+    /// Whether there is nothing to remember.
+    pub fn is_empty(&self) -> bool {
+        self.prepared.is_none() && self.refused.is_empty() && self.committed.is_empty()
+    }
+
+    /// The part that waits for its outcome.
+    pub fn prepared(&self) -> Option<&Prepared> {
+        self.prepared.as_deref()
+    }
+
+    /// What was committed here, until all participants have it.
+    pub fn committed(&self) -> &BTreeMap<TransactionId, Committed> {
+        &self.committed
+    }
+
+    /// The fate of a transaction that this shard decides.
+    pub fn fate(&self, id: &TransactionId) -> Fate {
+        match self.committed.get(id) {
+            Some(committed) => Fate::Committed(committed.at),
+            None if self.refused.contains(&(id.latest, *id)) => Fate::Refused,
+            None => Fate::Open,
+        }
+    }
+
+    /// Drops the abort records of transactions that are past their deadline anyway.
+    pub(crate) fn age(&mut self, at: Timestamp) {
+        while self.refused.first().is_some_and(|(latest, _)| *latest < at) {
+            self.refused.pop_first();
+        }
+    }
+
+    /// All participants have the outcome of these.
+    pub(crate) fn forget(&mut self, ids: &[TransactionId]) {
+        ids.iter().for_each(|id| drop(self.committed.remove(id)));
+    }
+}
+
+fn refused(why: &str) -> (Outcome, Dots) {
+    (Outcome::Failed(Failure::new(ErrorKind::Retry, why)), Dots::NONE)
+}
+
+fn done(reply: Reply, version: Timestamp, at: Timestamp) -> Outcome {
+    Outcome::Done { reply, certificate: Certificate { version, as_of: at, served_by: NodeId::default() } }
+}
+
+impl ShardMachine {
+    /// Why no part of this transaction may be carried out here any more, if so.
+    fn hindrance(&self, at: Timestamp, id: &TransactionId) -> Option<&'static str> {
+        let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
+            || self.two_phase.refused.contains(&(id.latest, *id));
+        if is_late {
+            return Some(stored_errors::TRANSACTION_TOO_LATE);
+        }
+        // No leader proposes one meanwhile.
+        (self.two_phase.prepared.is_some() || self.batches.prepared().is_some())
+            .then_some(stored_errors::TRANSACTION_IN_PROGRESS)
+    }
+
+    /// Prepares a part. The answer is 1, nil if something that was watched has changed, or a
+    /// failure. After the last two the transaction cannot be committed.
+    pub(crate) fn prepare(&mut self, at: Timestamp, part: Prepare) -> (Outcome, Dots) {
+        if let Some(why) = self.hindrance(at, &part.id) {
+            return refused(why);
+        }
+        let mut dots = Dots::NONE;
+        if !self.are_as_they_were(&part.transaction.watches, &mut dots) {
+            return (done(Reply::NilArray, Timestamp::ZERO, at), dots);
+        }
+        let transaction = Transaction { watches: Vec::new(), ..part.transaction };
+        if !(transaction.steps.is_empty() && self.arbitration.planted.is(Planted::WatchedNotLocked)) {
+            self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
+        }
+        (done(Reply::Int(1), Timestamp::ZERO, at), dots)
+    }
+
+    /// Commits a transaction, whose participants have all prepared, and carries out its part here.
+    pub(crate) fn commit(&mut self, at: Timestamp, part: &Commit) -> (Outcome, Dots) {
+        if let Some(why) = self.hindrance(at, &part.id) {
+            return refused(why);
+        }
+        if self.two_phase.committed.len() >= MAX_UNFINISHED_TRANSACTIONS {
+            return refused(
+                "too many transactions over several shards wait for shards that do not answer; nothing was applied",
+            );
+        }
+        let (applied, dots) = self.apply_together(at, &part.transaction);
+        if applied.reply != Reply::NilArray {
+            let committed = Committed { at, participants: part.participants.clone() };
+            self.two_phase.committed.insert(part.id, committed);
+        }
+        (done(applied.reply, applied.version, at), dots)
+    }
+
+    /// The outcome of a transaction has come. If it was not committed, this shard will not take
+    /// part in it any more.
+    pub(crate) fn decided(
+        &mut self,
+        at: Timestamp,
+        id: TransactionId,
+        committed: Option<Timestamp>,
+    ) -> Applied {
+        let prepared = self.two_phase.prepared.take_if(|prepared| prepared.id == id);
+        let (mut outcome, mut dots) = (None, Dots::NONE);
+        if let Some(committed) = committed {
+            if let Some(prepared) = prepared {
+                let (applied, seen) = self.apply_together(at, &prepared.transaction);
+                self.backdate_changes(committed);
+                (outcome, dots) = (Some(done(applied.reply, applied.version, at)), seen);
+            }
+        } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {
+            self.two_phase.refused.insert((id.latest, id));
+        }
+        Applied::Finished { id, outcome, dots }
+    }
+}

@@ -1,0 +1,445 @@
+//! The state machine of one group: a pure function of its log.
+//!
+//! A shard's state machine holds its keys ([`ShardState`]), its dedup table ([`DedupTable`]), the
+//! state that resolves tentative writes ([`Arbitration`]) and the origins that may accept them
+//! ([`Origins`]). The metadata group's holds [`MetadataState`]. `apply` cannot fail: a command
+//! error is a reply, identical on every replica. An entry's commit timestamp is `max(proposed, last
+//! + 1)`, so log order is timestamp order.
+//!
+//! Error texts that `apply` produces are replicated state: the dedup table stores replies, and
+//! replicas compare digests that cover it. Changing such a text needs a new protocol version, or
+//! replicas diverge during a rolling upgrade.
+//!
+//! The state machine has no notion of leadership, waiting clients or clocks.
+
+pub mod access_table;
+pub mod arbitration;
+pub mod batch;
+mod bookkeeping;
+mod client_writes;
+pub mod dedup;
+pub mod dump;
+mod earlier_deletions;
+mod entries;
+mod evicting;
+mod expiring;
+mod filter;
+pub mod followed;
+mod frozen;
+mod history;
+mod images;
+mod imaging;
+#[cfg(debug_assertions)]
+mod invariants;
+mod key_events;
+mod key_ownership;
+pub mod legacy;
+pub mod limits;
+pub mod origin_filters;
+pub mod origins;
+mod past;
+pub mod query;
+pub mod rebuilds;
+mod reload;
+pub mod restore;
+mod safe_time;
+pub mod split;
+mod together;
+mod written;
+
+pub use frozen::Frozen;
+pub use past::Committed;
+pub use past::PastState;
+
+use crate::access_table::AccessTable;
+use crate::arbitration::{Arbitration, Verdict};
+use crate::batch::{BatchProgress, Batches};
+use crate::dedup::DedupTable;
+use crate::history::ChangeHistory;
+use crate::legacy::two_phase::TwoPhase;
+use crate::origins::Origins;
+use crate::rebuilds::Rebuilds;
+use bookkeeping::AppliedQuota;
+use bytes::Bytes;
+use dedup::IndependentReplies;
+use followed::Followed;
+use instruments::Planted;
+use metadata::state::{Change, MetadataState};
+use origin_filters::OriginFilters;
+use proto::changed_keys::Touched;
+use proto::conflict_record::ConflictRecord;
+use proto::hlc::Timestamp;
+use proto::ids::{NodeId, Slot};
+use proto::key_events::KeyEvents;
+use proto::log_entry::ChannelPosition;
+use proto::migration::Stage;
+use proto::outcome::Outcome;
+use proto::subscribers::Publication;
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::two_phase::TransactionId;
+use std::mem::take;
+use storage::state::ShardState;
+use written::written_by;
+
+/// The result of applying an entry.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Applied {
+    /// No result that a node waits for.
+    Quietly,
+    /// The outcome of a write from a coordinator's write channel.
+    Write {
+        /// The write's position in its channel.
+        position: ChannelPosition,
+        /// The write's outcome.
+        outcome: Outcome,
+        /// The dots that the writer now depends on, if the write read existing data.
+        dots: Dots,
+        /// Whether this entry applied the write. False for a duplicate.
+        fresh: bool,
+    },
+    /// A read from a coordinator's write channel, to be served from the current state.
+    Read {
+        /// The read's position in its channel.
+        position: ChannelPosition,
+        /// The encoded read.
+        read: Bytes,
+    },
+    /// A write arrived before its predecessor in the write channel. The entry changed nothing.
+    Gap {
+        /// The write's position in its channel.
+        position: ChannelPosition,
+        /// The number up to which the channel is applied.
+        mark: u64,
+    },
+    /// The entry contained a tentative write.
+    Tentative {
+        /// The write's dot.
+        dot: Dot,
+        /// The entry's commit timestamp.
+        at: Timestamp,
+        /// The outcome of the write.
+        verdict: Verdict,
+        /// Whether it was applied, and was not a duplicate. A duplicate has that verdict too.
+        took_effect: bool,
+    },
+    /// The shard's part of a batch has changed.
+    Batch(BatchProgress),
+    /// A transaction without a sequencer has its outcome here.
+    Finished {
+        /// The transaction.
+        id: TransactionId,
+        /// The replies of its part, if this entry applied it.
+        outcome: Option<Outcome>,
+        /// The dots on which the client depends from now on.
+        dots: Dots,
+    },
+    /// The cluster metadata may have changed.
+    Metadata,
+}
+
+/// The state of a group.
+#[derive(Debug)]
+pub enum StateMachine {
+    /// A shard.
+    Shard(Box<ShardMachine>),
+    /// The metadata group.
+    Metadata(Box<MetadataMachine>),
+}
+
+/// A shard's replicated state.
+#[derive(Debug)]
+pub struct ShardMachine {
+    first: Slot,
+    count: u16,
+    /// Its keys.
+    pub state: ShardState,
+    /// Its dedup table.
+    pub dedup: DedupTable,
+    /// The part that resolves tentative writes.
+    pub arbitration: Arbitration,
+    /// The replicas that were ever rebuilt.
+    pub rebuilds: Rebuilds,
+    /// The origins that may have accepted tentative writes of this shard.
+    pub origins: Origins,
+    /// The memory for its bookkeeping, once its log has set one.
+    quota: Option<AppliedQuota>,
+    /// Its expiry is held while this is a migration.
+    migration: Stage,
+    /// The origins' promises, and the hashes of what it has forgotten since.
+    pub filters: OriginFilters,
+    /// Cross-shard transactions without a sequencer.
+    pub two_phase: TwoPhase,
+    /// Batches of cross-shard requests.
+    pub batches: Batches,
+    /// The recent changes, if any key is watched.
+    pub history: Option<Box<ChangeHistory>>,
+    /// Which replies of the dedup table had no dots. Not replicated.
+    pub independent_replies: IndependentReplies,
+    /// No client has written after this time. Not replicated.
+    pub written_at: Timestamp,
+    /// What did not take effect since the last [`StateMachine::take_conflict_records`]. Not
+    /// replicated.
+    conflict_records: Vec<ConflictRecord>,
+    /// What the holder of its unresolved writes must learn. Not replicated.
+    followed: Followed,
+    /// The earlier versions of its keys, while stable reads are on. Not replicated.
+    images: Option<Box<images::Images>>,
+    /// The nodes that received its replicas at bootstrap. Not replicated.
+    initial_members: Vec<NodeId>,
+    /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
+    expired_keys: u64,
+    /// The same for evicted keys.
+    evicted_keys: u64,
+    /// The use of keys, unless the policy is `noeviction`. Not replicated.
+    pub accesses: Option<AccessTable>,
+    /// The keys that entries have changed, if tracking is enabled. Not replicated.
+    touched: Option<Touched>,
+    /// Pub/Sub messages of applied transactions, and keyspace notifications. Not replicated.
+    published: Vec<Publication>,
+    /// The enabled classes of keyspace notifications. Not replicated.
+    notifications: KeyEvents,
+}
+
+/// The metadata group's replicated state.
+#[derive(Clone, Debug)]
+pub struct MetadataMachine {
+    /// Members, shard map, settings.
+    pub state: MetadataState,
+    /// The commit timestamp of the last entry.
+    pub last: Timestamp,
+    /// The replicas that were ever rebuilt.
+    pub rebuilds: Rebuilds,
+}
+
+impl StateMachine {
+    /// An empty shard of the slots `first` to `first + count - 1`.
+    pub fn shard(first: Slot, count: u16) -> StateMachine {
+        let state = ShardState::new(first, count);
+        StateMachine::Shard(Box::new(ShardMachine {
+            first,
+            count,
+            state,
+            dedup: DedupTable::default(),
+            arbitration: Arbitration::default(),
+            rebuilds: Rebuilds::default(),
+            origins: Origins::default(),
+            quota: None,
+            migration: Stage::default(),
+            filters: OriginFilters::default(),
+            written_at: Timestamp::ZERO,
+            conflict_records: Vec::new(),
+            followed: Followed::default(),
+            images: None,
+            two_phase: TwoPhase::default(),
+            batches: Batches::default(),
+            history: None,
+            initial_members: Vec::new(),
+            independent_replies: IndependentReplies::default(),
+            expired_keys: 0,
+            evicted_keys: 0,
+            accesses: None,
+            touched: None,
+            published: Vec::new(),
+            notifications: KeyEvents::NONE,
+        }))
+    }
+
+    /// Sets the nodes that received the shard's replicas at bootstrap.
+    pub fn with_initial_members(mut self, initial_members: Vec<NodeId>) -> StateMachine {
+        if let StateMachine::Shard(shard) = &mut self {
+            shard.origins = Origins::bootstrap(&initial_members);
+            shard.initial_members = initial_members;
+        }
+        self
+    }
+
+    /// The state machine of the metadata group after bootstrap.
+    pub fn metadata(state: MetadataState) -> StateMachine {
+        StateMachine::Metadata(Box::new(MetadataMachine {
+            state,
+            last: Timestamp::ZERO,
+            rebuilds: Rebuilds::default(),
+        }))
+    }
+
+    /// The commit timestamp of the last entry applied.
+    pub fn last(&self) -> Timestamp {
+        match self {
+            StateMachine::Shard(shard) => shard.state.last(),
+            StateMachine::Metadata(metadata) => metadata.last,
+        }
+    }
+
+    /// The time up to which the state of all keys is final.
+    pub fn safe_time(&self) -> Timestamp {
+        self.as_shard().map_or(self.last(), ShardMachine::safe_time)
+    }
+
+    /// The number of keys that have expired since the last call.
+    pub fn take_expired(&mut self) -> u64 {
+        match self {
+            StateMachine::Shard(shard) => take(&mut shard.expired_keys),
+            StateMachine::Metadata(_) => 0,
+        }
+    }
+
+    /// The number of replies that the quota for request IDs has displaced since the last call.
+    pub fn take_dropped_replies(&mut self) -> u64 {
+        match self {
+            StateMachine::Shard(shard) => shard.dedup.ids.take_dropped_replies(),
+            StateMachine::Metadata(_) => 0,
+        }
+    }
+
+    /// Takes the records of what has not taken effect since the last call.
+    pub fn take_conflict_records(&mut self) -> Vec<ConflictRecord> {
+        match self {
+            StateMachine::Shard(shard) => take(&mut shard.conflict_records),
+            StateMachine::Metadata(_) => Vec::new(),
+        }
+    }
+
+    /// Enables or disables tracking of the keys that later entries change.
+    pub fn note_touched(&mut self, notes: Option<Touched>) {
+        if let StateMachine::Shard(shard) = self {
+            shard.touched = notes;
+        }
+    }
+
+    /// Takes the tracked keys.
+    pub fn take_touched(&mut self) -> Touched {
+        match self {
+            StateMachine::Shard(shard) => shard.touched.take().unwrap_or_default(),
+            StateMachine::Metadata(_) => Touched::default(),
+        }
+    }
+
+    /// Sets the enabled classes of keyspace notifications.
+    pub fn set_key_events(&mut self, notifications: KeyEvents) {
+        if let StateMachine::Shard(shard) = self {
+            shard.notifications = notifications;
+        }
+    }
+
+    /// Takes the Pub/Sub messages of transactions and the keyspace notifications since the last
+    /// call, if there are any.
+    #[inline]
+    pub fn take_published(&mut self) -> Option<Vec<Publication>> {
+        match self {
+            StateMachine::Shard(shard) if !shard.published.is_empty() => Some(take(&mut shard.published)),
+            _ => None,
+        }
+    }
+
+    /// Enables a planted bug of the state machine.
+    pub fn with_planted(mut self, planted: Planted) -> StateMachine {
+        if let StateMachine::Shard(shard) = &mut self {
+            shard.arbitration.planted = planted;
+        }
+        self
+    }
+
+    /// The planted bug: keys that are due by a replica's own clock are removed.
+    pub fn expire_by(&mut self, wall_ms: u64) {
+        let StateMachine::Shard(shard) = self else { return };
+        let is_due = |at: Option<u64>| at.is_some_and(|at| at <= wall_ms);
+        let due = shard.state.iter().filter(|(_, item)| is_due(item.expires_at_ms()));
+        let due: Vec<(Vec<u8>, Timestamp)> = due.map(|(key, item)| (key.to_vec(), item.version)).collect();
+        for (key, version) in due {
+            shard.state.remove(&key, version);
+        }
+    }
+
+    /// The replicas of this group that were ever rebuilt.
+    pub fn rebuilds(&self) -> &Rebuilds {
+        match self {
+            StateMachine::Shard(shard) => &shard.rebuilds,
+            StateMachine::Metadata(metadata) => &metadata.rebuilds,
+        }
+    }
+
+    fn rebuilds_mut(&mut self) -> &mut Rebuilds {
+        match self {
+            StateMachine::Shard(shard) => &mut shard.rebuilds,
+            StateMachine::Metadata(metadata) => &mut metadata.rebuilds,
+        }
+    }
+
+    /// The weight of the state, which stands in for the size of its snapshot.
+    pub fn bytes(&self) -> u64 {
+        self.bytes_with(ShardState::bytes)
+    }
+
+    /// About how many bytes the state occupies in this node's memory. Replicas may differ in this,
+    /// so applying an entry must not depend on it.
+    pub fn allocated_bytes(&self) -> u64 {
+        let with_accesses = self.as_shard().filter(|shard| shard.accesses.is_some());
+        self.bytes_with(ShardState::allocated_bytes)
+            + with_accesses.map_or(0, |shard| AccessTable::counted_bytes(shard.state.len()))
+    }
+
+    fn bytes_with(&self, of_data: impl Fn(&ShardState) -> u64) -> u64 {
+        match self {
+            StateMachine::Shard(shard) => {
+                of_data(&shard.state)
+                    + shard.arbitration.bytes()
+                    + shard.filters.bytes()
+                    + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
+                    + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
+                    + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
+            }
+            StateMachine::Metadata(_) => 0,
+        }
+    }
+
+    /// The state machine of the shard, if it is one.
+    pub fn as_shard(&self) -> Option<&ShardMachine> {
+        match self {
+            StateMachine::Shard(shard) => Some(shard),
+            StateMachine::Metadata(_) => None,
+        }
+    }
+
+    /// The state machine of the metadata group, if it is one.
+    pub fn as_metadata(&self) -> Option<&MetadataMachine> {
+        match self {
+            StateMachine::Shard(_) => None,
+            StateMachine::Metadata(metadata) => Some(metadata),
+        }
+    }
+}
+
+impl ShardMachine {
+    /// Resolves a tentative write, and emits its keyspace notifications.
+    fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
+        self.keep_departed_ids();
+        self.state.charge(datatypes::replay_cost::of_arbitration(&operation.write));
+        let endangered = self.value_that_may_expire_late(at, operation);
+        let is_duplicate = arbitration::is_duplicate(&*self, operation);
+        let verdict = self.observing(&operation.write, None, |shard, report| {
+            arbitration::resolve(shard, at, operation, report)
+        });
+        self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
+        Applied::Tentative {
+            dot: operation.dot,
+            at,
+            verdict,
+            took_effect: verdict == Verdict::Applied && !is_duplicate,
+        }
+    }
+
+    /// The time by which this origin was listed. `None` if it is not listed and so accepts no
+    /// writes of this shard.
+    pub fn listed_by(&self, origin: Origin) -> Option<Timestamp> {
+        self.origins.get(origin).map(|listing| listing.since.unwrap_or_else(|| self.state.last()))
+    }
+}
+
+impl MetadataMachine {
+    fn change(&mut self, change: &[u8]) -> Applied {
+        if let Ok(change) = Change::decode(change) {
+            self.state.apply(&change);
+        }
+        Applied::Metadata
+    }
+}

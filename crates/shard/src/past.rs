@@ -1,0 +1,327 @@
+//! A shard's committed keys as of an earlier time, made from its `images`.
+
+use super::ShardMachine;
+use super::arbitration::Arbitration;
+use super::images::Image;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::slots::slot_of;
+use storage::state::{Item, ShardState};
+
+/// The committed state that a request reads.
+#[derive(Clone, Copy, Debug)]
+pub struct Committed<'a> {
+    /// The replica's newest state, for all that is not about single keys.
+    pub shard: &'a ShardMachine,
+    /// The request's keys and their histories, as of `time`. Versions may be later.
+    pub state: &'a ShardState,
+    pub arbitration: &'a Arbitration,
+    pub time: Timestamp,
+}
+
+impl<'a> From<&'a ShardMachine> for Committed<'a> {
+    #[inline]
+    fn from(shard: &'a ShardMachine) -> Committed<'a> {
+        Committed { shard, state: &shard.state, arbitration: &shard.arbitration, time: shard.state.last() }
+    }
+}
+
+/// Some keys as they were.
+#[derive(Debug)]
+pub struct PastState {
+    state: ShardState,
+    arbitration: Arbitration,
+}
+
+/// The item of an image, as a read at this time finds it.
+fn item_of(image: &Image, time: Timestamp) -> Option<Item> {
+    let item = image.item.clone()?;
+    match delaying_lock_end(image, item.expires_at_ms(), time) {
+        Some(_) => Some(with_expiry(item, Some(time.wall_ms() + 1))),
+        None => Some(item),
+    }
+}
+
+/// The end of an image's lock, if at this time it delays an expiry at `expiry_ms`.
+fn delaying_lock_end(image: &Image, expiry_ms: Option<u64>, time: Timestamp) -> Option<Timestamp> {
+    let ((since, until), expiry_ms) = (image.lock?, expiry_ms?);
+    (time < until && since.wall_ms() < expiry_ms && expiry_ms <= time.wall_ms()).then_some(until)
+}
+
+fn is_locked_at(image: &Image, time: Timestamp) -> bool {
+    image.lock.is_some_and(|(_, until)| time < until)
+}
+
+fn with_expiry(item: Item, expires_at_ms: Option<u64>) -> Item {
+    let mut changed = Item::new(item.value, item.version, expires_at_ms);
+    changed.past = item.past;
+    changed
+}
+
+impl ShardMachine {
+    /// The state at this time: `past`, or the newest one if the request's keys have not changed.
+    pub fn committed_at<'a>(&'a self, time: Timestamp, past: Option<&'a PastState>) -> Committed<'a> {
+        match past {
+            Some(PastState { state, arbitration }) => Committed { shard: self, state, arbitration, time },
+            None => Committed { time, ..self.into() },
+        }
+    }
+
+    /// Whether a key, or its version, may have been different at this time.
+    pub fn has_changed_after(&self, key: &[u8], time: Timestamp) -> bool {
+        self.images().is_some_and(|images| images.after(key, time).is_some())
+            || self.is_absent_since_after(key, time)
+    }
+
+    /// Whether a key is absent with a version after this time. It may have expired since.
+    pub fn is_absent_since_after(&self, key: &[u8], time: Timestamp) -> bool {
+        self.state.newest_deletion(slot_of(key)) > time && self.state.get(key).is_none()
+    }
+
+    /// If at this time a lock delays the expiry of one of these keys, of any key, or of a field:
+    /// when that ends. Until then, the key fits no strong state in which other keys have expired.
+    pub fn expiry_delayed_until(&self, keys: Option<&[&Bytes]>, time: Timestamp) -> Option<Timestamp> {
+        let images = self.images()?;
+        let end = |image: &Image| delaying_lock_end(image, image.item.as_ref()?.view().changes_at_ms(), time);
+        match keys {
+            Some(keys) => keys.iter().filter_map(|key| images.at(key, time)).filter_map(end).max(),
+            None => images.all_at(time).filter_map(end).max(),
+        }
+    }
+
+    /// The version of a key that was absent at this time.
+    fn deletion_at(&self, key: &[u8], time: Timestamp) -> Timestamp {
+        let slot = slot_of(key);
+        let earlier = || self.images().and_then(|images| images.deletion_at(key, time));
+        Some(self.state.newest_deletion(slot)).filter(|at| *at <= time).or_else(earlier).unwrap_or(time)
+    }
+
+    /// The version that a key had at this time, if it has changed since.
+    pub fn earlier_version(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+        let item = self.images()?.at(key, time)?.item.as_ref();
+        let item =
+            item.filter(|item| item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(time)));
+        Some(item.map_or_else(|| self.deletion_at(key, time), |item| item.version))
+    }
+
+    /// These keys at a time from the shard's base on.
+    pub fn past_of(&self, keys: &[&Bytes], time: Timestamp) -> PastState {
+        let (mut state, mut arbitration) =
+            (ShardState::sparse(Timestamp::ZERO), self.arbitration.without_keys());
+        if self.state.records_births() {
+            state.record_births();
+            state.use_later_kinds();
+        }
+        state.hold_expiry(self.state.holds_expiry());
+        let mut is_locked = false;
+        for key in keys {
+            let image = self.images().and_then(|images| images.at(key, time));
+            is_locked |= image.is_some_and(|image| is_locked_at(image, time));
+            arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
+            state.note_deletion(key, self.deletion_at(key, time));
+            if let Some(item) = image
+                .map_or_else(|| self.state.stored(key).map(|item| item.to_item()), |it| item_of(it, time))
+            {
+                state.put_with_past(key, item);
+            }
+        }
+        state.advance(time);
+        if !is_locked {
+            keys.iter().for_each(|key| state.sweep_fields_of(key));
+        }
+        PastState { state, arbitration }
+    }
+
+    /// The key space at such a time, for listing and counting. `None` if no key has changed since.
+    pub fn past_keyspace(&self, time: Timestamp) -> Option<PastState> {
+        let mut images = self.images()?.all_at(time).peekable();
+        if images.peek().is_none() && self.state.overdue_len() == 0 {
+            return None;
+        }
+        let mut state = self.state.overlay_before(time);
+        for image in images {
+            state.discard(&image.key);
+            let Some(item) = item_of(image, time) else { continue };
+            match item.expires_at_ms() {
+                Some(ms) if ms <= self.state.expired_by_ms(time) => {}
+                // With this expiry, each page of a listing would wait for the cut.
+                Some(ms) if ms <= self.state.last().wall_ms() => {
+                    state.put_with_past(&image.key, with_expiry(item, None));
+                }
+                _ => state.put_with_past(&image.key, item),
+            }
+            if !is_locked_at(image, time) {
+                state.sweep_fields_of(&image.key);
+            }
+        }
+        Some(PastState { state, arbitration: self.arbitration.without_keys() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StateMachine;
+    use crate::arbitration::overlay::Held;
+    use crate::arbitration::{KeyView, Supply, is_there};
+    use proto::batch::{BatchId, BatchPart};
+    use proto::command::Command;
+    use proto::ids::NodeId;
+    use proto::log_entry::LogEntry;
+    use proto::ops::{HashWrite, Step, Write};
+    use proto::quota::first_quota;
+    use proto::tentative::{Dot, Dots, Operation, Origin};
+    use proto::versions::Versions;
+
+    static KEY: Bytes = Bytes::from_static(b"k");
+
+    fn at(ms: u64) -> Timestamp {
+        Timestamp::from_wall_ms(ms)
+    }
+
+    struct Log(StateMachine);
+
+    impl Log {
+        fn with(lines: &[&str]) -> Log {
+            let mut log = Log(StateMachine::shard(slot_of(&KEY), 1));
+            log.prepare(1, lines);
+            log.commit(2, 3);
+            log
+        }
+
+        fn shard(&self) -> &ShardMachine {
+            self.0.as_shard().unwrap()
+        }
+
+        fn begin_images(&mut self) {
+            self.0.begin_images(Origin::first_of(NodeId(1)), 0);
+        }
+
+        fn prepare(&mut self, ms: u64, lines: &[&str]) {
+            let step = |line: &&str| {
+                let words: Vec<_> = line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
+                match proto::commands::parse(&words).unwrap() {
+                    Command::Read { read, .. } => Step::Read(read),
+                    Command::Write { write, .. } => Step::Write(write),
+                    other => panic!("{other:?}"),
+                }
+            };
+            let (id, steps) = (BatchId { time: at(ms), node: NodeId(1) }, lines.iter().map(step).collect());
+            let part = Box::new(BatchPart { id, attempt: 1, time: at(ms), steps, ..BatchPart::default() });
+            self.0.apply_decoded(Some(&mut LogEntry::BatchPrepare { proposed: at(ms), part }));
+        }
+
+        fn commit(&mut self, commit_ms: u64, outcome_ms: u64) {
+            let id = self.shard().batches.prepared().unwrap().part.id;
+            let (proposed, committed) = (at(outcome_ms), Some(at(commit_ms)));
+            let mut entry = LogEntry::BatchOutcome { is_awaited: false, proposed, id, committed };
+            self.0.apply_decoded(Some(&mut entry));
+        }
+
+        fn expire(&mut self, ms: u64, most: u32) {
+            self.0.apply_decoded(Some(&mut LogEntry::Expire { proposed: at(ms), most }));
+        }
+
+        fn had_key(&self, ms: u64) -> bool {
+            self.shard().past_of(&[&KEY], at(ms)).state.get(&KEY).is_some()
+        }
+
+        fn keys_at(&self, ms: u64) -> usize {
+            let past = self.shard().past_keyspace(at(ms));
+            let state = self.shard().committed_at(at(ms), past.as_ref()).state;
+            assert_eq!(state.iter().count(), state.len());
+            state.len()
+        }
+    }
+
+    #[test]
+    fn an_earlier_state_has_the_marks_and_commit_times_of_its_time() {
+        let (mut log, proposed) = (Log::with(&["HSET k old 1"]), at(4));
+        log.0.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 7 }));
+        log.0.apply_decoded(Some(&mut LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS }));
+        log.begin_images();
+        for (ms, line) in [(10, "HDEL k followed"), (20, "HDEL k rival"), (30, "HDEL k later")] {
+            log.prepare(ms, &[line]);
+            log.commit(ms + 1, ms + 3);
+        }
+        log.0.apply_decoded(Some(&mut LogEntry::GcFloor {
+            proposed,
+            gc_floor: at(25),
+            watermarks: Vec::new(),
+        }));
+        let fields = ["followed", "rival", "later"];
+        let pairs = fields.map(|field| (field.into(), "weak".into())).into();
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(2)), number: 1 },
+            predecessor: 0,
+            time: at(12),
+            seen: at(11),
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::Hash(HashWrite::Set { key: KEY.clone(), fields: pairs, ok_reply: false }),
+        };
+        let past = log.shard().past_of(&[&KEY], at(25));
+        let writes = [Held { operation: &operation, lifetime: None }];
+        let view = KeyView::new(log.shard().committed_at(at(25), Some(&past)), &KEY, 25, &writes, &|_| {
+            Supply::Nothing
+        });
+        assert_eq!(
+            fields.map(|field| is_there(&view.scratch(), &KEY, field.as_bytes())),
+            [true, false, true]
+        );
+    }
+
+    #[test]
+    fn a_key_lives_from_a_commit_until_its_expiry_unless_the_batch_has_deleted_it() {
+        for line in ["SCARD k", "SADD k b", "SADD k a", "SREM k b", "SET k v NX", "EXPIRE k 9 NX", "SREM k a"]
+        {
+            for expires_before_outcome in [false, true] {
+                let mut log = Log::with(&["SADD k a", "PEXPIREAT k 30"]);
+                log.begin_images();
+                log.prepare(10, &[line]);
+                if expires_before_outcome {
+                    log.expire(35, 9);
+                }
+                log.commit(20, 40);
+                let expected = [true, line != "SREM k a", false, false];
+                assert_eq!([15, 25, 32, 38].map(|ms| log.had_key(ms)), expected, "{line}");
+                assert_eq!([15, 25, 32, 38].map(|ms| log.keys_at(ms) == 1), expected, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_lock_delays_an_expiry_that_preceded_the_first_image() {
+        for (line, swept) in [("SCARD k", 9), ("SCARD k", 0), ("SREM k b", 9), ("SADD k b", 9)] {
+            let mut log = Log::with(&["SADD k a", "PEXPIREAT k 15"]);
+            log.prepare(10, &[line]);
+            log.expire(20, swept);
+            log.begin_images();
+            log.commit(30, 40);
+            assert_eq!([25, 35].map(|ms| log.had_key(ms)), [true, false], "{line}");
+            assert_eq!(log.shard().expiry_delayed_until(Some(&[&KEY]), at(25)), Some(at(30)), "{line}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_key_space_does_not_depend_on_which_items_were_swept() {
+        for swept in 0..4 {
+            let mut log = Log::with(&["SET k v PXAT 10", "SET {k}2 v PXAT 20", "SET {k}3 v PXAT 30"]);
+            log.begin_images();
+            log.expire(40, swept);
+            assert_eq!([5, 10, 25, 35].map(|ms| log.keys_at(ms)), [3, 2, 1, 0], "{swept}");
+        }
+    }
+
+    #[test]
+    fn a_hash_leaves_an_earlier_key_space_with_its_last_field() {
+        let mut log =
+            Log::with(&["HSET k f 1 g 2", "HPEXPIREAT k 10 FIELDS 1 f", "HPEXPIREAT k 20 FIELDS 1 g"]);
+        log.begin_images();
+        log.expire(40, 0);
+        assert_eq!([15, 25].map(|ms| (log.had_key(ms), log.keys_at(ms))), [(true, 1), (false, 0)]);
+    }
+}

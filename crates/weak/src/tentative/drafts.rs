@@ -1,0 +1,244 @@
+//! Turns a client's command into what its origin logs, by trying it on the visible value.
+//!
+//! The trial gives the estimated reply, and the details that the log needs later: the value that
+//! the write found, and its lifetime. It also decides the commands that have no rule of their own:
+//!
+//! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing. If EXPIRE NX finds no
+//!   key, it keeps its condition, because the key may be on its way to this replica.
+//! * ZREMRANGEBYSCORE and its siblings become a ZREM of the members that the origin saw.
+//! * An expiry in the past becomes a DEL.
+//! * A transaction becomes one tentative write, without its reads and without the writes that
+//!   failed.
+
+use bytes::Bytes;
+use datatypes::work;
+use proto::lifetime::{Details, Found, Lifetime};
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
+use proto::ops::{
+    HashWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics,
+    Write,
+};
+use proto::reply::Reply;
+use shard::arbitration::{REPLY_IS_VALUE, is_there};
+use shard::query;
+use storage::state::{ItemRef, ShardState};
+
+/// With a request ID, the replies are logged too, and all must fit in a peer's frame.
+const MAX_TRANSACTION_BYTES: usize = MAX_COLLECTION_REPLY_BYTES;
+
+/// The writes of one key, as the origin will log them.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) write: Write,
+    pub(super) details: Details,
+    /// By how much the value grows beyond the size of the writes, as for SETBIT.
+    pub(super) extra_bytes: usize,
+    /// Whether it removes members for the scores or ranks that the origin saw. It must then not
+    /// follow a write that it has not seen, which may have moved one of them out of the range.
+    pub(super) removes_range: bool,
+}
+
+/// A trial in progress.
+pub(super) struct Trial<'a> {
+    key: &'a Bytes,
+    state: ShardState,
+    found: Option<Found>,
+    writes: Vec<Write>,
+    until_ms: Option<u64>,
+    removes: bool,
+    removes_range: bool,
+    /// Whether the logged writes produce another reply than the command.
+    is_rewritten: bool,
+    /// Whether the reply is the key's string, which the writes leave as it is.
+    returns_value: bool,
+    bytes_before: u64,
+}
+
+impl<'a> Trial<'a> {
+    /// Begins on a state that has the key's visible value.
+    pub(super) fn new(key: &'a Bytes, state: ShardState) -> Trial<'a> {
+        let found = state
+            .get(key)
+            .map(|item| Found { born_ms: item.past.born_ms(), expires_at_ms: item.expires_at_ms() });
+        let until_ms = found.and_then(|found| found.expires_at_ms);
+        Trial {
+            key,
+            bytes_before: state.bytes(),
+            returns_value: false,
+            state,
+            found,
+            writes: Vec::new(),
+            until_ms,
+            removes: false,
+            removes_range: false,
+            is_rewritten: false,
+        }
+    }
+
+    /// Tries the commands of a transaction, and returns its reply. That is an error if the whole
+    /// transaction exceeds a limit.
+    pub(super) fn transaction(&mut self, steps: Vec<Step>) -> Reply {
+        if let Some(error) = work::rejection(work::of_steps(&self.state, &steps)) {
+            return error;
+        }
+        let (mut replies, mut reply_bytes, mut write_bytes) = (Vec::with_capacity(steps.len()), 0, 0);
+        for step in steps {
+            let logged = self.writes.len();
+            let reply = match step {
+                Step::Write(write) => self.write(write),
+                Step::Read(read) => self.read(&read),
+                Step::Publish(_) => Reply::Int(0),
+            };
+            reply_bytes += reply.weight_bytes();
+            write_bytes += self.writes.get(logged).map_or(0, Write::weight_bytes);
+            if reply_bytes + write_bytes > MAX_TRANSACTION_BYTES {
+                return Reply::error(format!(
+                    "ERR at a weak level, the writes and replies of a transaction may not exceed {MAX_TRANSACTION_BYTES} bytes; nothing was applied: split it, or use linearizable or sequential"
+                ));
+            }
+            replies.push(reply);
+        }
+        (self.is_rewritten, self.returns_value) = (true, false);
+        Reply::Array(replies)
+    }
+
+    fn read(&self, read: &Read) -> Reply {
+        let serve = || query::read(&self.state, self.state.last().wall_ms(), read).reply;
+        work::rejection(work::of_read(&self.state, read)).unwrap_or_else(serve)
+    }
+
+    /// Tries a write that has absolute times, and returns its reply.
+    pub(super) fn write(&mut self, write: Write) -> Reply {
+        let is_range = matches!(write, Write::SortedSet(SortedSetWrite::RemoveRange { .. }));
+        let write = match self.with_named_members(write) {
+            Ok(write) => write,
+            Err(reply) => return reply,
+        };
+        let expiry = |state: &ShardState| state.get(self.key).map(ItemRef::expires_at_ms);
+        let (before, at) = (expiry(&self.state), self.state.last());
+        let replaces_element = match write.weak_semantics() {
+            Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
+                names.iter().any(|name| is_there(&self.state, self.key, name))
+            }
+            _ => false,
+        };
+        let reply = datatypes::apply(&mut self.state, at, &write).reply;
+        let after = expiry(&self.state);
+        let keeps_condition = write.is_expire_nx() && before.is_none() && self.writes.is_empty();
+        if reply.is_error() || write.is_decided_by_origin() && before == after && !keeps_condition {
+            return reply;
+        }
+        let sets_expiry = write.changes_only_expiry() || write.is_decided_by_origin();
+        let own_expiry = match &write {
+            Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => Some(u64::try_from(*at_ms).unwrap_or(0)),
+            _ => None,
+        };
+        let is_in_past = own_expiry.is_some_and(|at_ms| at_ms <= at.wall_ms());
+        self.removes_range |= is_range;
+        self.is_rewritten |= sets_expiry;
+        self.returns_value = after.is_some() && matches!(write, Write::String(StringWrite::GetEx { .. }));
+        let logged = match after {
+            _ if keeps_condition => write,
+            None if is_in_past || sets_expiry && before.is_some() || is_set(&write) => {
+                self.is_rewritten = true;
+                Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] })
+            }
+            Some(expires_at_ms) if sets_expiry => Write::expiry(self.key.clone(), expires_at_ms),
+            _ => write,
+        };
+        let shortens = before
+            .zip(after)
+            .is_some_and(|(before, after)| after.unwrap_or(u64::MAX) < before.unwrap_or(u64::MAX));
+        self.removes |= replaces_element || shortens || logged.replaces_value() || removes_elements(&logged);
+        // The log sets every expiry of a transaction to its final lifetime. An expiry of a value
+        // that has ended must not apply to the next one.
+        if before.is_none() || after.is_none() {
+            self.writes.retain(|earlier| !earlier.changes_only_expiry());
+        }
+        self.until_ms = match after {
+            Some(expires_at_ms) => expires_at_ms,
+            None if logged.replaces_value() => None,
+            None if sets_expiry => own_expiry,
+            None => self.until_ms,
+        };
+        self.writes.push(logged);
+        reply
+    }
+
+    /// Replaces the removal of a range by that of its members. `Err` has the reply if there is
+    /// nothing to log.
+    fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
+        let Write::SortedSet(SortedSetWrite::RemoveRange { key, range }) = write else { return Ok(write) };
+        let query = RangeQuery { range, reverse: false, offset: 0, count: -1 };
+        let members = match self.read(&Read::SortedSet(SortedSetRead::Range {
+            key: key.clone(),
+            query,
+            with_scores: false,
+        })) {
+            Reply::Array(members) if members.is_empty() => return Err(Reply::Int(0)),
+            Reply::Array(members) => members,
+            error => return Err(error),
+        };
+        let members =
+            members.into_iter().filter_map(|it| if let Reply::Bulk(name) = it { Some(name) } else { None });
+        let write = Write::SortedSet(SortedSetWrite::Remove { key, members: members.collect() });
+        if write.weight_bytes() > MAX_COMMAND_BYTES {
+            return Err(Reply::error(format!(
+                "ERR at a weak level, the removed members may not exceed {MAX_COMMAND_BYTES} bytes; nothing was applied: remove a smaller range, or use linearizable or sequential"
+            )));
+        }
+        Ok(write)
+    }
+
+    /// What the origin must log, if anything. With a request ID, pass the reply, which a retry
+    /// receives.
+    pub(super) fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
+        let found = self.found.filter(|_| !self.writes.iter().any(Write::replaces_value));
+        let growth_bytes = self.state.bytes().saturating_sub(self.bytes_before) as usize;
+        let extra_bytes = growth_bytes.saturating_sub(self.writes.iter().map(Write::weight_bytes).sum());
+        let reply = reply
+            .filter(|_| self.is_rewritten)
+            .map(|it| if self.returns_value { REPLY_IS_VALUE } else { it.clone() });
+        let write = self.writes.drain(..self.writes.len().min(1)).next()?;
+        let details = Details {
+            lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
+            found,
+            removes: self.removes,
+            later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
+            reply,
+            ..Details::default()
+        };
+        Some(Draft { write, details, extra_bytes, removes_range: self.removes_range })
+    }
+}
+
+impl Draft {
+    /// The draft of a SET without options, which needs no trial.
+    pub(super) fn of_plain_set(write: Write) -> Draft {
+        Draft {
+            write,
+            details: Details { removes: true, ..Details::default() },
+            extra_bytes: 0,
+            removes_range: false,
+        }
+    }
+
+    /// A write without effect, for a retry whose copies must be counted.
+    pub(super) fn of_repeat(key: &Bytes) -> Draft {
+        Draft {
+            write: Write::expiry(key.clone(), None),
+            details: Details { is_repeat: true, ..Details::default() },
+            extra_bytes: 0,
+            removes_range: false,
+        }
+    }
+}
+
+fn is_set(write: &Write) -> bool {
+    write.replaces_value() && matches!(write, Write::String(_))
+}
+
+fn removes_elements(write: &Write) -> bool {
+    matches!(write, Write::Hash(HashWrite::Delete { .. }))
+        || matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
+}

@@ -1,0 +1,452 @@
+//! Tentative writes on this node, from their arrival until the log resolves them.
+//!
+//! A replica that accepts a causal or eventual write is its origin. It numbers the write, appends
+//! it to the tentative journal (`journal`) and replies once it is durable (`accept`). It then sends
+//! the write to the shard's other replicas (`replicate`, `streams`), and the leader among them
+//! proposes it (`propose`). While it stays unresolved, its holders look for replicas that lack it
+//! (`retransmit`).
+//!
+//! Causal and eventual reads see the unresolved writes (`unresolved`) on top of the committed state
+//! (`weak_requests`), by the rules of `shard::arbitration`. A node that can reach no
+//! replica of a shard stores eventual writes as hints (`hints`).
+//!
+//! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
+//! * `at_cut` and `stable_views` show a request only the node's cut; `coverage` reports for it.
+//! * `request_queue` retries waiting requests; `withheld` keeps those on busy keys from starving.
+//! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
+//!   log.
+//! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
+//!   `pending_watermarks` does so for origins that are absent or behind, and `prefixes` for the
+//!   parts of a backlog.
+//! * `shared_origin` and `shares` let a node's workers number their writes as one origin.
+//! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
+//! * `left_behind` handles writes of shards whose local replica is gone.
+//! * `gc_floor`, `hint_floors` and `hint_promises` collect the promises that let a shard forget
+//!   deletions and request IDs.
+//! * `protocol_14` has the waits of a cluster that is not yet upgraded.
+//! * `closed_origins` closes origins whose data directory is gone.
+//! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
+//! * `lost_state` lets this origin continue without a damaged snapshot.
+//! * `context` lists the parts of the node that these modules can access.
+//!
+//! None of this is replicated state. It is one node's view of its own disk.
+//!
+//! Invariants:
+//! * A write is durable here before a reader or another node sees it, and before its client gets
+//!   the reply.
+//! * This origin's numbers are never reused. Those of a worker increase and are sent in order.
+
+mod accept;
+mod at_cut;
+mod closed_origins;
+mod context;
+mod copies;
+mod coverage;
+mod delayed_replies;
+mod drafts;
+mod estimates;
+mod gc_floor;
+mod hint_floors;
+mod hint_promises;
+mod hints;
+mod holder;
+#[cfg(debug_assertions)]
+mod invariants;
+mod journal;
+mod kept_values;
+mod left_behind;
+mod lost_state;
+mod lost_writes;
+mod overlays;
+mod own_watermark;
+mod pending_watermarks;
+mod prefixes;
+mod propose;
+mod protocol_14;
+mod renewals;
+mod replicate;
+mod request_queue;
+mod retransmit;
+mod shared_origin;
+mod shares;
+mod stable_views;
+mod streams;
+mod unresolved;
+mod weak_reads;
+mod weak_requests;
+mod withheld;
+
+pub use journal::Journal;
+pub use request_queue::Waiting;
+pub use unresolved::Unresolved;
+pub use weak_requests::{Weak, WeakRequest};
+
+pub use context::{Groups, TentativeContext};
+pub use lost_state::skip_released_numbers;
+pub use replicate::WriteBatch;
+
+use delayed_replies::DelayedReplies;
+use group::UnresolvedWrites;
+use hints::Hints;
+use instruments::Planted;
+use maps::{GroupMap, SmallMap};
+use own_watermark::OwnWatermark;
+use pending_watermarks::PendingWatermarks;
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::session::Session;
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::time::Mono;
+use shard::ShardMachine;
+use shard::arbitration::KeptValue;
+use shard::followed::Interest;
+use std::collections::VecDeque;
+use storage::log::RecoveredGroup;
+use streams::{StreamId, Streams};
+use worker::resend_timer::ResendTimer;
+use worker::seen_forwards::SeenForwards;
+use worker::shared_log::journal_entry::JournalEntry;
+use worker::siblings::Layout;
+use worker::watermarks::Watermarks;
+
+/// An effect that waits until the journal is durable.
+#[derive(Debug)]
+enum Pending {
+    /// This node holds a tentative write.
+    Operation(GroupId, Dot),
+    /// Nothing of this origin up to this dot is missing here.
+    Covered(GroupId, Dot),
+    /// A promise can be sent.
+    Promise(GroupId, Timestamp),
+    /// The promise for this node's hints can be sent to this leader.
+    HintFloor(GroupId, NodeId, Timestamp),
+    /// This node holds a hint.
+    Hint(GroupId, Dot),
+}
+
+/// The reply to an accepted write. It waits for the journal and for the required replicas.
+#[derive(Clone, Debug)]
+struct PendingReply {
+    at: LogIndex,
+    group: GroupId,
+    number: u64,
+    required_replicas: usize,
+    needs_delay: bool,
+    deadline: Mono,
+    coordinator: CoordinatorId,
+    answer: Message,
+}
+
+/// All tentative writes of this node.
+#[derive(Debug)]
+pub struct Tentative {
+    origin: Origin,
+    layout: Layout,
+    shared: shared_origin::SharedOrigin,
+    /// Whether the journal needs a new `JournalEntry::Numbers` before it releases anything.
+    owes_numbers: bool,
+    /// The newest number that this origin has used.
+    newest: u64,
+    /// This worker's writes are durable and complete up to this number (`shared_origin`).
+    durable: u64,
+    journal: Journal,
+    shards: GroupMap<Shard>,
+    own: OwnWatermark,
+    streams: Streams,
+    /// When a link last came up or lost frames.
+    relinked_at: Mono,
+    /// When to ask again for the acknowledgements that replies wait for.
+    acknowledgement_query: ResendTimer,
+    hints: Hints,
+    hint_floors: hint_floors::HintFloors,
+    /// The watermarks of all origins.
+    pub watermarks: Watermarks,
+    to_complete: PendingWatermarks,
+    /// Finds forwarded writes that arrive twice.
+    pub once: SeenForwards,
+    pending: VecDeque<(LogIndex, Pending)>,
+    /// The journal's newest entry in the last closed batch.
+    sealed: LogIndex,
+    pending_replies: VecDeque<PendingReply>,
+    delayed_replies: DelayedReplies,
+}
+
+/// The tentative write state of one shard.
+#[derive(Debug, Default)]
+pub struct Shard {
+    /// The unresolved writes.
+    pub holdings: Unresolved,
+    /// The values that they may need, their cached views, and the copies that this node needs as
+    /// leader.
+    kept: kept_values::KeptValues,
+    overlays: overlays::Overlays,
+    stable_views: stable_views::StableViews,
+    copies: copies::Copies,
+    /// A leader's request for this origin's copies.
+    deferred_copies: Option<copies::DeferredRequest>,
+    /// The memory of all these, as last added to the node's.
+    counted_bytes: u64,
+    /// Waiting causal and eventual requests.
+    pub waiting: Waiting,
+    /// The progress of each origin that has unresolved writes here.
+    oldest: SmallMap<Origin, retransmit::Oldest>,
+    /// When to ask again for what requests wait for, or about writes that were left behind.
+    query: ResendTimer,
+    /// Since when the shard lists this origin, as reported by its leader after the local replica
+    /// was removed.
+    listed: Option<Timestamp>,
+    /// When each replica may be told again that its message left a gap.
+    gap_reports: SmallMap<NodeId, ResendTimer>,
+    /// The origins whose writes found no room here, each with their sender. It is asked again once
+    /// the earlier ones are resolved.
+    turned_away: SmallMap<Origin, NodeId>,
+    gc_floor: gc_floor::FloorCollection,
+    hint_promises: hint_promises::HintPromises,
+    informant: hint_floors::Informant,
+    leftovers: closed_origins::Leftovers,
+    too_early: lost_writes::TooEarly,
+    /// The hint origins that have sent hints here, with the number up to which they were reported
+    /// as resolved.
+    hinters: SmallMap<Origin, u64>,
+}
+
+impl Tentative {
+    /// Recovers from the journal of the data directory with this number. For each shard, the
+    /// callback returns the writes that its recovered state has resolved and the state's time, or
+    /// `None` if this node has no state of it. `groups` are the shards that it replicates.
+    pub fn recover(
+        node: NodeId,
+        data_dir_number: u32,
+        found: RecoveredGroup,
+        groups: &[GroupId],
+        resolved: impl Fn(GroupId) -> Option<(Dots, Timestamp)>,
+    ) -> Result<(Tentative, Timestamp), String> {
+        let origin = Origin::of_data_dir(node, data_dir_number);
+        let (journal, kept) = Journal::recover(found)?;
+        let mut shards: GroupMap<Shard> = GroupMap::default();
+        let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
+        for group in groups {
+            let shard = shards.get_or_insert_with(*group, Default::default);
+            let Some((marks, last)) = resolved(*group) else {
+                own.await_time(*group);
+                continue;
+            };
+            newest = newest.max(marks.of(origin));
+            own.saw(last);
+            marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
+        }
+        let mut tentative = Tentative {
+            origin,
+            layout: Layout::default(),
+            shared: Default::default(),
+            owes_numbers: false,
+            newest,
+            durable: 0,
+            journal,
+            shards,
+            own,
+            streams: Streams::default(),
+            relinked_at: Mono(0),
+            acknowledgement_query: ResendTimer::default(),
+            hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
+            hint_floors: Default::default(),
+            watermarks: Watermarks::default(),
+            to_complete: PendingWatermarks::default(),
+            once: SeenForwards::default(),
+            pending: VecDeque::new(),
+            sealed: LogIndex(0),
+            pending_replies: VecDeque::new(),
+            delayed_replies: DelayedReplies::default(),
+        };
+        let mut numbers = (0, Timestamp::ZERO);
+        for (at, kept) in kept {
+            match kept {
+                JournalEntry::Operation(group, operation) => {
+                    // Without a replica here, the writes were left behind (`left_behind`).
+                    let shard = tentative.shards.get_or_insert_with(group, Default::default);
+                    let dot = operation.dot;
+                    clock = clock.max(operation.time).max(operation.dep_hlc);
+                    if dot.origin == origin {
+                        tentative.newest = tentative.newest.max(dot.number);
+                    }
+                    let marks = resolved(group).map(|(marks, _)| marks).unwrap_or_default();
+                    if dot.number <= marks.of(dot.origin) {
+                        // The recovered snapshot contains its resolution.
+                        tentative.journal.mark_resolved(group, dot, LogIndex(0));
+                    } else if dot.origin == origin {
+                        tentative.own.took(dot.number);
+                        tentative.own.durable(group, dot.number);
+                    }
+                    shard.holdings.recover(operation, at, &marks);
+                }
+                JournalEntry::Promise(group, heard) if !groups.contains(&group) => {
+                    tentative.hint_floors.record(group, heard);
+                }
+                JournalEntry::Promise(group, gc_floor) => {
+                    if let Some(shard) = tentative.shards.get_mut(&group) {
+                        shard.holdings.promised = gc_floor;
+                    }
+                }
+                JournalEntry::Value(group, key, value) => {
+                    let value = KeptValue::decode(&value)
+                        .ok_or(format!("cannot decode entry {at} of the tentative journal"))?;
+                    tentative.shards.get_or_insert_with(group, Default::default).kept.recover(key, value);
+                }
+                JournalEntry::Cut(_) => {}
+                JournalEntry::Hint(group, operation) => {
+                    clock = clock.max(operation.time);
+                    tentative.hints.recover(group, operation, at);
+                }
+                JournalEntry::Handed(group, number) => {
+                    tentative.hints.mark_resolved(group, number, &mut tentative.journal);
+                }
+                JournalEntry::Numbers { newest, resolved_by } => {
+                    // Only the last such entry stays live. If another worker wrote it, its values
+                    // can be lower.
+                    let before = std::mem::replace(&mut numbers, (newest, resolved_by));
+                    tentative.owes_numbers |= before.0 > newest || before.1 > resolved_by;
+                    tentative.newest = tentative.newest.max(newest);
+                    tentative.own.saw(resolved_by);
+                }
+            }
+        }
+        tentative.durable = tentative.newest;
+        for (id, shard) in tentative.shards.iter_mut() {
+            shard.holdings.finish_recovery();
+            shard.kept.finish_recovery(*id, origin, &shard.holdings, &mut tentative.journal);
+        }
+        tentative.hints.finish_recovery();
+        Ok((tentative, clock))
+    }
+
+    /// Merges the recovered state of a node's workers into one origin: all continue from the
+    /// highest number that any of them found.
+    pub fn join(cores: &mut [Tentative], layout: Layout) {
+        let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
+        let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
+        cores[0].shared.shares = shares::Shares::new(layout);
+        for (core, me) in cores.iter_mut().zip(0..) {
+            core.layout = Layout { me: CoreId(me), ..layout };
+            (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);
+        }
+    }
+
+    /// All unresolved writes on this worker, hints included.
+    pub fn writes(&self) -> impl Iterator<Item = (GroupId, &Operation)> {
+        let all = self.shards.iter().map(|(id, shard)| (*id, &shard.holdings)).chain(self.hints.holdings());
+        all.flat_map(|(id, holdings)| holdings.iter().map(move |write| (id, write)))
+    }
+
+    /// The commits of which the journal shows that this node has heard.
+    pub fn journaled_times(&self) -> impl Iterator<Item = (GroupId, Timestamp)> {
+        self.writes().filter_map(|(id, write)| Some((id, write.heard()?.time))).chain(self.hint_floors.iter())
+    }
+
+    /// This node's origin with its newest durable number.
+    pub fn own(&self) -> Dot {
+        Dot { origin: self.origin, number: self.durable }
+    }
+
+    /// The state of a shard; `None` if this node does not replicate it.
+    pub fn shard(&self, group: GroupId) -> Option<&Shard> {
+        self.shards.get(&group)
+    }
+
+    /// Whether anything here waits for this shard's entries. Without weak requests nothing does.
+    pub fn is_busy_with(&self, group: GroupId) -> bool {
+        self.shards.get(&group).is_some_and(|shard| {
+            !(shard.holdings.is_empty()
+                && shard.waiting.is_empty()
+                && shard.hinters.is_empty()
+                && shard.deferred_copies.is_none()
+                && shard.counted_bytes == 0
+                && shard.turned_away.is_empty())
+        })
+    }
+
+    /// Called when the log closes a batch. Returns the journal's newest entry in it.
+    pub fn seal(&mut self) -> LogIndex {
+        self.sealed = self.journal.newest();
+        self.sealed
+    }
+
+    /// The number of replies that wait for the next batch to be closed.
+    pub fn unsealed_replies(&self) -> usize {
+        self.pending_replies.iter().rev().take_while(|waiting| waiting.at > self.sealed).count()
+    }
+
+    /// The number of unresolved writes on this node, hints included.
+    pub fn held(&self) -> usize {
+        self.shards.values().map(|shard| shard.holdings.len()).sum::<usize>() + self.hints.len()
+    }
+
+    /// When the oldest unresolved write arrived, apart from hints.
+    pub fn oldest_since(&self) -> Option<Mono> {
+        self.shards.values().flat_map(|shard| shard.holdings.oldest()).map(|held| held.since).min()
+    }
+
+    /// The number of hints.
+    pub fn hints(&self) -> usize {
+        self.hints.len()
+    }
+
+    /// The number of hints accepted up to this time.
+    pub fn hints_taken_by(&self, at: Timestamp) -> usize {
+        self.hints.taken_by(at)
+    }
+
+    /// Drops the writes that a state with these `marks` has resolved. It has applied entries up to
+    /// `index`, at time `last`. Returns whether there were any.
+    fn prune(&mut self, group: GroupId, marks: &Dots, last: Timestamp, index: LogIndex) -> bool {
+        let Some(shard) = self.shards.get_mut(&group) else { return false };
+        shard.copies.prune(marks);
+        let dropped = shard.holdings.prune(marks);
+        for dot in &dropped {
+            self.journal.mark_resolved(group, *dot, index);
+            if dot.origin == self.origin {
+                self.own.mark_resolved(group, dot.number, last);
+            }
+        }
+        !dropped.is_empty()
+    }
+}
+
+/// The reply message for a causal or eventual write.
+fn answer(
+    incarnation: Incarnation,
+    id: u64,
+    outcome: Outcome,
+    session: Session,
+    dot: Option<Dot>,
+) -> Message {
+    Message::TentativeReply { incarnation, id, outcome, session, dot }
+}
+
+impl UnresolvedWrites for Tentative {
+    fn is_settled(&self, group: GroupId, dots: &Dots, machine: &ShardMachine) -> bool {
+        let (marks, origins) = (machine.arbitration.marks(), &machine.origins);
+        let settles = |shard: &Shard| shard.holdings.is_settled(dots, marks, origins, self.own());
+        dots.is_empty() || self.shards.get(&group).is_some_and(settles)
+    }
+
+    fn first_unsent(&self, peer: NodeId, group: GroupId) -> Option<Dot> {
+        let sent = self.streams.ready_after(StreamId { peer, origin: self.origin, group })?;
+        self.shards.get(&group)?.holdings.run(self.origin, sent).next().map(|operation| operation.dot)
+    }
+
+    fn interest_in(&self, id: GroupId) -> Interest {
+        self.shards.get(&id).map_or(Interest::default(), |shard| Interest {
+            expiries: shard.holdings.has_expiring(),
+            writes: shard.overlays.wants_writes(),
+        })
+    }
+
+    fn base(&self, group: GroupId, planted: Planted) -> u64 {
+        // A replica without a state in this data directory has accepted no write. A quarantined
+        // replica may have, and its state cannot be trusted.
+        let may_have_taken = self.shards.contains_key(&group) && !planted.is(Planted::BaseIsNewest);
+        if may_have_taken { 0 } else { self.durable }
+    }
+}

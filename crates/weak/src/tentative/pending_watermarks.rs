@@ -1,0 +1,304 @@
+//! Completes the watermarks of origins that are absent or behind.
+//!
+//! A reader of a tentative write depends on all earlier writes of its origin, on all shards. Only
+//! the origin has that list, so with new writes, and with each batch of a backlog (`prefixes`), it
+//! also sends which of its writes are still unresolved. If its own watermark does not follow in
+//! time, any node with this list queries the shards in it. That node broadcasts a watermark for the
+//! writes that they have resolved. Readers' sessions therefore need not wait for the origin to
+//! return, or to catch up.
+//!
+//! The last watermark of a removed node is completed in the same way, once all shards have closed
+//! the node's origins.
+//!
+//! A write that reached no other node stays unresolved, and limits all watermarks that list it.
+//! Some earlier lists are therefore kept too.
+//!
+//! Invariant: a completed watermark is as reliable as one from the origin. It omits no shard.
+
+use super::{Tentative, TentativeContext};
+use crate::limits::MAX_UNRESOLVED_SHARDS;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use maps::SmallMap;
+use metadata::routing::Routing;
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::peer::Message;
+use proto::tentative::{LAST_NUMBER, Origin, PendingWatermark, Watermark};
+use proto::time::Mono;
+use shard::ShardMachine;
+use std::collections::{BTreeMap, BTreeSet};
+use worker::event::Event;
+use worker::limits::MAX_WATERMARKS_PER_ORIGIN;
+use worker::resend_timer::ResendTimer;
+use worker::watermarks::Watermarks;
+
+/// This many pending watermarks that arrived last are kept, because the link may break after any.
+const RECENT_ARRIVALS: u64 = MAX_WATERMARKS_PER_ORIGIN as u64 / 4;
+
+#[derive(Debug)]
+struct Received {
+    pending: PendingWatermark,
+    at: Mono,
+    /// Its place in the order of arrival.
+    arrival: u64,
+}
+
+impl Received {
+    fn number(&self) -> u64 {
+        self.pending.watermark.number
+    }
+}
+
+/// The pending watermarks of one origin.
+#[derive(Debug, Default)]
+struct OfOrigin {
+    /// In ascending order. Those of a backlog arrive between those of new writes.
+    received: Vec<Received>,
+    arrivals: u64,
+}
+
+impl OfOrigin {
+    /// Over the limit, this drops the one that is closest to its predecessor. So many new writes
+    /// cannot displace the batches of a backlog.
+    fn add(&mut self, pending: PendingWatermark, now: Mono) {
+        let all = &mut self.received;
+        let Err(place) = all.binary_search_by_key(&pending.watermark.number, Received::number) else {
+            return;
+        };
+        self.arrivals += 1;
+        all.insert(place, Received { pending, at: now, arrival: self.arrivals });
+        if all.len() > MAX_WATERMARKS_PER_ORIGIN {
+            let older = (1..all.len() - 1).filter(|nth| all[*nth].arrival + RECENT_ARRIVALS <= self.arrivals);
+            let closest = older.min_by_key(|nth| all[*nth].number() - all[nth - 1].number());
+            all.remove(closest.expect("most of them are not recent"));
+        }
+    }
+
+    /// Whether a connected origin with current replicas would have completed one of them by now.
+    fn is_overdue(&self, ctx: &TentativeContext<'_>, node: NodeId) -> bool {
+        let round_trips = ctx.outbox.round_trips();
+        let timeout = round_trips.request_timeout(node) + round_trips.farthest();
+        !ctx.outbox.reaches(node)
+            || !ctx.config.planted.is(Planted::WatermarkOfWholeBacklog)
+                && self.received.iter().any(|it| ctx.now.mono - it.at >= timeout)
+    }
+}
+
+/// The incomplete watermarks that this node has received.
+#[derive(Debug, Default)]
+pub(super) struct PendingWatermarks {
+    pending: SmallMap<Origin, OfOrigin>,
+    /// Reports from the leaders of other shards: the number up to which all writes are resolved,
+    /// and by when.
+    resolved: BTreeMap<(GroupId, Origin), (u64, Timestamp)>,
+    /// When to ask the leaders of shards without a local replica again.
+    query: ResendTimer,
+    /// When to look for removed nodes again.
+    removals: ResendTimer,
+}
+
+impl PendingWatermarks {
+    /// Returns the part of a watermark that is complete, and adds the shards that hold back the
+    /// rest to `unknown`. A shard resolves the writes of an origin in their order.
+    fn complete(
+        &self,
+        ctx: &TentativeContext<'_>,
+        pending: &PendingWatermark,
+        unknown: &mut BTreeSet<(GroupId, Origin)>,
+    ) -> Watermark {
+        let mut watermark = pending.watermark;
+        let (origin, planted) = (watermark.origin, ctx.config.planted);
+        for (id, number) in &pending.unresolved {
+            // Use only the marks of a local replica, not its list of origins: the replica may be
+            // behind and not list the origin yet.
+            let here = ctx.groups.shard(*id);
+            let here = here.map(|machine| (machine.arbitration.mark(origin), machine.state.last()));
+            let told = self.resolved.get(&(*id, origin)).copied();
+            let (resolved, at) =
+                here.filter(|(mark, _)| mark >= number).or(here.max(told)).unwrap_or_default();
+            watermark.at = watermark.at.max(at);
+            if resolved < *number && (here.is_some() || !planted.is(Planted::FoldOfOwnShards)) {
+                unknown.insert((*id, origin));
+                let limit = if planted.is(Planted::WatermarkOfWholeBacklog) { 0 } else { resolved };
+                watermark.number = watermark.number.min(limit);
+            }
+        }
+        watermark
+    }
+}
+
+impl Tentative {
+    /// Sends this origin's pending watermark to the replicas of the shards with unresolved writes.
+    pub(super) fn send_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
+        if pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
+            return;
+        }
+        let mut replicas: BTreeSet<NodeId> = BTreeSet::new();
+        replicas.extend(pending.unresolved.iter().flat_map(|(id, _)| ctx.routing.replicas(*id)));
+        for node in replicas {
+            if node != ctx.outbox.me() && ctx.outbox.reaches(node) {
+                ctx.outbox.send(node, Message::PendingWatermark(pending.clone()));
+            }
+        }
+    }
+
+    /// Handles an origin's pending watermark.
+    pub fn pending_watermark(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        pending: PendingWatermark,
+    ) {
+        let Watermark { origin, number, .. } = pending.watermark;
+        let are_shards = || pending.unresolved.iter().all(|(id, _)| !ctx.routing.replicas(*id).is_empty());
+        let is_its_own = origin.node == from && number <= LAST_NUMBER;
+        if !is_its_own || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS || !are_shards() {
+            let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards".to_owned();
+            return ctx.events.push(Event::PeerRejected { node: from, why });
+        }
+        if number > self.watermarks.newest_of(origin) {
+            self.to_complete.pending.entry(origin).or_default().add(pending, ctx.now.mono);
+        }
+    }
+
+    /// Completes the watermarks that are overdue, as far as possible. Called once per tick.
+    pub(super) fn complete_watermarks(&mut self, ctx: &mut TentativeContext<'_>) {
+        let Tentative { to_complete, watermarks, .. } = self;
+        to_complete.pending.retain(|origin, all| {
+            all.received.retain(|it| it.number() > watermarks.newest_of(*origin));
+            !all.received.is_empty()
+        });
+        to_complete.resolved.retain(|(_, origin), (number, _)| {
+            to_complete.pending.contains_key(origin) || watermarks.newest_of(*origin) < *number
+        });
+        let (now, me) = (ctx.now.mono, ctx.outbox.me());
+        let timeout = ctx.outbox.round_trips().request_timeout(me);
+        let (mut completed, mut unknown) = (Vec::new(), BTreeSet::new());
+        if to_complete.removals.poll(now, timeout) {
+            let last = last_watermarks(ctx, watermarks);
+            let parts = last.iter().map(|pending| to_complete.complete(ctx, pending, &mut unknown));
+            completed.extend(parts.filter(|watermark| watermark.number == LAST_NUMBER));
+            if !unknown.is_empty() {
+                to_complete.query.expire_by(now);
+            }
+        }
+        for (origin, all) in to_complete.pending.iter().filter(|(it, all)| all.is_overdue(ctx, it.node)) {
+            let (mut number, mut best) = (watermarks.newest_of(*origin), None);
+            for received in all.received.iter().rev() {
+                if received.number() > number
+                    && let part = to_complete.complete(ctx, &received.pending, &mut unknown)
+                    && part.number > number
+                {
+                    (number, best) = (part.number, Some(part));
+                }
+            }
+            completed.extend(best);
+        }
+        if !unknown.is_empty() && to_complete.query.poll(now, timeout) {
+            for (id, origin) in unknown {
+                if let Some((_, leader)) = ctx.routing.group_leader(id) {
+                    ctx.outbox.send(leader, Message::ResolvedWanted { group: id, origin });
+                }
+            }
+        }
+        if !completed.is_empty() {
+            reached(Mark::WatermarkCompleted);
+            for node in ctx.outbox.reachable().chain([me]).collect::<Vec<_>>() {
+                // The origin has its writes, but its sessions would wait for the watermark's time.
+                let watermarks: Vec<_> =
+                    completed.iter().filter(|it| it.origin.node != node).copied().collect();
+                if !watermarks.is_empty() {
+                    ctx.outbox.send(node, Message::Watermark { watermarks });
+                }
+            }
+        }
+    }
+
+    /// At a shard's leader, reports up to which number an origin's writes are resolved.
+    pub fn handle_resolved_query(
+        &self,
+        ctx: &mut TentativeContext<'_>,
+        from: CoordinatorId,
+        id: GroupId,
+        origin: Origin,
+    ) {
+        if let Some((machine, _)) = ctx.groups.led(id) {
+            let (number, at) = (resolved(machine, ctx.routing, origin), machine.state.last());
+            ctx.outbox.answer(from, Message::Resolved { group: id, origin, number, at });
+        }
+    }
+
+    /// Records such a report from a shard's leader.
+    pub fn resolved_elsewhere(&mut self, id: GroupId, origin: Origin, number: u64, at: Timestamp) {
+        // A pending watermark may list a write that an earlier, complete one covers.
+        if self.watermarks.newest_of(origin) < number || self.to_complete.pending.contains_key(&origin) {
+            self.to_complete.resolved.insert((id, origin), (number, at));
+        }
+    }
+}
+
+/// The number up to which the writes of an origin are resolved, as the leader of the shard has it.
+/// Once the node is removed and the shard does not list the origin any more, nothing is left.
+fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
+    let is_over = routing.is_former(origin.node) && machine.origins.get(origin).is_none();
+    if is_over { LAST_NUMBER } else { machine.arbitration.mark(origin) }
+}
+
+/// The final watermarks of removed nodes, for all numbers. Each is complete once every shard has
+/// closed the origin.
+fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<PendingWatermark> {
+    let marks = ctx.groups.shards().flat_map(|machine| machine.arbitration.marks().iter());
+    let is_open = |origin: &Origin| {
+        !origin.is_hints() && ctx.routing.is_former(origin.node) && known.newest_of(*origin) < LAST_NUMBER
+    };
+    let former: BTreeSet<Origin> = marks.map(|mark| mark.origin).filter(is_open).collect();
+    let shards = || ctx.routing.map().shards.iter().map(|place| (place.shard.group(), LAST_NUMBER)).collect();
+    let last = |origin| Watermark { origin, number: LAST_NUMBER, at: Timestamp::ZERO };
+    former
+        .into_iter()
+        .map(|origin| PendingWatermark { watermark: last(origin), unresolved: shards() })
+        .collect()
+}
+
+#[cfg(debug_assertions)]
+impl PendingWatermarks {
+    pub(super) fn check_invariants(&self) {
+        for OfOrigin { received: all, .. } in self.pending.values() {
+            assert!(all.len() <= MAX_WATERMARKS_PER_ORIGIN, "an origin has too many pending watermarks");
+            assert!(all.is_sorted_by_key(Received::number), "pending watermarks are out of order");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The numbers that remain after these have arrived.
+    fn kept(numbers: impl Iterator<Item = u64>) -> Vec<u64> {
+        let mut all = OfOrigin::default();
+        for number in numbers {
+            let watermark = Watermark { origin: Origin::first_of(NodeId(1)), number, at: Timestamp::ZERO };
+            all.add(PendingWatermark { watermark, unresolved: Vec::new() }, Mono(0));
+        }
+        assert_eq!(all.received.len(), MAX_WATERMARKS_PER_ORIGIN);
+        all.received.iter().map(Received::number).collect()
+    }
+
+    #[test]
+    fn new_writes_do_not_displace_the_batches_of_a_backlog() {
+        let with_new_writes =
+            |batch: u64| (0..100).map(move |nth| 50_000 + 100 * batch + nth).chain([200 * batch]);
+        assert_eq!(
+            kept((1..=10).flat_map(with_new_writes))[..10],
+            Vec::from_iter((1..=10).map(|it| 200 * it))
+        );
+    }
+
+    #[test]
+    fn the_first_and_the_latest_batches_of_a_long_backlog_are_kept() {
+        let kept = kept([50_000].into_iter().chain(1..=1_000));
+        assert!([1, 50_000].into_iter().chain(990..=1_000).all(|it| kept.contains(&it)), "{kept:?}");
+    }
+}

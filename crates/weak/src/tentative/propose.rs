@@ -1,0 +1,169 @@
+//! Proposes tentative writes at the leader.
+//!
+//! A write must follow the writes that its origin held, which arrive on other links and sometimes
+//! later. The leader therefore proposes from the writes that it holds itself, cycling through the
+//! origins until none has a write that can be next. A write that arrived early need not be sent
+//! again.
+//!
+//! The leader's own writes wait until it has sent them to a quorum, so that no append overtakes an
+//! earlier write of this origin in another shard.
+//!
+//! `replicate` and `retransmit` deliver the writes to the leader.
+
+use super::copies::{LaterWrites, Proposer};
+use super::lost_writes::Present;
+use super::replicate::{invalid_write_message, is_valid};
+use super::{Shard, Tentative, TentativeContext};
+use group::UnresolvedWrites;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, NodeId};
+use proto::wire::SharedOperation;
+use worker::event::Event;
+
+impl Tentative {
+    /// If this node leads the shard, proposes every held write whose predecessors are proposed.
+    pub(super) fn propose_held(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
+        shard.copies.follow_snapshots(|node| ctx.groups.needs_snapshot(id, node));
+        let unsent = self.first_unsent_to_quorum(ctx, id);
+        let (Some((machine, leader_state)), Some(Shard { holdings, kept, copies, .. })) =
+            (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
+        let holdings = &*holdings;
+        let (marks, wall_ms, own) = (machine.arbitration.marks(), ctx.now.wall_ms, self.origin);
+        let (replicas, at) = (ctx.routing.replicas(id), ctx.clock.peek(wall_ms));
+        let mut proposer = Proposer {
+            group: id,
+            machine,
+            holdings,
+            kept,
+            own,
+            replicas,
+            outbox: ctx.outbox,
+            now: ctx.now.mono,
+            at,
+        };
+        let mut moved = true;
+        while std::mem::take(&mut moved) {
+            for origin in holdings.origins() {
+                while let Some(held) = holdings.next(origin, leader_state.newest_tentative(origin, marks))
+                    // A write of another origin was durable there before it was sent.
+                    && (origin != own || held.is_durable && held.operation.dot.number < unsent)
+                    && leader_state.takes_tentative(&held.operation, marks)
+                    && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
+                    && let Some(operation) = copies.complete(&mut proposer, holdings.current(&held.operation), &mut || {
+                        Box::new(holdings.following(held.operation.dot))
+                    })
+                    && let Some(time) = ctx.clock.admit_operation(operation.time, wall_ms)
+                {
+                    leader_state.accept_tentative(with_time(operation, time), marks);
+                    ctx.dirty.insert(id);
+                    moved = true;
+                }
+            }
+        }
+    }
+
+    /// The number of this origin's first write in a shard that too few followers were sent. One
+    /// that lags does not count, because it could not get the entry, nor any that clients wait for
+    /// behind it.
+    fn first_unsent_to_quorum(&self, ctx: &TentativeContext<'_>, id: GroupId) -> u64 {
+        if !self.streams.has_ready() {
+            return u64::MAX;
+        }
+        let replicas = ctx.routing.replicas(id);
+        let first_unsent = |peer: &NodeId| match ctx.groups.was_sent_all_entries(id, *peer) {
+            true => self.first_unsent(*peer, id).map_or(u64::MAX, |dot| dot.number),
+            false => 0,
+        };
+        let peers =
+            replicas.iter().filter(|peer| **peer != ctx.outbox.me() && ctx.outbox.may_hand_to(**peer));
+        let mut firsts: Vec<u64> = peers.map(first_unsent).collect();
+        firsts.sort_unstable();
+        firsts
+            .into_iter()
+            .rev()
+            .take(ctx.routing.committed_copies(id).saturating_sub(1))
+            .min()
+            .unwrap_or(u64::MAX)
+    }
+
+    /// Handles writes that another node sent for proposal. Proposes them if this node leads the
+    /// shard.
+    pub fn submitted(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        operations: Vec<SharedOperation>,
+    ) {
+        let (Some((machine, leader_state)), Some(Shard { holdings, kept, copies, too_early, .. })) =
+            (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
+        let marks = machine.arbitration.marks();
+        let mut too_early = machine.rebuilds.was_force_recovered().then_some(too_early);
+        let is_all_there =
+            too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
+        let (own, replicas, at) = (self.origin, ctx.routing.replicas(id), ctx.clock.peek(ctx.now.wall_ms));
+        let mut proposer = Proposer {
+            group: id,
+            machine,
+            holdings,
+            kept,
+            own,
+            replicas,
+            outbox: ctx.outbox,
+            now: ctx.now.mono,
+            at,
+        };
+        for (place, operation) in operations.iter().cloned().enumerate() {
+            if !is_valid(&operation, id, ctx.routing) {
+                return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
+            }
+            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
+                return; // the sender repeats it
+            }
+            let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
+            let mut operation = with_time(operation, time);
+            if let Some(too_early) = &mut too_early {
+                too_early.record_arrival(
+                    operation.edit(),
+                    place == 0,
+                    &Present {
+                        leader_state,
+                        marks,
+                        is_all_there,
+                        is_alone: ctx.routing.members().len() == 1,
+                    },
+                );
+            }
+            if leader_state.takes_tentative(&operation, marks) {
+                let later = &mut || -> LaterWrites<'_> {
+                    Box::new(
+                        operations[place + 1..].iter().filter(|it| is_valid(it, id, ctx.routing)).cloned(),
+                    )
+                };
+                let Some(completed) = copies.complete(&mut proposer, operation, later) else { break };
+                operation = completed;
+            }
+            leader_state.accept_tentative(operation, marks);
+        }
+        ctx.dirty.insert(id);
+        self.propose_held(ctx, id);
+    }
+}
+
+/// The write with the time that the leader's clock has admitted, which is nearly always its own.
+fn with_time(mut operation: SharedOperation, time: Timestamp) -> SharedOperation {
+    if operation.time != time {
+        let operation = operation.edit();
+        operation.time = time;
+        // The new time does not tell how long the write was in transit.
+        operation.details.iter_mut().flat_map(|it| &mut it.heard).for_each(|heard| heard.is_live = false);
+    }
+    operation
+}

@@ -1,0 +1,87 @@
+//! The first worker's record of how far its siblings' own tentative writes are (`shared_origin`).
+//!
+//! Invariant: a sibling that may number a write counts as active here. It becomes idle only by its
+//! own report.
+
+use instruments::Planted;
+use maps::SmallMap;
+use proto::ids::CoreId;
+use worker::outbox::Outbox;
+use worker::siblings::Layout;
+use worker::siblings::messages::WorkerMessage;
+use worker::siblings::origin::{OriginMessage, OriginShare, Progress};
+
+#[derive(Debug, Default)]
+struct Sibling {
+    share: OriginShare,
+    /// Whether it was found in a slow command since its last message.
+    is_busy: bool,
+    /// The number in the last `Numbered` for it.
+    passed_on: u64,
+}
+
+impl Sibling {
+    fn awaited(&self) -> Option<Progress> {
+        self.share.progress.filter(|_| !self.is_busy)
+    }
+}
+
+/// The last share of each sibling.
+#[derive(Debug, Default)]
+pub(super) struct Shares(SmallMap<CoreId, Sibling>);
+
+impl Shares {
+    /// All siblings begin as active, because they may have recovered writes.
+    pub(super) fn new(layout: Layout) -> Shares {
+        let mut shares = Shares::default();
+        layout.siblings().for_each(|sibling| shares.activate(sibling, Progress::default()));
+        shares
+    }
+
+    /// Stores a sibling's report.
+    pub(super) fn insert(&mut self, from: CoreId, share: OriginShare) {
+        let sibling = self.0.entry(from).or_default();
+        (sibling.share, sibling.is_busy) = (share, false);
+    }
+
+    /// Counts an idle sibling as active from this point on.
+    pub(super) fn activate(&mut self, id: CoreId, progress: Progress) {
+        let sibling = self.0.entry(id).or_default();
+        (sibling.share.progress, sibling.is_busy) = (Some(progress), false);
+    }
+
+    /// Leaves a sibling out of the releases until its next message.
+    pub(super) fn mark_busy(&mut self, id: CoreId, planted: Planted) {
+        if let Some(sibling) = self.0.get_mut(&id) {
+            sibling.is_busy = true;
+            if planted.is(Planted::WatermarkPassesBusyWorker) {
+                sibling.share.progress = None;
+            }
+        }
+    }
+
+    /// Sends the highest fsynced number to the awaited siblings that may not know it.
+    pub(super) fn pass_on(&mut self, number: u64, outbox: &mut Outbox) {
+        for (id, sibling) in &mut self.0 {
+            if sibling.awaited().is_some_and(|progress| progress.synced.max(sibling.passed_on) < number) {
+                sibling.passed_on = number;
+                outbox.post(*id, WorkerMessage::Origin(OriginMessage::Numbered(number)));
+            }
+        }
+    }
+
+    /// The shares of all siblings.
+    pub(super) fn values(&self) -> impl Iterator<Item = &OriginShare> {
+        self.0.values().map(|sibling| &sibling.share)
+    }
+
+    /// The progress of the siblings for which a watermark waits.
+    pub(super) fn active(&self) -> impl Iterator<Item = Progress> {
+        self.values().filter_map(|share| share.progress)
+    }
+
+    /// The progress of those for which a release waits too.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = Progress> {
+        self.0.values().filter_map(Sibling::awaited)
+    }
+}

@@ -1,0 +1,570 @@
+//! The unresolved tentative writes of one shard that this node holds, from all origins.
+//!
+//! An origin's writes arrive in order and without gaps. Each message names the number up to which
+//! the receiver must have everything, and the number up to which it is then complete (*covered*). A
+//! replica can therefore prove that no write is missing, as sessions require. Coverage counts only
+//! once everything before it is durable here.
+//!
+//! Invariants:
+//! * An origin's writes are held without gaps from some number on.
+//! * `acknowledged` never names a write that the other node does not hold.
+//! * `prune` drops resolved writes. Until then, readers pass in the marks of the state that they
+//!   read.
+
+mod by_key;
+mod retries;
+
+use super::renewals::Renewals;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use maps::SmallMap;
+use proto::hlc::Timestamp;
+use proto::ids::{LogIndex, NodeId};
+use proto::lifetime::Lifetime;
+use proto::ops::{BitmapWrite, Write, single_key};
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::time::Mono;
+use proto::wire::SharedOperation;
+use retries::Retries;
+use shard::origins::Origins;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeBounds;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The memory of a write beyond its weight: its details, its encoding, and its index entries here
+/// and in the journal.
+const OVERHEAD_BYTES: usize = 512;
+
+/// One tentative write.
+#[derive(Debug)]
+pub struct UnresolvedWrite {
+    /// The write as its origin accepted it.
+    pub operation: SharedOperation,
+    /// Its index in the journal.
+    pub at: LogIndex,
+    /// When it arrived.
+    pub since: Mono,
+    /// Whether it is durable here.
+    pub is_durable: bool,
+    /// The memory that its value will need beyond the size of the write. Only its origin counts
+    /// that.
+    reserved_bytes: u32,
+}
+
+/// The writes of one origin.
+#[derive(Debug, Default)]
+struct OriginWrites {
+    operations: BTreeMap<u64, UnresolvedWrite>,
+    /// How many of them have each `seen`.
+    seen: BTreeMap<Timestamp, usize>,
+    /// Nothing up to this number is missing, but part of it may not be durable yet.
+    reached: u64,
+    /// Nothing up to this number is missing, and all of it is durable.
+    covered: u64,
+    /// The newest write that was ever here.
+    last: u64,
+    /// This node never held some write up to this number, because it was resolved when the next one
+    /// came. After a restart the state may lack that resolution. Then nothing after the write
+    /// counts as covered.
+    bridged: u64,
+    /// Since its start, this node has held every write after the first number, up to the second.
+    unbroken: (u64, u64),
+}
+
+/// The unresolved writes of one shard.
+#[derive(Debug, Default)]
+pub struct Unresolved {
+    by_origin: SmallMap<Origin, OriginWrites>,
+    /// By the hash of the key.
+    by_key: BTreeSet<(u64, Dot)>,
+    renewals: Renewals,
+    retries: Retries,
+    count: usize,
+    /// How many of them found a value that expires, or renew one.
+    expiring: usize,
+    reserved_bytes: usize,
+    bytes: usize,
+    /// For each other replica the number up to which it holds this origin's writes durably.
+    acknowledged: SmallMap<NodeId, u64>,
+    /// This origin's newest promise: it accepts no write with a lower `seen`.
+    pub promised: Timestamp,
+}
+
+impl Unresolved {
+    /// Whether no write is held.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The number of writes.
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
+    /// The number of writes accepted up to this time.
+    pub fn taken_by(&self, at: Timestamp) -> usize {
+        let all = self.by_origin.values().flat_map(|origin_writes| origin_writes.operations.values());
+        all.filter(|held| held.operation.time <= at).count()
+    }
+
+    /// About how many bytes the writes take in the journal.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// About how much memory they occupy.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes
+            + self.reserved_bytes
+            + OVERHEAD_BYTES * self.count
+            + self.renewals.bytes()
+            + self.retries.bytes()
+    }
+
+    /// Adds a write.
+    pub fn insert(&mut self, operation: SharedOperation, at: LogIndex, now: Mono, is_durable: bool) {
+        let dot = operation.dot;
+        self.retries.add(&operation);
+        self.count += 1;
+        self.bytes += weight(&operation);
+        self.expiring += usize::from(is_expiring(&operation));
+        self.by_key.extend(single_key(&operation.write).map(|key| (xxh3_64(key), dot)));
+        let origin_writes = self.by_origin.entry(dot.origin).or_default();
+        let (from, to) = origin_writes.unbroken;
+        origin_writes.unbroken =
+            (if to == operation.predecessor { from } else { operation.predecessor }, dot.number);
+        origin_writes.reached = origin_writes.reached.max(dot.number);
+        origin_writes.last = origin_writes.last.max(dot.number);
+        *origin_writes.seen.entry(operation.seen).or_default() += 1;
+        origin_writes
+            .operations
+            .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable, reserved_bytes: 0 });
+    }
+
+    /// Counts more memory for a write until it is resolved.
+    pub(super) fn reserve(&mut self, dot: Dot, bytes: usize) {
+        if bytes > 0
+            && let Some(held) =
+                self.by_origin.get_mut(&dot.origin).and_then(|it| it.operations.get_mut(&dot.number))
+        {
+            let more = u32::try_from(bytes).unwrap_or(u32::MAX).min(u32::MAX - held.reserved_bytes);
+            held.reserved_bytes += more;
+            self.reserved_bytes += more as usize;
+        }
+    }
+
+    /// Restores a write from the journal at startup, for a state with these `marks`.
+    pub fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
+        let dot = operation.dot;
+        let origin_writes = self.by_origin.entry(dot.origin).or_default();
+        if operation.predecessor > origin_writes.last.max(marks.of(dot.origin)) {
+            origin_writes.bridged = operation.predecessor;
+        }
+        origin_writes.last = origin_writes.last.max(dot.number);
+        self.cover(dot.origin, dot.number);
+        if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
+            self.insert(operation.into(), at, Mono(0), true);
+        }
+    }
+
+    /// Call this after the last `recover`. The journal does not have the writes in order.
+    pub(super) fn finish_recovery(&mut self) {
+        let (mut renewals, mut bitmaps, mut growths) = (Vec::new(), BTreeMap::new(), Vec::new());
+        for writes in self.by_origin.values_mut() {
+            writes.unbroken = (0, 0);
+            for (number, held) in &writes.operations {
+                let ((from, to), predecessor) = (writes.unbroken, held.operation.predecessor);
+                writes.unbroken = (if to == predecessor { from } else { predecessor }, *number);
+                for write in held.operation.writes() {
+                    if let Write::Bitmap(BitmapWrite::Set { key, offset, .. }) = write {
+                        let len: &mut u64 = bitmaps.entry(key.clone()).or_default();
+                        let before = std::mem::replace(len, (offset / 8).max(*len));
+                        growths.extend(
+                            (*len > before).then_some((held.operation.dot, (*len - before) as usize)),
+                        );
+                    }
+                }
+                renewals.extend(held.operation.is_renewal().then(|| held.operation.stamp()));
+            }
+        }
+        growths.into_iter().for_each(|(dot, bytes)| self.reserve(dot, bytes));
+        renewals.sort_unstable();
+        renewals.into_iter().for_each(|(_, dot)| self.renew(dot, Planted::Nothing));
+    }
+
+    /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
+    pub(super) fn renew(&mut self, dot: Dot, planted: Planted) {
+        let is_retry =
+            |all: &Self, write: &Operation| all.is_retry(write) && !planted.is(Planted::RetryMovesLifetime);
+        let write = self.get(dot).map(|held| &held.operation);
+        let Some(renewal) = write.filter(|it| it.is_renewal() && !is_retry(self, it)).cloned() else {
+            return;
+        };
+        let (Some(key), mut renewals) = (single_key(&renewal.write), std::mem::take(&mut self.renewals))
+        else {
+            return;
+        };
+        for origin in self.origins() {
+            let latest = |up_to| {
+                let mut writes = self.of_origin(key, origin, 0, up_to).map(|held| &*held.operation);
+                writes.rfind(|write| !is_retry(self, write))
+            };
+            if renewals.renew(key, &renewal, origin, latest) {
+                reached(Mark::LifetimeMoved);
+            }
+        }
+        self.renewals = renewals;
+    }
+
+    /// The lifetime that a write has now.
+    pub(super) fn lifetime_of(&self, operation: &Operation) -> Option<Lifetime> {
+        let moved = single_key(&operation.write).and_then(|key| self.renewals.moved(key, operation.dot));
+        moved.or_else(|| operation.lifetime())
+    }
+
+    /// A write with the lifetime that it has now, for another node or the log.
+    pub(super) fn current(&self, operation: &SharedOperation) -> SharedOperation {
+        let mut current = operation.clone();
+        if let Some(lifetime) = self.lifetime_of(operation).filter(|it| Some(*it) != operation.lifetime())
+            && let Some(details) = &mut current.edit().details
+        {
+            details.lifetime = lifetime;
+        }
+        current
+    }
+
+    /// Records that the recovered state has resolved everything up to this dot.
+    pub fn recover_mark(&mut self, mark: Dot) {
+        self.cover(mark.origin, mark.number);
+        let origin_writes = self.by_origin.entry(mark.origin).or_default();
+        origin_writes.last = origin_writes.last.max(mark.number);
+    }
+
+    /// Whether a write of this origin is held.
+    pub fn holds(&self, origin: Origin) -> bool {
+        self.by_origin.get(&origin).is_some_and(|origin_writes| !origin_writes.operations.is_empty())
+    }
+
+    /// The number up to which nothing of this origin is missing. Part of it may not be durable yet.
+    pub fn reached(&self, origin: Origin) -> u64 {
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.reached)
+    }
+
+    /// Records that no write of this origin up to `number` is missing, once the held writes are
+    /// durable.
+    pub fn reach(&mut self, origin: Origin, number: u64) {
+        let origin_writes = self.by_origin.entry(origin).or_default();
+        origin_writes.reached = origin_writes.reached.max(number);
+    }
+
+    /// Records that no write of this origin up to `number` is missing, and all are durable.
+    pub fn cover(&mut self, origin: Origin, number: u64) {
+        let origin_writes = self.by_origin.entry(origin).or_default();
+        origin_writes.covered = origin_writes.covered.max(number);
+        origin_writes.reached = origin_writes.reached.max(number);
+    }
+
+    /// The number up to which nothing of this origin is missing, and all of it is durable.
+    pub fn covered(&self, origin: Origin) -> u64 {
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.covered)
+    }
+
+    /// The same for all origins that have writes here, or had some.
+    pub fn all_covered(&self) -> Dots {
+        self.by_origin
+            .iter()
+            .map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered })
+            .collect()
+    }
+
+    /// The part of that which holds for a state with these `marks`.
+    pub(super) fn complete(&self, marks: &Dots) -> Dots {
+        let whole = self.by_origin.iter().filter(|(origin, writes)| marks.of(**origin) >= writes.bridged);
+        whole.map(|(origin, writes)| Dot { origin: *origin, number: writes.covered }).collect()
+    }
+
+    /// The same as `all_covered`, including the writes that are not durable yet.
+    pub fn all_reached(&self) -> Dots {
+        self.origins().map(|origin| Dot { origin, number: self.reached(origin) }).collect()
+    }
+
+    /// Marks the write with this dot as durable.
+    pub fn durable(&mut self, dot: Dot) {
+        if let Some(held) = self
+            .by_origin
+            .get_mut(&dot.origin)
+            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
+        {
+            held.is_durable = true;
+        }
+    }
+
+    /// The write of this dot, if it is here.
+    pub fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
+        self.by_origin.get(&dot.origin)?.operations.get(&dot.number)
+    }
+
+    /// The origins that have writes here, or had some.
+    pub fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.by_origin.keys().copied()
+    }
+
+    /// The first write of an origin after this number.
+    pub fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
+        self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| held)
+    }
+
+    /// An origin's writes with these numbers.
+    pub(super) fn numbered(
+        &self,
+        origin: Origin,
+        numbers: impl RangeBounds<u64>,
+    ) -> impl DoubleEndedIterator<Item = &Operation> {
+        let writes = self.by_origin.get(&origin).map(|writes| writes.operations.range(numbers));
+        writes.unwrap_or_default().map(|(_, held)| &*held.operation)
+    }
+
+    /// The later writes of a dot's origin, with the lifetimes that they have now.
+    pub(super) fn following(&self, dot: Dot) -> impl Iterator<Item = SharedOperation> {
+        let later = self.by_origin.get(&dot.origin).map(|writes| writes.operations.range(dot.number + 1..));
+        later.unwrap_or_default().map(|(_, held)| self.current(&held.operation))
+    }
+
+    /// Records a write's new index in the journal.
+    pub fn moved(&mut self, dot: Dot, to: LogIndex) {
+        if let Some(held) = self
+            .by_origin
+            .get_mut(&dot.origin)
+            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
+        {
+            held.at = to;
+        }
+    }
+
+    /// The writes that a state with these `marks` has resolved.
+    pub(super) fn resolved_by<'a>(&'a self, marks: &'a Dots) -> impl Iterator<Item = &'a Operation> {
+        let of_origin =
+            |(origin, writes): (&Origin, &'a OriginWrites)| writes.operations.range(..=marks.of(*origin));
+        self.by_origin.iter().flat_map(of_origin).map(|(_, held)| &*held.operation)
+    }
+
+    /// The part of `up_to` for which this node has held every write after `from`.
+    pub(super) fn unbroken(&self, from: &Dots, up_to: &Dots) -> Dots {
+        let part = |Dot { origin, number }| {
+            let (first, last) = self.by_origin.get(&origin)?.unbroken;
+            (first <= from.of(origin)).then_some(Dot { origin, number: number.min(last) })
+        };
+        up_to.iter().filter_map(part).collect()
+    }
+
+    /// The newest durable or resolved write of each origin except `but`.
+    pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
+        let held =
+            self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, origin_writes)| {
+                let newest = origin_writes.operations.iter().rev().find(|(_, held)| held.is_durable);
+                let number = newest.map_or(0, |(number, _)| *number);
+                Dot { origin: *origin, number }
+            });
+        let mut all: Dots = held.collect();
+        all.join(marks);
+        all.retain(|dot| dot.origin != but);
+        all
+    }
+
+    /// Whether everything of this shard that these dots cover is resolved, and applied by a state
+    /// with these `marks` that lists these `origins`. `own` is this node's origin with its newest
+    /// durable number.
+    pub fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+        dots.iter().all(|dot| {
+            self.has(dot, marks, origins, own) && {
+                let unresolved = self.by_origin.get(&dot.origin).and_then(|origin_writes| {
+                    origin_writes.operations.keys().find(|number| **number > marks.of(dot.origin)).copied()
+                });
+                unresolved.is_none_or(|number| number > dot.number)
+            }
+        })
+    }
+
+    /// Whether no write of this shard that these dots cover is missing here.
+    pub fn has_all(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+        dots.iter().all(|dot| self.has(dot, marks, origins, own))
+    }
+
+    fn has(&self, dot: Dot, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+        let mark = marks.of(dot.origin);
+        let covered = match self.by_origin.get(&dot.origin) {
+            _ if dot.origin == own.origin => own.number,
+            Some(origin_writes) if mark >= origin_writes.bridged => origin_writes.covered,
+            _ => 0,
+        };
+        if dot.number <= covered.max(mark) {
+            return true;
+        }
+        // The list of origins is valid only at this state's safe time, so it never becomes
+        // coverage, which can be sent to other replicas.
+        match origins.get(dot.origin) {
+            Some(listing) => dot.number <= listing.base,
+            None if dot.origin == own.origin || dot.origin.is_hints() => false,
+            None => {
+                reached(Mark::UnlistedLacksNothing);
+                true
+            }
+        }
+    }
+
+    /// The durable writes of an origin after this number, in their order. They have no gap between
+    /// them.
+    pub fn run(&self, origin: Origin, number: u64) -> impl Iterator<Item = &SharedOperation> {
+        let later =
+            self.by_origin.get(&origin).map(|origin_writes| origin_writes.operations.range(number + 1..));
+        let mut before = None;
+        later.unwrap_or_default().map_while(move |(number, held)| {
+            // This node never held the write in between. The receiver must not skip that gap.
+            let follows = before.replace(*number).is_none_or(|before| held.operation.predecessor == before);
+            (held.is_durable && follows).then_some(&held.operation)
+        })
+    }
+
+    /// The start of that run, up to about `bytes`.
+    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
+        let mut left = bytes;
+        let fits = |operation: &&SharedOperation| {
+            let has_room = left > 0;
+            left = left.saturating_sub(weight(operation));
+            has_room
+        };
+        self.run(origin, number).take_while(fits).map(|operation| self.current(operation)).collect()
+    }
+
+    /// The number of the newest write of an origin that is here, or was.
+    pub fn last_number(&self, origin: Origin) -> u64 {
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.last)
+    }
+
+    /// The oldest held write of each origin, if it is durable.
+    pub fn oldest(&self) -> impl Iterator<Item = &UnresolvedWrite> {
+        let firsts =
+            self.by_origin.values().filter_map(|origin_writes| origin_writes.operations.values().next());
+        firsts.filter(|held| held.is_durable)
+    }
+
+    /// The lowest `seen` of this origin's writes that are held here.
+    pub fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
+        self.by_origin.get(&origin)?.seen.keys().next().copied()
+    }
+
+    /// All writes, each origin's in order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Operation> {
+        self.by_origin.values().flat_map(|writes| writes.operations.values()).map(|held| &*held.operation)
+    }
+
+    /// The predecessor of the next write of this origin.
+    pub fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
+        let held = self
+            .by_origin
+            .get(&origin)
+            .and_then(|origin_writes| origin_writes.operations.keys().next_back())
+            .copied()
+            .unwrap_or(0);
+        held.max(marks.of(origin))
+    }
+
+    /// Drops the resolved writes, and returns their dots.
+    pub fn prune(&mut self, marks: &Dots) -> Vec<Dot> {
+        let mut dropped = Vec::new();
+        if self.count == 0 {
+            return dropped;
+        }
+        for (origin, origin_writes) in &mut self.by_origin {
+            let mark = marks.of(*origin);
+            while let Some(first) =
+                origin_writes.operations.first_entry().filter(|first| *first.key() <= mark)
+            {
+                let (number, held) = first.remove_entry();
+                let dot = Dot { origin: *origin, number };
+                if let Entry::Occupied(mut count) = origin_writes.seen.entry(held.operation.seen) {
+                    *count.get_mut() -= 1;
+                    if *count.get() == 0 {
+                        count.remove();
+                    }
+                }
+                self.count -= 1;
+                self.bytes -= weight(&held.operation);
+                self.reserved_bytes -= held.reserved_bytes as usize;
+                self.expiring -= usize::from(is_expiring(&held.operation));
+                if let Some(key) = single_key(&held.operation.write) {
+                    self.by_key.remove(&(xxh3_64(key), dot));
+                    self.renewals.resolved(key, dot);
+                }
+                self.retries.remove(&held.operation);
+                dropped.push(dot);
+            }
+        }
+        dropped
+    }
+
+    /// Records that another replica holds this origin's writes durably up to `number`. Returns
+    /// whether that number advanced.
+    pub fn acknowledge(&mut self, node: NodeId, number: u64) -> bool {
+        let known = self.acknowledged.entry(node).or_default();
+        let news = number > *known;
+        *known = number.max(*known);
+        news
+    }
+
+    /// The number up to which another replica holds this origin's writes durably.
+    pub fn acknowledged(&self, node: NodeId) -> u64 {
+        self.acknowledged.get(&node).copied().unwrap_or(0)
+    }
+
+    /// The number of nodes, this one included, on which this origin's write is durable for certain.
+    pub fn replica_count(&self, number: u64) -> usize {
+        1 + self.acknowledged.values().filter(|known| **known >= number).count()
+    }
+}
+
+fn weight(operation: &Operation) -> usize {
+    operation.weight_bytes()
+}
+
+fn is_expiring(operation: &Operation) -> bool {
+    operation.found().is_some_and(|found| found.expires_at_ms.is_some() || operation.is_renewal())
+}
+
+#[cfg(debug_assertions)]
+impl Unresolved {
+    pub(super) fn check_invariants(&self, group: proto::ids::GroupId, journal: &super::Journal) {
+        let (mut count, mut bytes) = (0, 0);
+        for writes in self.by_origin.values() {
+            assert!(writes.covered <= writes.reached, "writes count as durable before they have arrived");
+            let (mut previous, mut seen) = (0, BTreeMap::new());
+            for (number, held) in &writes.operations {
+                let Operation { dot, predecessor, .. } = *held.operation;
+                assert!(
+                    previous <= predecessor && predecessor < *number,
+                    "an origin's writes are not a chain"
+                );
+                assert!(*number <= writes.last.min(writes.reached), "a held write counts as missing");
+                assert!(journal.keeps(group, dot), "the journal could release an unresolved write");
+                assert!(held.is_durable || held.at > journal.durable(), "a durable write stays invisible");
+                if let Some(key) = single_key(&held.operation.write) {
+                    assert!(self.by_key.contains(&(xxh3_64(key), dot)), "readers would miss a write");
+                }
+                previous = *number;
+                *seen.entry(held.operation.seen).or_default() += 1;
+                count += 1;
+                bytes += weight(&held.operation);
+            }
+            assert!(writes.seen == seen, "a promise would ignore a write, or wait for a resolved one");
+        }
+        self.retries.check_invariants(|dot| self.get(dot).is_some());
+        self.renewals.check_invariants(|dot| self.get(dot).is_some());
+        assert_eq!(self.count, count, "a shard has miscounted its unresolved writes");
+        assert_eq!(self.by_key.len(), count, "the index of keys has a resolved write");
+        assert_eq!(self.bytes, bytes, "a shard has miscounted the bytes of its unresolved writes");
+    }
+}
+
+#[cfg(test)]
+mod tests;

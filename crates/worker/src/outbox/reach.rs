@@ -1,0 +1,119 @@
+//! Which nodes and groups can be reached, and so be given requests.
+
+use super::Outbox;
+use metadata::routing::Routing;
+use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
+use proto::time::Mono;
+use std::time::Duration;
+
+impl Outbox {
+    /// Whether this node can be reached now.
+    pub fn reaches(&self, node: NodeId) -> bool {
+        node == self.me || self.routes.hops.contains_key(&node)
+    }
+
+    /// A peer has fallen silent, or its frames arrive again.
+    pub fn set_silent(&mut self, node: NodeId, silent: bool) {
+        if silent {
+            self.routes.silent.insert(node);
+        } else {
+            self.routes.silent.remove(&node);
+        }
+    }
+
+    /// A peer has announced whether it is stopping.
+    pub fn set_stopping(&mut self, node: NodeId, is_stopping: bool) {
+        if is_stopping {
+            self.routes.stopping.insert(node);
+        } else {
+            self.routes.stopping.remove(&node);
+        }
+    }
+
+    /// Whether a peer may end before it replies to a new request.
+    pub fn is_stopping(&self, node: NodeId) -> bool {
+        self.routes.stopping.contains(&node)
+    }
+
+    /// These peers have fallen silent.
+    pub fn fell_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.routes.silent.extend(nodes);
+    }
+
+    /// Whether the coordinator may forward a client's request to this node. It may not if the peer
+    /// is silent, even if a route exists. Such a peer would probably not reply, and a forwarded
+    /// request cannot be retried another way.
+    pub fn may_hand_to(&self, node: NodeId) -> bool {
+        self.reaches(node) && !self.routes.silent.contains(&node)
+    }
+
+    /// Whether a shard can be expected to commit: that holds for its leader, and for a majority of
+    /// its voters.
+    pub fn is_available(&self, group: GroupId, routing: &Routing) -> bool {
+        routing.group_leader(group).is_some_and(|(_, leader)| self.may_hand_to(leader))
+            && self.reaches_quorum(group, routing)
+    }
+
+    /// Whether requests may be handed to a majority of a shard's voters.
+    pub fn reaches_quorum(&self, group: GroupId, routing: &Routing) -> bool {
+        let voters = if group.shard().is_some() { routing.voters(group) } else { &[] };
+        2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
+    }
+
+    /// Notes which of these members are unreachable. Called once per tick.
+    pub fn follow_absences(&mut self, members: impl Iterator<Item = NodeId>, now: Mono) {
+        let unreachable: Vec<NodeId> = members.filter(|node| !self.may_hand_to(*node)).collect();
+        self.absences.update(&unreachable, now);
+    }
+
+    /// Whether a member has been unreachable for so long that no request should wait for it.
+    pub fn is_absent(&self, node: NodeId) -> bool {
+        self.absences.has(node) && !self.may_hand_to(node)
+    }
+
+    /// Whether it has been absent for this long.
+    pub fn is_absent_for(&self, node: NodeId, span: Duration) -> bool {
+        self.absences.has_for(node, span) && !self.may_hand_to(node)
+    }
+
+    /// Whether any member may be absent.
+    pub fn has_absences(&self) -> bool {
+        !self.absences.is_empty()
+    }
+
+    /// Whether so many voters of a group are absent that the local one cannot advance.
+    pub fn is_cut_off_from(&self, routing: &Routing, id: GroupId) -> bool {
+        let present = || routing.voters(id).iter().filter(|node| !self.is_absent(**node)).count();
+        self.has_absences() && present() < routing.committed_copies(id)
+    }
+
+    /// The peers that can be reached.
+    pub fn reachable(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.routes.hops.keys().copied()
+    }
+
+    /// The coordinators of this node and of the peers that can be reached.
+    pub fn coordinators(&self) -> impl Iterator<Item = CoordinatorId> + '_ {
+        let last_of = |node| (node, self.routes.last_cores.get(&node).copied().unwrap_or_default());
+        let nodes = self.reachable().map(last_of).chain([(self.me, self.layout.last)]);
+        nodes.flat_map(|(node, last)| (0..=last.0).map(move |core| CoordinatorId::of(node, CoreId(core))))
+    }
+}
+
+impl consensus::Delays for Outbox {
+    fn fsync(&self) -> Duration {
+        self.round_trips().fsync()
+    }
+
+    fn round_trip(&self, node: NodeId) -> Duration {
+        self.round_trips().minimum(node)
+    }
+
+    fn farthest(&self) -> Duration {
+        self.round_trips().farthest()
+    }
+
+    fn responds(&self, node: NodeId) -> bool {
+        self.may_hand_to(node)
+    }
+}

@@ -1,0 +1,66 @@
+//! The outcomes of requests that several components return.
+
+use proto::error::{ErrorKind, Failure};
+use proto::outcome::{Certificate, Outcome};
+use proto::reply::Reply;
+use proto::returned::ReturnReason;
+
+/// A reply for which no shard is needed.
+pub fn plain(reply: Reply) -> Outcome {
+    Outcome::Done { reply, certificate: no_certificate() }
+}
+
+/// The certificate of a reply that is not about a single key.
+pub(crate) fn no_certificate() -> Certificate {
+    Certificate::default()
+}
+
+/// The error when a read timed out or no node received a write.
+pub fn no_quorum() -> Failure {
+    Failure::new(
+        ErrorKind::NoQuorum,
+        "no quorum of the shard's replicas was reachable before the deadline; nothing was applied: retry, or check the nodes with `quartet status`",
+    )
+}
+
+/// The error when no replica caught up in time.
+pub fn behind() -> Failure {
+    Failure::new(
+        ErrorKind::Behind,
+        "no reachable replica has caught up with the session or the staleness bound; nothing was applied: retry, or use a weaker consistency level",
+    )
+}
+
+/// The error for a request that was returned for this reason until its time ran out.
+pub fn failure_for(reason: ReturnReason) -> Failure {
+    match reason {
+        ReturnReason::Locked => Failure::new(
+            ErrorKind::NoQuorum,
+            "a key is locked by a cross-shard transaction that has not ended in time; nothing was applied: retry, or check shard 0 and the nodes with `quartet status`",
+        ),
+        ReturnReason::Busy => Failure::new(
+            ErrorKind::Retry,
+            "overloaded: scripts or cross-shard requests arrive faster than the cluster can execute them; nothing was applied: retry with backoff, or reduce the request rate",
+        ),
+        ReturnReason::Follows | ReturnReason::NeedsSequencer | ReturnReason::Unavailable => no_quorum(),
+    }
+}
+
+/// Why a write that grows the data is rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GrowthRejection {
+    /// The memory limit is reached.
+    ForMemory,
+    /// The disk is nearly full.
+    ForDisk,
+}
+
+impl GrowthRejection {
+    /// The failure that the client receives.
+    pub fn failure(self) -> Failure {
+        match self {
+            GrowthRejection::ForMemory => Failure::out_of_memory(),
+            GrowthRejection::ForDisk => Failure::disk_full(),
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The request and the result of a fast-path read, which workers exchange when the shard is on a
+//! sibling.
+
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::level::Level;
+use proto::outcome::{Certificate, Lookups};
+use proto::reply::Reply;
+
+/// The parameters of a fast-path read, other than its keys.
+#[derive(Clone, Copy, Debug)]
+pub struct DirectRead {
+    pub group: GroupId,
+    pub level: Level,
+    /// The time of its session, which has no dots.
+    pub session: Timestamp,
+    /// Whether it is served from the node's cut.
+    pub uses_cut: bool,
+}
+
+/// The result of a fast-path read.
+#[derive(Debug)]
+pub struct DirectReadResult {
+    pub reply: Reply,
+    pub certificate: Certificate,
+    pub level: Level,
+    /// The time of the session afterwards.
+    pub session: Timestamp,
+    /// The safe time of the state that was read.
+    pub safe: Timestamp,
+    pub age_ms: u64,
+    pub lookups: Lookups,
+}

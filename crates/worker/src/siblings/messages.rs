@@ -1,0 +1,295 @@
+//! Messages between the workers of a node. They are never serialized, and are opaque to drivers.
+
+use crate::clock::Clock;
+use crate::cluster_time::ClusterTime;
+use crate::disk_health::DiskHealth;
+use crate::io::{Input, Output, record_weight_bytes};
+use crate::memory::{EvictionState, WorkerMemory};
+use crate::outbox::{Routes, weight_bytes};
+use crate::peers::Peers;
+use crate::shared_log::LogStats;
+use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::siblings::origin::{OriginMessage, Prefix};
+use crate::siblings::ranks::Ranks;
+use crate::sleep::has_only_offers;
+use crate::slowness::Tally;
+use crate::stable_cut::StableMessage;
+use crate::subscriber_counts::SubscriberCounts;
+use crate::subscriptions::Requester;
+use crate::worker_usage::WorkerUsage;
+use bytes::Bytes;
+use maps::{GroupSet, SmallMap};
+use metadata::state::MetadataState;
+use proto::batch::BatchId;
+use proto::changed_keys::Change;
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
+use proto::ops::Read;
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::subscribers::{Publication, Subscription, ToSubscribers};
+use proto::tentative::{Dot, Watermark};
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use storage::log::Record;
+use storage::state::{Item, ShardState};
+
+/// All messages from one flush of a worker to one sibling.
+#[derive(Debug)]
+pub struct WorkerBatch {
+    pub from: CoreId,
+    /// The sender's clock, which the receiver merges.
+    pub clock: Clock,
+    pub precedents: Option<Arc<Precedents>>,
+    pub worker_messages: Vec<WorkerMessage>,
+}
+
+/// What the next request of any of this node's clients follows.
+#[derive(Debug, Default)]
+pub struct Precedents {
+    /// Commit timestamps of these shards.
+    pub heard: Vec<(GroupId, Timestamp)>,
+    /// Weak writes that the node has acknowledged.
+    pub writes: Vec<OwnWrite>,
+}
+
+impl WorkerBatch {
+    /// Whether the receiver must be woken. Otherwise the batch can wait for its next turn.
+    pub fn is_urgent(&self) -> bool {
+        self.worker_messages.iter().any(|worker_message| match worker_message {
+            WorkerMessage::View(view) => view.is_urgent,
+            WorkerMessage::Report(report) => !report.is_routine,
+            WorkerMessage::Output(Output::Send { frame, .. }) => !has_only_offers(frame),
+            WorkerMessage::Input(input) if let Input::Frame { bytes, .. } = &**input => {
+                !has_only_offers(bytes)
+            }
+            _ => true,
+        })
+    }
+
+    /// About how much memory it holds that no other limit covers, for `MAX_CORE_QUEUE_BYTES`.
+    pub fn weight_bytes(&self) -> usize {
+        let content = |worker_message: &WorkerMessage| match worker_message {
+            WorkerMessage::Message(_, message) => weight_bytes(message),
+            WorkerMessage::Input(input) => {
+                if let Input::Frame { bytes, .. } = &**input {
+                    bytes.len()
+                } else {
+                    0
+                }
+            }
+            WorkerMessage::Publish { publication, .. }
+            | WorkerMessage::Broadcast(ToSubscribers::Publish(publication), _) => publication.message.len(),
+            WorkerMessage::Changed(changes) => changes
+                .iter()
+                .map(|(_, change)| size_of::<Change>() + change.key.as_ref().map_or(0, |key| key.len()))
+                .sum(),
+            WorkerMessage::Output(Output::Conflicts { records }) => {
+                records.iter().map(record_weight_bytes).sum()
+            }
+            WorkerMessage::Extended(_, extensions) => extensions.len() * size_of::<(u64, Mono)>(),
+            _ => 0,
+        };
+        self.worker_messages
+            .iter()
+            .map(|worker_message| size_of::<WorkerMessage>() + content(worker_message))
+            .chain(
+                self.precedents
+                    .as_ref()
+                    .map(|it| size_of::<Self>() + size_of_val(&it.heard[..]) + size_of_val(&it.writes[..])),
+            )
+            .sum()
+    }
+}
+
+/// One message from a worker to another.
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant)] // nearly all are of the large kind
+pub enum WorkerMessage {
+    /// A protocol message from the sender, or from a peer that sent it to the wrong worker.
+    Message(CoordinatorId, Message),
+    /// Reads that the receiver may be able to serve immediately.
+    Reads(Vec<(DirectRead, Read)>),
+    /// The result of each such read, or `None` if it was declined.
+    ReadResults(Vec<Option<DirectReadResult>>),
+    /// Between the sequencer and a worker whose replica it needs.
+    Lending(LendingMessage),
+    /// An input for the receiver.
+    Input(Box<Input>),
+    /// This node leads this group in this term.
+    Leader(GroupId, Term, NodeId),
+    /// The sender's shards have this many bytes of data.
+    Memory(WorkerMemory),
+    /// What the sender uses of the node's other budgets.
+    Usage(WorkerUsage),
+    /// The sender has sampled its keys for eviction.
+    Ranks(Arc<Ranks>),
+    /// The sender's part in eviction has changed.
+    Eviction(EvictionState),
+    /// A write of this shard has stepped down its ladder.
+    SteppedDown(GroupId, Dot),
+    /// This node's hints for this shard are resolved up to this one.
+    HintsResolved(GroupId, Dot),
+    /// The sender's weak writes may wait longer at this shard.
+    Extended(GroupId, Extensions),
+    /// About the numbers of the node's tentative writes.
+    Origin(OriginMessage),
+    /// About the node's cut.
+    Stable(StableMessage),
+    /// About the order in which the node fetches snapshots.
+    SnapshotTurn(TurnMessage),
+    /// A backup needs a point-in-time snapshot at this time.
+    KeepPointInTime(Timestamp),
+    /// The backup no longer needs the snapshot.
+    ReleasePointInTime(Timestamp),
+    /// Whether any client of the sender tracks changed keys.
+    Follows(bool),
+    /// The sender will report all changes of these shards after these times.
+    FollowedSince(Vec<(GroupId, Timestamp)>),
+    /// These keys have changed.
+    Changed(Vec<(GroupId, Change)>),
+    /// The sender has reported all changes of these shards up to these times.
+    ChangedUpTo(SmallMap<GroupId, Timestamp>),
+
+    /// To the first worker: an output for its driver.
+    Output(Output),
+    /// To the first worker: records for the next WAL batch, and their waiters
+    /// (`node/disk/batching.rs`).
+    Records { records: Vec<Record>, awaited: GroupSet, answers: usize, is_urgent: bool },
+    /// To the first worker: the sender's part of an announcement.
+    Report(Report),
+    /// To the next worker: a pending watermark that lacks its writes.
+    Prefix(Prefix),
+    /// To the first worker: a client of the sender subscribes or unsubscribes.
+    Subscribe(ConnectionId, Subscription, bool),
+    /// To the first worker: the sender has this version of the numbers of subscribers.
+    CountsReceived(u64),
+    /// To the first worker: a Pub/Sub request for all nodes.
+    Broadcast(ToSubscribers, Option<Requester>),
+
+    /// From the first worker: a newer version of the numbers of subscribers.
+    SubscriberCounts(SubscriberCounts),
+    /// From the first worker: this many more `Records` messages are durable.
+    Durable(usize),
+    /// From the first worker: a new watermark of any origin.
+    Watermark(Watermark),
+    /// From the first worker: its view of the node and its peers.
+    View(Box<NodeView>),
+    /// From the first worker: a newer copy of the cluster metadata, and whether it arrived while
+    /// the node was out of touch.
+    Metadata(LogIndex, Box<MetadataState>, bool),
+    /// From the first worker: the route to a node has changed.
+    Route(NodeId, RouteChange),
+    /// From the first worker: a message for subscribers of the receiver.
+    Publish { publication: Publication, is_local: bool },
+    /// From the first worker: the reply to a `Broadcast`.
+    BroadcastReply(Requester, Reply),
+}
+
+/// How the route to a node has changed.
+#[derive(Clone, Copy, Debug)]
+pub enum RouteChange {
+    /// A route now exists.
+    Gained,
+    /// The link broke, and the frames on it are lost. Another route may exist.
+    Broken,
+    /// No route exists any more.
+    Lost,
+}
+
+/// Copies of the state that only the first worker maintains.
+#[derive(Debug)]
+pub struct NodeView {
+    /// Whether the receiver must act on it now.
+    pub is_urgent: bool,
+    pub time: ClusterTime,
+    pub peers: Peers,
+    pub slow_nodes: Tally,
+    pub routes: Routes,
+    pub disk_health: DiskHealth,
+    pub log: LogStats,
+}
+
+/// One worker's contribution to the node's announcement.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// Whether it is the periodic one of a resting worker, which wakes no thread.
+    pub is_routine: bool,
+    /// The copy of the cluster metadata that the core has acted on.
+    pub metadata: LogIndex,
+    /// The groups that it leads.
+    pub leads: Vec<(GroupId, Term)>,
+    /// The memory of the shards among them.
+    pub shard_bytes: Vec<(GroupId, u64)>,
+    /// Their weights, in the same order.
+    pub shard_weights: Vec<(GroupId, u64)>,
+    /// How many of its groups wait for the node's vote (`node/members/takeover.rs`).
+    pub taking_over: usize,
+    /// In how many of its groups it has yet to catch up (`node/members/catch_up.rs`).
+    pub catching_up: usize,
+    /// Whether it has caught up since the node started.
+    pub has_caught_up: bool,
+    /// Whether none of its replicas is being rebuilt and all have leaders.
+    pub is_ready: bool,
+    /// Whether it has neither a replica nor a tentative write.
+    pub is_empty: bool,
+    /// The final watermarks of earlier data directories, for its shards.
+    pub closed: Vec<Watermark>,
+}
+
+/// Later deadlines for a coordinator's writes, by their numbers.
+pub type Extensions = BTreeMap<u64, Mono>;
+
+/// One key of an acknowledged weak write.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnWrite {
+    pub group: GroupId,
+    pub dot: Dot,
+    pub hash: u64,
+}
+
+/// A message between the worker of a group and the first worker.
+#[derive(Clone, Copy, Debug)]
+pub enum TurnMessage {
+    /// Asks for a turn, or changes its priority. `bytes` is the size of the local replica.
+    Request { group: GroupId, ticket: u64, bytes: u64, priority: Priority },
+    /// The request with this ticket has its turn. It may have been released meanwhile.
+    Grant { group: GroupId, ticket: u64 },
+    /// Ends a turn, or the wait for it.
+    Release { group: GroupId },
+}
+
+/// How urgent a snapshot is, from the most urgent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Priority {
+    /// The cluster metadata is small, and never waits.
+    Metadata,
+    /// The shard cannot commit without this replica. It waits only for others of its kind.
+    Quorum,
+    /// The slots of an interrupted transfer already take memory.
+    Resumed,
+    /// Any other.
+    Usual,
+}
+
+/// A message between the sequencer and another worker of its node.
+#[derive(Debug)]
+pub enum LendingMessage {
+    /// The sequencer needs a state of this shard that is at least this new.
+    Wanted { group: GroupId, since: Timestamp },
+    /// The reply; `None` if the worker has no replica.
+    Lent { group: GroupId, image: Option<Box<Image>> },
+}
+
+/// All keys of a shard, from a sibling's replica or from another node.
+#[derive(Debug)]
+pub struct Image {
+    pub state: ShardState,
+    /// The items that have expired under a lock.
+    pub saved: BTreeMap<Bytes, Item>,
+    /// No key is older than the state of this time.
+    pub as_of: Timestamp,
+    /// The last batch that the replica had applied.
+    pub last_applied: BatchId,
+}
