@@ -9,7 +9,24 @@ use super::{Finding, Tree, modules};
 use crate::source;
 
 /// The deterministic crates (`ARCHITECTURE.md`).
-pub(super) const CRATES: &[&str] = &["proto", "storage", "metadata", "checker", "datatypes", "node", "resp"];
+pub(super) const CRATES: &[&str] = &[
+    "proto",
+    "storage",
+    "metadata",
+    "checker",
+    "datatypes",
+    "maps",
+    "instruments",
+    "consensus",
+    "shard",
+    "worker",
+    "coordinator",
+    "group",
+    "weak",
+    "sequencer",
+    "node",
+    "resp",
+];
 
 const BANS: &str = "deterministic.clippy.toml";
 

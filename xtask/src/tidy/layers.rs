@@ -1,97 +1,75 @@
 //! A crate imports only from lower layers, and a few pairs must not depend on each other.
 //!
-//! The table matches `ARCHITECTURE.md`. It applies to dev-dependencies too: a test that needs a
-//! higher layer belongs in that layer.
+//! The table matches the diagram in `ARCHITECTURE.md`. It applies to dev-dependencies too: a test
+//! that needs a higher layer belongs in that layer.
 
 use super::{Finding, Tree};
+use crate::workspace::Dependency;
 
-const LAYERS: &[(&str, u8)] = &[
-    ("proto", 0),
-    ("tls", 0),
-    ("storage", 1),
-    ("metadata", 1),
-    ("checker", 1),
-    ("workload", 1),
-    ("rdb", 1),
-    ("datatypes", 2),
-    ("scripts", 2),
-    ("node", 3),
-    ("observe", 4),
-    ("quartet-client", 4),
-    ("resp", 5),
-    ("client", 5),
-    ("server", 6),
-    ("sim", 6),
-    ("quartet", 7),
+/// From the lowest.
+const LAYERS: &[&[&str]] = &[
+    &["proto", "tls"],
+    &["storage", "metadata", "checker", "workload", "rdb", "maps", "instruments"],
+    &["datatypes", "consensus", "scripts", "quartet-client"],
+    &["shard", "worker"],
+    &["coordinator", "group"],
+    &["weak", "sequencer"],
+    &["node"],
+    &["observe"],
+    &["resp", "client"],
+    &["server", "sim"],
+    &["quartet"],
 ];
+
+/// The Raft library and its dependencies, which only `consensus` may use. Replacing the library
+/// then changes one crate, and no other can parse its generated types from untrusted bytes.
+const RAFT: &[&str] = &["raft", "raft-proto", "protobuf", "slog"];
 
 /// Pairs that the layers allow and that are forbidden all the same: importer, imported crate,
 /// reason.
 const NEVER: &[(&str, &str, &str)] = &[
-    ("quartet-client", "node", "a client knows the protocol, never the core behind it"),
+    ("coordinator", "shard", "it reaches a replica only by messages, even on its own node"),
+    ("weak", "coordinator", "it replies by messages"),
+    ("sequencer", "coordinator", "it replies by messages"),
     ("resp", "tls", "the driver owns sockets"),
 ];
-
-/// Pairs that are allowed only as dev-dependencies, in the same form.
-const ONLY_IN_TESTS: &[(&str, &str, &str)] = &[("node", "scripts", "the driver provides the interpreter")];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in &tree.workspace.members {
-        let manifest = format!("{}/Cargo.toml", package.dir);
-        let layer = layer_of(&package.name);
-        if package.dir.starts_with("crates/") && layer.is_none() {
-            found.push(Finding::new(
-                &manifest,
-                0,
-                format!(
-                    "crate `{}` has no layer: put it into ARCHITECTURE.md and xtask/src/tidy/layers.rs, or into a crate that exists",
-                    package.name
-                ),
-            ));
+        let (name, manifest) = (package.name.as_str(), format!("{}/Cargo.toml", package.dir));
+        if package.dir.starts_with("crates/") && layer_of(name).is_none() {
+            let message = "the crate has no layer; add it to ARCHITECTURE.md and xtask/src/tidy/layers.rs";
+            found.push(Finding::new(&manifest, 0, message));
         }
         // A crate depends on itself only to enable a feature for its tests.
-        for dependency in package
-            .dependencies
-            .iter()
-            .filter(|dependency| dependency.ours && dependency.name != package.name)
-        {
-            let whom = &dependency.name;
-            let lower = match (layer, layer_of(whom)) {
-                // A package outside the layers (`xtask`, benchmarks) may import any layer.
-                (None, Some(_)) => true,
-                (Some(mine), Some(theirs)) => theirs < mine,
-                (_, None) => false,
-            };
-            if !lower {
-                found.push(Finding::new(
-                    &manifest,
-                    0,
-                    format!(
-                        "`{}` must not import `{whom}`: a crate imports only lower layers; move the code down, or the caller up",
-                        package.name
-                    ),
-                ));
-            }
-            let outside_tests = ONLY_IN_TESTS.iter().filter(|_| dependency.kind != "dev");
-            if let Some((.., why)) = NEVER
-                .iter()
-                .chain(outside_tests)
-                .find(|(who, other, _)| *who == package.name && other == whom)
-            {
-                found.push(Finding::new(
-                    &manifest,
-                    0,
-                    format!("`{}` must not import `{whom}`: {why}", package.name),
-                ));
+        for dependency in package.dependencies.iter().filter(|dependency| dependency.name != name) {
+            if let Some(why) = objection(name, dependency) {
+                let message = format!("`{name}` must not import `{}`: {why}", dependency.name);
+                found.push(Finding::new(&manifest, 0, message));
             }
         }
     }
     found
 }
 
-fn layer_of(name: &str) -> Option<u8> {
-    LAYERS.iter().find(|(known, _)| *known == name).map(|(_, layer)| *layer)
+fn objection(importer: &str, dependency: &Dependency) -> Option<&'static str> {
+    let name = dependency.name.as_str();
+    // A package outside the layers (`xtask`, benchmarks) may import any layer.
+    let layer = layer_of(importer).unwrap_or(LAYERS.len());
+    if RAFT.contains(&name) {
+        (importer != "consensus").then_some("use the wrappers in `consensus`")
+    } else if dependency.ours && layer_of(name).is_none_or(|other| other >= layer) {
+        Some("a crate imports only lower layers; move the code down, or the caller up")
+    } else if name == "scripts" && dependency.kind != "dev" && Some(layer) <= layer_of("node") {
+        Some("the driver provides the interpreter")
+    } else {
+        NEVER.iter().find(|pair| (pair.0, pair.1) == (importer, name)).map(|pair| pair.2)
+    }
+}
+
+fn layer_of(name: &str) -> Option<usize> {
+    LAYERS.iter().position(|layer| layer.contains(&name))
 }
 
 #[cfg(test)]
@@ -129,6 +107,11 @@ mod tests {
         assert_eq!(check(&tree).len(), 1);
         tree.workspace.members[0].dependencies[0].kind = "dev".into();
         assert_eq!(check(&tree).len(), 0);
+    }
+
+    #[test]
+    fn only_one_crate_imports_the_raft_library() {
+        assert_eq!((findings("consensus", &["raft"]), findings("group", &["raft"])), (0, 1));
     }
 
     #[test]

@@ -7,21 +7,19 @@
 mod changelog;
 mod citations;
 mod code_references;
-mod core_imports;
 mod dead_files;
 mod dependency_lines;
 mod determinism;
 mod drivers;
-mod file_size;
 mod headers;
 mod ignored_tests;
 mod layers;
-mod library_border;
 mod links;
 mod modules;
 mod outside;
 mod planted;
 mod retired_terms;
+mod sizes;
 mod widths;
 mod words;
 
@@ -62,13 +60,11 @@ type Rule = fn(&Tree) -> Vec<Finding>;
 const RULES: &[(&str, Rule)] = &[
     ("layers", layers::check),
     ("determinism", determinism::check),
-    ("library border", library_border::check),
-    ("core imports", core_imports::check),
     ("drivers", drivers::check),
     ("planted bugs", planted::check),
     ("ignored tests", ignored_tests::check),
     ("headers", headers::check),
-    ("file size", file_size::check),
+    ("sizes", sizes::check),
     ("dead files", dead_files::check),
     ("words", words::check),
     ("retired terms", retired_terms::check),

@@ -12,7 +12,7 @@ use crate::workspace::Package;
 
 const FEATURE: &str = "planted";
 /// Crates that may have the feature.
-const HOMES: &[&str] = &["proto", "storage", "metadata", "node", "sim"];
+const HOMES: &[&str] = &["instruments", "node", "sim"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
