@@ -11,6 +11,7 @@
 //! * The times of one key's images do not decrease.
 
 use super::arbitration::SavedHistory;
+use super::arbitration::overlay::Held;
 use super::earlier_deletions::EarlierDeletions;
 use bytes::Bytes;
 use maps::IdMap;
@@ -41,6 +42,14 @@ pub(super) struct Image {
     pub(super) id: Option<u64>,
     /// About how much memory only this image keeps alive.
     pub(super) bytes: u64,
+}
+
+impl Image {
+    /// The tentative write that the entry resolved, and the time of that.
+    fn resolved(&self) -> Option<(Held<'_>, Timestamp)> {
+        let (operation, took_effect) = self.write.as_deref()?;
+        Some((Held { took_effect: *took_effect, ..Held::of(operation) }, self.at))
+    }
 }
 
 /// The images of one key.
@@ -295,17 +304,14 @@ impl Images {
         &'a self,
         key: &'a [u8],
         time: Timestamp,
-    ) -> impl Iterator<Item = (&'a Operation, Timestamp)> {
+    ) -> impl Iterator<Item = (Held<'a>, Timestamp)> {
         let images = self.after(key, time).into_iter().flat_map(move |it| self.later(&it.writes, time));
-        images.filter(move |it| it.key == key).filter_map(|it| Some((&it.write.as_deref()?.0, it.at)))
+        images.filter(move |it| it.key == key).filter_map(Image::resolved)
     }
 
     /// The same for all keys.
-    pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (&Operation, Timestamp)> {
-        self.queue
-            .iter()
-            .filter(move |it| it.at > time)
-            .filter_map(|it| Some((&it.write.as_deref()?.0, it.at)))
+    pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (Held<'_>, Timestamp)> {
+        self.queue.iter().filter(move |it| it.at > time).filter_map(Image::resolved)
     }
 
     /// Whether an entry after this time has consumed a request ID.

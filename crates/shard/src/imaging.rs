@@ -60,7 +60,7 @@ impl ShardMachine {
     pub fn base(&self) -> Timestamp {
         let base = self.images().map_or(self.state.last(), Images::base);
         let base = if self.arbitration.planted.is(Planted::ReadBelowBase) { Timestamp::ZERO } else { base };
-        base.max(self.arbitration.horizon())
+        base.max(self.arbitration.oldest_readable())
     }
 
     /// The dots on which the present state may depend. No session has the mark of a closed origin.

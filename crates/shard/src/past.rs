@@ -264,7 +264,7 @@ mod tests {
             write: Write::Hash(HashWrite::Set { key: KEY.clone(), fields: pairs, ok_reply: false }),
         };
         let past = log.shard().past_of(&[&KEY], at(25));
-        let writes = [Held { operation: &operation, lifetime: None }];
+        let writes = [Held::of(&operation)];
         let view = KeyView::new(log.shard().committed_at(at(25), Some(&past)), &KEY, 25, &writes, &|_| {
             Supply::Nothing
         });

@@ -137,19 +137,23 @@ impl Contest<'_> {
     pub(super) fn is_in_filter(&self, traces: &[Trace<'_>], seen: Timestamp) -> bool {
         self.known.reads_filters
             && seen < self.arbitration.compacted
+            && self.place.has_writes_after(seen)
             && !self.arbitration.planted.is(Planted::FilterNotRead)
             && self.filters.may_be_written(self.operation.dot.origin, self.key, traces, seen)
     }
 
-    /// Why a write loses to such a compacted write. Blind hints have no filters.
+    /// Why a write loses to such a compacted write. Blind hints have no filters, and a write that
+    /// has taken effect can match only what came after it.
     fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
+        if self.is_blind_hint() || matches!(self.place, Context::Overlay { took_effect: true, .. }) {
+            return None;
+        }
         // The rest of its millisecond may have had a newer weak write, which must still win.
         let follows = self.follows().min(self.heard().max(self.operation.time));
-        (!self.is_blind_hint() && self.is_in_filter(traces, follows) && !self.follows_compacted(follows))
-            .then(|| {
-                self.place.reached(Mark::FilterSupersedes);
-                SupersedeReason::Floor(self.arbitration.horizon())
-            })
+        (self.is_in_filter(traces, follows) && !self.follows_compacted(follows)).then(|| {
+            self.place.reached(Mark::FilterSupersedes);
+            SupersedeReason::Floor(self.arbitration.horizon())
+        })
     }
 
     /// Whether the write follows all compacted writes of its key. A filter has only one time for

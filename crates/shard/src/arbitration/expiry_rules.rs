@@ -69,7 +69,7 @@ pub(super) fn forecast(
         state,
         arbitration,
         filters,
-        place: Context::Overlay { at, base: at },
+        place: Context::Overlay { at, base: at, took_effect: false },
         operation,
         key,
         known,
@@ -191,7 +191,7 @@ impl Contest<'_> {
             && !dot.origin.is_hints()
             && !self.arbitration.planted.is(Planted::MissedExpiryIgnored)
             && (self.history().is_some_and(|history| history.later.timed > seen)
-                || self.filters.may_be_timed(dot.origin, self.key, seen))
+                || self.place.has_writes_after(seen) && self.filters.may_be_timed(dot.origin, self.key, seen))
     }
 
     /// Whether the key has certainly had no strong or forgotten write after this time.

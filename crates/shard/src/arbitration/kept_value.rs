@@ -181,7 +181,7 @@ impl KeptValue {
         (arbitration.rules, arbitration.mixed_since) = self.rules;
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
-        for &Held { operation, lifetime } in writes {
+        for &Held { operation, lifetime, took_effect } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin)
                 || is_repeat
@@ -196,7 +196,7 @@ impl KeptValue {
             let scene = (&mut state, &mut arbitration, filters);
             rule(
                 scene,
-                Context::Overlay { at: STANDSTILL, base: self.as_of },
+                Context::Overlay { at: STANDSTILL, base: self.as_of, took_effect },
                 operation,
                 lifetime,
                 &mut || Supply::Nothing,
@@ -353,7 +353,7 @@ mod tests {
         };
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
-            let writes = [Held { operation: &operation, lifetime: None }];
+            let writes = [Held { operation: &operation, lifetime: None, took_effect: false }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
@@ -380,7 +380,7 @@ mod tests {
                 details: Some(Box::new(Details { lifetime, ..Details::default() })),
                 write: step.as_write().unwrap().clone(),
             };
-            let writes = [Held { operation: &operation, lifetime: Some(lifetime) }];
+            let writes = [Held { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
         }
         let encoded = kept.encode(b"k", &Dots::NONE);

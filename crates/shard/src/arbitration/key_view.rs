@@ -192,12 +192,12 @@ impl KeyView {
     fn resolve(
         &mut self,
         shard: Committed<'_>,
-        Held { operation, lifetime }: Held<'_>,
+        Held { operation, lifetime, took_effect }: Held<'_>,
         supply: Supplier<'_>,
     ) -> Verdict {
         self.newest = self.newest.max(Some(operation.stamp()));
         self.only_effects &= operation.writes().all(Write::is_effect);
-        let place = Context::Overlay { at: self.state.last(), base: shard.time };
+        let place = Context::Overlay { at: self.state.last(), base: shard.time, took_effect };
         let copy = &mut || match supply(operation) {
             Supply::Missing => {
                 self.lacks_copy = true;
@@ -238,7 +238,7 @@ impl KeyView {
             KeyChange::Resolved(operation, true) => {
                 let continues =
                     self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
-                let held = Held { operation, lifetime: operation.lifetime() };
+                let held = Held { took_effect: true, ..Held::of(operation) };
                 continues && self.resolve(shard, held, &|_| Supply::Nothing) == Verdict::Applied
             }
             KeyChange::Strong(write) => {
@@ -366,9 +366,7 @@ mod tests {
             write: Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
         };
         let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
-        assert!(
-            view.extend(shard, Held { operation: &operation, lifetime: None }, 1_200, &|_| Supply::Nothing)
-        );
+        assert!(view.extend(shard, Held::of(&operation), 1_200, &|_| Supply::Nothing));
         assert_eq!(view.scratch().last().wall_ms(), 1_200);
     }
 }

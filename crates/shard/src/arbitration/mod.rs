@@ -260,6 +260,12 @@ impl Arbitration {
         self.gc_floor.max(self.compacted)
     }
 
+    /// The oldest state that a new write may have seen. Compaction limits it only under the rules
+    /// of protocol 14, in which a write follows nothing but what it has seen.
+    pub(super) fn oldest_readable(&self) -> Timestamp {
+        if self.mixes_levels() { self.gc_floor } else { self.horizon() }
+    }
+
     /// The time of the newest history that was compacted.
     pub fn compacted(&self) -> Timestamp {
         self.compacted

@@ -22,11 +22,20 @@ use proto::tentative::{Dots, Operation};
 use std::collections::BTreeSet;
 use storage::state::ShardState;
 
-/// An unresolved write with the lifetime that it has now.
+/// A write that an overlay adds to its state, with the lifetime that it has now.
 #[derive(Clone, Copy, Debug)]
 pub struct Held<'a> {
     pub operation: &'a Operation,
     pub lifetime: Option<Lifetime>,
+    /// Whether the log has applied it after the time of that state.
+    pub took_effect: bool,
+}
+
+impl<'a> Held<'a> {
+    /// An unresolved write with the lifetime that it carries.
+    pub fn of(operation: &'a Operation) -> Held<'a> {
+        Held { operation, lifetime: operation.lifetime(), took_effect: false }
+    }
 }
 
 /// The result of a causal or eventual read.
@@ -53,8 +62,7 @@ pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: 
     let view = |key: &Bytes| {
         let is_unresolved = |it: &Operation| it.dot.number > shard.arbitration.mark(it.dot.origin);
         let of_key = operations.iter().filter(|it| single_key(&it.write) == Some(key) && is_unresolved(it));
-        let mut writes: Vec<_> =
-            of_key.map(|operation| Held { operation, lifetime: operation.lifetime() }).collect();
+        let mut writes: Vec<_> = of_key.map(|operation| Held::of(operation)).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
         (!writes.is_empty()).then(|| KeyView::new(shard.into(), key, now_ms, &writes, &|_| Supply::Nothing))
     };

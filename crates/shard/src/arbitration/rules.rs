@@ -31,7 +31,8 @@ pub(super) enum Context {
     /// In the log, at this commit timestamp.
     Log(Timestamp),
     /// On a copy of the state of time `base`, `at` a time. The real commit timestamp will be later.
-    Overlay { at: Timestamp, base: Timestamp },
+    /// `took_effect` is set if the log has applied the write since.
+    Overlay { at: Timestamp, base: Timestamp, took_effect: bool },
 }
 
 impl Context {
@@ -47,6 +48,12 @@ impl Context {
         match self {
             Context::Log(at) | Context::Overlay { base: at, .. } => at,
         }
+    }
+
+    /// Whether the state can have writes after this time. The filters have no earlier versions, so
+    /// they may match writes that the state of an overlay does not have yet.
+    pub(super) fn has_writes_after(self, time: Timestamp) -> bool {
+        !matches!(self, Context::Overlay { base, .. } if base <= time)
     }
 
     /// The commit timestamp that later rules compare with what an origin had seen. No origin has

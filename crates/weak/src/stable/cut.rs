@@ -78,7 +78,7 @@ impl Lens {
         if self.planted.is(Planted::VersionNotCapped) { version } else { version.min(self.time) }
     }
 
-    /// Reduces the dots of a whole shard to those that the request can have seen.
+    /// Reduces the dots of a whole shard or slot to those that the request can have seen.
     pub(crate) fn cap_dots(&self, dots: &Dots) -> Dots {
         dots.iter().map(|dot| Dot { number: dot.number.min(self.last_of(dot.origin)), ..dot }).collect()
     }

@@ -56,11 +56,7 @@ impl StableView {
 
 impl<'a> StableSource<'a> {
     /// The writes of a key that were resolved after this time.
-    fn resolved_after(
-        self,
-        key: &'a Bytes,
-        time: Timestamp,
-    ) -> impl Iterator<Item = (&'a Operation, Timestamp)> {
+    fn resolved_after(self, key: &'a Bytes, time: Timestamp) -> impl Iterator<Item = (Held<'a>, Timestamp)> {
         let is_omitted = self.committed.arbitration.planted.is(Planted::ResolvedWritesOmitted);
         let images = self.newest.machine.images().filter(|_| !is_omitted);
         images.into_iter().flat_map(move |images| images.writes_after(key, time))
@@ -71,11 +67,12 @@ impl<'a> StableSource<'a> {
         let (Source { machine, holdings, .. }, lens) = (self.newest, self.lens);
         let mut shown = Vec::new();
         let mut after = progress.dots.clone();
-        for (operation, at) in self.resolved_after(key, lens.time().max(progress.as_of)) {
+        for (write @ Held { operation, .. }, at) in self.resolved_after(key, lens.time().max(progress.as_of))
+        {
             if operation.dot.number > after.of(operation.dot.origin) {
                 progress.count += 1;
                 match lens.shows(operation) {
-                    true => shown.push(Held { operation, lifetime: operation.lifetime() }),
+                    true => shown.push(write),
                     false => progress.hidden.see(at),
                 }
             }
@@ -115,7 +112,7 @@ impl<'a> StableSource<'a> {
         writes.retain(|it| it.operation.dot.number <= held.of(it.operation.dot.origin));
         writes.retain(|it| !is_duplicate(self.committed, it.operation));
         let (mut includes, mut hides_resolved) = (machine.arbitration.marks().clone(), false);
-        for (later, _) in self.resolved_after(key, time) {
+        for (Held { operation: later, .. }, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);
             let Dot { origin, number } = later.dot;
             if number <= includes.of(origin) {
@@ -163,7 +160,7 @@ impl<'a> StableSource<'a> {
             write.time.wall_ms() == born_ms && write.found().is_none_or(|it| it.born_ms != born_ms)
         };
         born_ms >= time.wall_ms()
-            || self.resolved_after(key, time).any(|(write, _)| creates(write))
+            || self.resolved_after(key, time).any(|(write, _)| creates(write.operation))
             || holdings.visible(key, machine.arbitration.marks(), None).iter().any(|it| creates(it.operation))
     }
 }

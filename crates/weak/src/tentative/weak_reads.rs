@@ -19,7 +19,7 @@ use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::tentative::{Dots, Operation};
-use shard::arbitration::overlay::{self, OverlayRead};
+use shard::arbitration::overlay::{self, Held, OverlayRead};
 use shard::{ShardMachine, query};
 
 /// The keys of a read, each once. `None` for a read of the key space.
@@ -210,7 +210,7 @@ fn resolved_after(
     time: Timestamp,
 ) -> Option<Timestamp> {
     let images = machine.images().filter(|_| !session.dots.is_empty())?;
-    let matters = |(write, at): (&Operation, Timestamp)| may_depend_on(session, write).then_some(at);
+    let matters = |(write, at): (Held<'_>, Timestamp)| may_depend_on(session, write.operation).then_some(at);
     match keys {
         Some(keys) => keys.iter().flat_map(|key| images.writes_after(key, time)).filter_map(matters).max(),
         None => images.all_writes_after(time).filter_map(matters).max(),

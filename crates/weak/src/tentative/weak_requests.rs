@@ -305,6 +305,10 @@ impl Tentative {
         safe: Option<Timestamp>,
         (seen, dots): (&mut Timestamp, &mut Dots),
     ) -> Result<(), MissingDependency> {
+        // A compacted history leaves its dots to all keys of its slot, even if the lens hides it.
+        if let Some(lens) = lens.filter(|lens| lens.time() < shard.1.arbitration.compacted()) {
+            *dots = lens.cap_dots(dots);
+        }
         // A lagging replica holds writes that are resolved elsewhere. Their dots need no wait.
         let limit = lens.map(Lens::time).or(withheld.and(safe));
         let folded = self.watermarks.fold_until(dots, limit);

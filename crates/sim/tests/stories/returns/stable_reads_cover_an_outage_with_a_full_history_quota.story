@@ -1,6 +1,6 @@
 # The history quota of each shard holds fewer than a hundred deletions. One shard compacts some that
 # are newer than the cut of node 3, just before an outage.
-# Failure: Ann, who reads none of those keys, gets BEHIND.
+# Failure: Ann, who reads none of those keys, or Bob, who does, gets BEHIND.
 nodes 3 shards=2 memory=2000000
 setting stable-reads on
 1: MSET a 1 b 1
@@ -20,14 +20,14 @@ ann@3: INCR@causal a
 ann@3: GET@causal b → "1"
 ann@3: INCR@causal a → 2 (tentative)
 
-# The documented exception: Bob sees a compacted deletion, and is then ahead of the other shard.
+# The cut also hides the deletions that were compacted.
 bob@3: GET@causal "filling:0"
 bob@3: GET@causal "filling:2"
 bob@3: GET@causal a
 ---
-bob@3: GET@causal filling:0 → nothing
-bob@3: GET@causal filling:2 → BEHIND
-bob@3: GET@causal a → BEHIND
+bob@3: GET@causal filling:0 → "x"
+bob@3: GET@causal filling:2 → "x"
+bob@3: GET@causal a → "2" (tentative)
 
 # The shards keep compacting while node 3 is away. After its return, it can go offline again.
 fill 1 keys=300 bytes=1

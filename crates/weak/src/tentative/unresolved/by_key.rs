@@ -47,6 +47,7 @@ impl Unresolved {
         let with_lifetime = |held: &'a UnresolvedWrite| Held {
             operation: &held.operation,
             lifetime: self.lifetime_of(&held.operation),
+            took_effect: false,
         };
         let mut writes: Vec<Held<'a>> = writes.map(with_lifetime).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
