@@ -33,6 +33,7 @@ use proto::stream_id::StreamId;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::outbox::Outbox;
 use worker::outcomes::{no_quorum, plain};
@@ -266,17 +267,10 @@ impl Coordinator {
         let body = Request { command, ..client.body.clone() };
         let (connection, request) = (client.connection, client.request);
         let until = now + Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
+        let until = Deadline::of_request(body.deadline_ms.is_none(), until, self.excused);
         let session = client.session.clone();
         self.start_part(
-            RequestPart {
-                connection,
-                request,
-                body,
-                session,
-                until,
-                extended: Duration::ZERO,
-                wait: Default::default(),
-            },
+            RequestPart { connection, request, body, session, until, wait: Default::default() },
             now,
             routing,
         );
@@ -291,24 +285,17 @@ impl Coordinator {
         now: Mono,
         routing: &Routing,
     ) {
-        let QueuedRequest { request, body, arrived, timeout, .. } = queued;
+        let until = queued.deadline(Default::default());
+        let QueuedRequest { request, body, .. } = queued;
         let client = self.blocked.of(connection, request).and_then(|id| self.blocked.clients.get(&id));
         let Some(client) = client else { return impossible() };
-        let (session, until) = (client.session.clone(), arrived + timeout);
+        let session = client.session.clone();
         let outcome = match client.stopped {
             Some(_) => plain(Reply::NilArray),
-            None if now >= until => Outcome::Failed(no_quorum()),
+            None if now >= until.due(self.excused) => Outcome::Failed(no_quorum()),
             None => {
                 return self.start_part(
-                    RequestPart {
-                        connection,
-                        request,
-                        body,
-                        session,
-                        until,
-                        extended: Duration::ZERO,
-                        wait: Default::default(),
-                    },
+                    RequestPart { connection, request, body, session, until, wait: Default::default() },
                     now,
                     routing,
                 );

@@ -46,6 +46,7 @@ use proto::time::Mono;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
+use worker::deadline::{Deadline, Excused};
 
 /// A request that has not started.
 #[derive(Debug)]
@@ -56,10 +57,21 @@ pub(crate) struct QueuedRequest {
     pub body: Request,
     /// The arrival time.
     pub arrived: Mono,
+    /// The count of excused time then.
+    pub excused: Excused,
     /// The time allowed for it.
     pub timeout: Duration,
     /// Present if it was returned.
     pub retry: Option<Box<Retry>>,
+}
+
+impl QueuedRequest {
+    /// Its deadline, if its connection was last `served` at this time.
+    pub(crate) fn deadline(&self, served: (Mono, Excused)) -> Deadline {
+        let (start, excused) = served.max((self.arrived, self.excused));
+        let is_default = self.body.deadline_ms.is_none() && !self.timeout.is_zero();
+        Deadline::of_request(is_default, start + self.timeout, excused)
+    }
 }
 
 /// Determines which requests of the same connection and shard wait for each other.
@@ -95,7 +107,7 @@ pub(crate) struct Connection {
     pub waiting: VecDeque<QueuedRequest>,
     /// When a request of the connection last completed without a failure. The deadline of the first
     /// queued request counts from this time or from its arrival, whichever is later.
-    pub(crate) served: Mono,
+    pub(crate) served: (Mono, Excused),
     /// The cached plan of the first queued request, if that request could not start.
     pub(crate) planned: Option<RequestPlan>,
     /// When to check the connection again, because its first queued request waits for its session.
@@ -400,8 +412,8 @@ impl Connection {
     }
 
     /// The deadline of the first queued request. Time spent behind earlier requests does not count.
-    pub(crate) fn first_deadline(&self) -> Option<Mono> {
-        self.waiting.front().map(|first| first.arrived.max(self.served) + first.timeout)
+    pub(crate) fn first_deadline(&self) -> Option<Deadline> {
+        self.waiting.front().map(|first| first.deadline(self.served))
     }
 
     /// The reads whose replies arrived out of order.

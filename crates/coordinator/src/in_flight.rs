@@ -26,6 +26,7 @@ use proto::session::Session;
 use proto::tentative::Dot;
 use proto::time::Mono;
 use std::time::Duration;
+use worker::deadline::{Deadline, Excused};
 
 /// A part of a request, at one group.
 #[derive(Debug)]
@@ -115,11 +116,11 @@ pub(crate) struct RequestInFlight {
     /// Parts without an outcome.
     pub(crate) missing: usize,
     /// When the request ends at the latest.
-    pub(crate) deadline: Mono,
+    pub(crate) deadline: Deadline,
     /// The end of its current ladder step.
-    pub(crate) until: Mono,
-    /// By how much its deadline may still be extended (`busy`).
-    pub(crate) extension_left: Duration,
+    pub(crate) until: Deadline,
+    /// Its key in `Coordinator::deadlines`: when `until` was due as the timer was set.
+    pub(crate) timer: Mono,
     pub(crate) ladder_position: LadderPosition,
     /// Its ordering class.
     pub(crate) ordering: OrderingClass,
@@ -160,6 +161,13 @@ pub(crate) struct Observed {
 }
 
 impl RequestInFlight {
+    /// Lets its ladder step end at `until`, and returns the time for its timer.
+    pub(crate) fn wait_until(&mut self, until: Deadline, excused: Excused) -> Mono {
+        self.timer = until.due(excused);
+        self.until = until;
+        self.timer
+    }
+
     /// The session after the request completes. An eventual request does not change it.
     pub(crate) fn session_after(&self, before: &Session) -> Session {
         let mut after = before.clone();
@@ -191,24 +199,19 @@ pub(crate) struct LadderPosition {
     count: usize,
     /// Whether steps of the client's ladder were dropped or merged.
     was_longer: bool,
-    deadline: Mono,
+    deadline: Deadline,
 }
 
 impl LadderPosition {
     /// Sets the deadline, unless the first step has started.
-    pub(crate) fn lasts_until(&mut self, deadline: Mono) {
+    pub(crate) fn lasts_until(&mut self, deadline: Deadline) {
         if self.begun == 0 {
             self.deadline = deadline;
         }
     }
 
-    /// Extends the deadline.
-    pub(crate) fn extend(&mut self, by: Duration) {
-        self.deadline = self.deadline + by;
-    }
-
     /// When the request ends at the latest.
-    pub(crate) fn deadline(&self) -> Mono {
+    pub(crate) fn deadline(&self) -> Deadline {
         self.deadline
     }
 
@@ -219,7 +222,7 @@ impl LadderPosition {
         ladder: &Ladder,
         command: &Command,
         is_read: bool,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> Option<LadderPosition> {
         let mut ladder_position = LadderPosition {
             steps: [LadderStep::default(); MAX_LADDER_STEPS],
@@ -245,7 +248,7 @@ impl LadderPosition {
     }
 
     /// The position at the only step of a ladder.
-    pub(crate) fn at_only_step(level: Level, deadline: Mono) -> LadderPosition {
+    pub(crate) fn at_only_step(level: Level, deadline: Deadline) -> LadderPosition {
         let steps = [LadderStep { level, patience_ms: None }; MAX_LADDER_STEPS];
         LadderPosition { steps, begun: 1, count: 1, was_longer: false, deadline }
     }
@@ -256,20 +259,20 @@ impl LadderPosition {
     }
 
     /// Starts the next step. Returns its end, or `None` if no step remains.
-    pub(crate) fn next(&mut self, now: Mono) -> Option<Mono> {
+    pub(crate) fn next(&mut self, now: Mono, excused: Excused) -> Option<Deadline> {
         let left = self.count - self.begun;
         if left == 0 {
             return None;
         }
         let step = self.steps[self.begun];
         self.begun += 1;
-        let share = (self.deadline - now) / u32::try_from(left).unwrap_or(u32::MAX);
+        let share = (self.deadline.due(excused) - now) / u32::try_from(left).unwrap_or(u32::MAX);
         let span = match step.patience_ms {
             // If only one of several steps remains, it gets all the time.
             Some(ms) if self.count > 1 || !self.was_longer => Duration::from_millis(ms),
             _ => share,
         };
-        Some(self.deadline.min(now + span))
+        Some(self.deadline.at_most(now + span, excused))
     }
 
     /// Whether its last step is at a weak level.
@@ -353,7 +356,13 @@ mod tests {
 
     fn ladder_position(text: &str, line: &str) -> LadderPosition {
         let is_read = line.starts_with("GET") || line.starts_with("KEYS");
-        LadderPosition::new(&ladder(text), &command(line), is_read, Mono(1_000 * MS)).expect("a step remains")
+        LadderPosition::new(&ladder(text), &command(line), is_read, Deadline::fixed(Mono(1_000 * MS)))
+            .expect("a step remains")
+    }
+
+    fn next_ms(position: &mut LadderPosition, now_ms: u64) -> Option<u64> {
+        let excused = Excused::default();
+        position.next(Mono(now_ms * MS), excused).map(|until| until.due(excused).0 / MS)
     }
 
     fn levels(text: &str, line: &str) -> Vec<Level> {
@@ -363,30 +372,30 @@ mod tests {
     #[test]
     fn ladder_steps_share_the_deadline_evenly_by_default() {
         let mut even = ladder_position("linearizable, sequential", "GET k");
-        assert_eq!(even.next(Mono(0)), Some(Mono(500 * MS)));
+        assert_eq!(next_ms(&mut even, 0), Some(500));
         assert_eq!(even.level(), Level::Linearizable);
-        assert_eq!(even.next(Mono(500 * MS)), Some(Mono(1_000 * MS)));
+        assert_eq!(next_ms(&mut even, 500), Some(1_000));
         assert_eq!(even.level(), Level::Sequential);
-        assert_eq!(even.next(Mono(600 * MS)), None);
+        assert_eq!(next_ms(&mut even, 600), None);
         let mut said = ladder_position("linearizable;50ms, sequential", "GET k");
-        assert_eq!(said.next(Mono(0)), Some(Mono(50 * MS)));
-        assert_eq!(said.next(Mono(50 * MS)), Some(Mono(1_000 * MS)));
+        assert_eq!(next_ms(&mut said, 0), Some(50));
+        assert_eq!(next_ms(&mut said, 50), Some(1_000));
         let mut alone = ladder_position("sequential;20ms", "GET k");
-        assert_eq!(alone.next(Mono(0)), Some(Mono(20 * MS)));
+        assert_eq!(next_ms(&mut alone, 0), Some(20));
     }
 
     #[test]
     fn the_strong_steps_of_a_write_are_merged() {
         let mut write = ladder_position("linearizable;50ms, sequential", "SET k v");
-        assert_eq!(write.next(Mono(0)), Some(Mono(1_000 * MS)));
-        assert_eq!(write.next(Mono(50 * MS)), None);
+        assert_eq!(next_ms(&mut write, 0), Some(1_000));
+        assert_eq!(next_ms(&mut write, 50), None);
         assert_eq!(write.level(), Level::Linearizable);
         let mut weak =
             ladder_position("linearizable;50ms, sequential;30ms, causal;20ms, eventual", "SET k v");
-        assert_eq!(weak.next(Mono(0)), Some(Mono(80 * MS)));
-        assert_eq!(weak.next(Mono(80 * MS)), Some(Mono(100 * MS)));
+        assert_eq!(next_ms(&mut weak, 0), Some(80));
+        assert_eq!(next_ms(&mut weak, 80), Some(100));
         assert_eq!(weak.level(), Level::Causal);
-        assert_eq!(weak.next(Mono(100 * MS)), Some(Mono(1_000 * MS)));
+        assert_eq!(next_ms(&mut weak, 100), Some(1_000));
     }
 
     #[test]
@@ -397,7 +406,10 @@ mod tests {
         for (text, line) in
             [("causal, eventual", "SET k v NX"), ("causal", "DBSIZE"), ("eventual", "FLUSHALL")]
         {
-            assert!(LadderPosition::new(&ladder(text), &command(line), false, Mono(1)).is_none(), "{line}");
+            assert!(
+                LadderPosition::new(&ladder(text), &command(line), false, Deadline::fixed(Mono(1))).is_none(),
+                "{line}"
+            );
         }
         let rejected = unsupported_level(&command("SPOP k"), &ladder("causal"));
         assert_eq!(rejected.kind, ErrorKind::Level);

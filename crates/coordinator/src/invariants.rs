@@ -79,8 +79,11 @@ impl Coordinator {
 
     fn check_flight(&self, id: u64, flight: &RequestInFlight, recount: &mut Recount) {
         assert!(id < self.next_flight, "a request's number is reused");
-        assert!(self.deadlines.contains(&(flight.until, id)), "a request has no deadline");
-        assert!(flight.until <= flight.deadline, "a ladder step ends after its request's deadline");
+        assert!(self.deadlines.contains(&(flight.timer, id)), "a request has no deadline");
+        assert!(
+            flight.timer <= self.due(flight, flight.deadline),
+            "a ladder step ends after its request's deadline"
+        );
         assert!(flight.missing > 0 || self.too_wide.contains(&id), "a complete request has no reply");
 
         let counted = recount.connections.entry(flight.connection).or_default();

@@ -21,7 +21,7 @@
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
-//! connection; `busy` extends a default deadline. A session joins what an operation observed only
+//! connection; a default one omits excused time. A session joins what an operation observed only
 //! when the operation completes.
 
 mod atomic_reads;
@@ -106,6 +106,7 @@ use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use worker::deadline::Excused;
 use worker::heard::HeardTimes;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::outbox::Outbox;
@@ -195,6 +196,8 @@ pub struct Coordinator {
     orders: Vec<(ConnectionId, RequestId, ToSubscribers)>,
     /// The clocks at the current input. The wall clock orders blocked clients.
     pub now: Now,
+    /// The worker's count of excused time.
+    pub(crate) excused: Excused,
     /// Whether the disks are full: the local log accepts no entries, and no other node can accept a
     /// write.
     pub has_no_room: bool,
@@ -261,6 +264,7 @@ impl Coordinator {
             parts_waiting: Vec::new(),
             orders: Vec::new(),
             now: Now { mono: Mono(0), wall_ms: 0 },
+            excused: Excused::default(),
             has_no_room: false,
             reports_commits: false,
             too_wide: BTreeSet::new(),
@@ -333,7 +337,8 @@ impl Coordinator {
             _ => body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS),
         };
         let timeout = Duration::from_millis(wanted_ms);
-        let waiting = QueuedRequest { request, body, arrived: now, timeout, retry: None };
+        let waiting =
+            QueuedRequest { request, body, arrived: now, excused: self.excused, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_back(waiting);
         self.queuing.insert(connection, ());
         self.advance(connection, now, routing);
@@ -430,6 +435,7 @@ impl Coordinator {
         } = planned;
         let deadline = ladder_position.deadline();
         let until = until.unwrap_or(deadline);
+        let timer = until.due(self.excused);
         let flight = self.next_flight;
         self.next_flight += 1;
         let mut parts = Vec::with_capacity(operations.len());
@@ -467,10 +473,10 @@ impl Coordinator {
         let later = if matches!(gather, Gather::Scan { .. }) { parts.split_off(1) } else { Vec::new() };
         let missing = parts.len();
         // That happens to a request that was returned.
-        let has_step_ended = now >= until && now < deadline && ladder_position.has_next();
+        let has_step_ended = now >= timer && now < deadline.due(self.excused) && ladder_position.has_next();
         let atomic_read = AtomicRead::of(&body.command, &parts, &self.known_times);
         let has_dots = !session.dots.is_empty();
-        self.deadlines.insert((until, flight));
+        self.deadlines.insert((timer, flight));
         self.in_flight.insert(
             flight,
             Box::new(RequestInFlight {
@@ -482,7 +488,7 @@ impl Coordinator {
                 missing,
                 deadline,
                 until,
-                extension_left: if body.deadline_ms.is_none() { busy::MAX_EXTENSION } else { Duration::ZERO },
+                timer,
                 ladder_position,
                 ordering,
                 session,
@@ -513,7 +519,7 @@ impl Coordinator {
             }
             self.begin_reads(flight, 0..missing)
         } else if has_step_ended {
-            self.deadlines.remove(&(until, flight));
+            self.deadlines.remove(&(timer, flight));
             self.begin_next_step(flight, writes, now)
         } else {
             self.begin_writes(flight, writes)
@@ -555,7 +561,7 @@ impl Coordinator {
     pub fn timers(&mut self, now: Mono, routing: &Routing) {
         self.check_all_channels = true;
         self.promote_begun_by(Mono(now.0.saturating_sub(SHORT_PATH_NS)));
-        self.reads.mark_for_resend(now, routing);
+        self.reads.mark_for_resend();
         while let Some((deadline, flight)) = self.deadlines.first().copied() {
             if now < deadline {
                 break;

@@ -59,8 +59,11 @@ impl Coordinator {
     /// Moves a request to its next ladder step if it can, or else fails this part.
     pub(super) fn give_up(&mut self, id: PartId, now: Mono) {
         let Some(flight) = self.in_flight.get(&id.flight) else { return };
-        if now < flight.deadline && flight.ladder_position.has_next() && self.can_withdraw(flight) {
-            self.deadlines.remove(&(flight.until, id.flight));
+        if now < flight.deadline.due(self.excused)
+            && flight.ladder_position.has_next()
+            && self.can_withdraw(flight)
+        {
+            self.deadlines.remove(&(flight.timer, id.flight));
             return self.step_down(id.flight, now);
         }
         let failure = match flight.parts[id.part].what {

@@ -21,6 +21,7 @@ use proto::limits::MAX_SESSION_DOTS;
 use proto::session::{Session, TokenKey};
 use proto::tentative::Dots;
 use proto::time::Mono;
+use worker::deadline::{Deadline, Excused};
 use worker::outcomes::{behind, no_quorum};
 use worker::watermarks::Watermarks;
 
@@ -37,6 +38,7 @@ pub(super) enum Readiness {
 /// What the decision depends on, apart from the request.
 pub(super) struct Gate<'a> {
     pub(super) now: Mono,
+    pub(super) excused: Excused,
     pub(super) routing: &'a Routing,
     pub(super) watermarks: &'a Watermarks,
     pub(super) precedence: &'a mut Precedence,
@@ -64,10 +66,12 @@ impl Gate<'_> {
             Err(failure) => return Readiness::Rejected(failure),
         };
         loop {
-            let Some(until) = planned.until.or_else(|| planned.ladder_position.next(self.now)) else {
+            let Some(until) = planned.until.or_else(|| planned.ladder_position.next(self.now, self.excused))
+            else {
                 return Readiness::Rejected(planned.blocker.take().unwrap_or_else(no_quorum));
             };
             planned.until = Some(until);
+            let until = until.due(self.excused);
             // Each attempt of a blocking command waits by itself, until its own deadline.
             if matches!(body.command, Command::Blocking(_)) {
                 return Readiness::Ready(session);
@@ -80,7 +84,12 @@ impl Gate<'_> {
             }
             match wake {
                 None => return Readiness::Ready(session),
-                Some(wake) if self.now < until => return Readiness::Waits(wake),
+                Some(wake) if self.now < until => {
+                    if self.planted.is(Planted::WaitingStepNotExtended) {
+                        planned.until = Some(Deadline::fixed(until));
+                    }
+                    return Readiness::Waits(wake);
+                }
                 Some(_) => (planned.until, planned.wait.limit) = Default::default(),
             }
             *step_downs += u64::from(planned.ladder_position.has_next());

@@ -20,6 +20,7 @@ use proto::session::Session;
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::outbox::Outbox;
 use worker::resend_timer::ResendTimer;
 use worker::round_trips::MIN_REQUEST_TIMEOUT;
@@ -48,7 +49,7 @@ struct PendingRead {
     group: GroupId,
     read: Read,
     demand: ReadRequirement,
-    deadline: Mono,
+    deadline: Deadline,
     /// The only replica that may serve the read, if there is one.
     only: Option<NodeId>,
     target: Option<NodeId>,
@@ -63,6 +64,8 @@ pub struct PendingReads {
     /// The numbers of the reads to send, in any order and possibly repeated.
     unsent: Vec<u64>,
     newest: u64,
+    /// Whether the next `send` looks for reads to repeat.
+    checks_all: bool,
 }
 
 impl PendingReads {
@@ -73,7 +76,7 @@ impl PendingReads {
         group: GroupId,
         read: Read,
         demand: ReadRequirement,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> u64 {
         let (only, target, timer) = (None, None, ResendTimer::default());
         self.insert(PendingRead {
@@ -97,7 +100,7 @@ impl PendingReads {
         group: GroupId,
         read: Read,
         demand: ReadRequirement,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> u64 {
         let id = self.ask(part, group, read, demand, deadline);
         self.reads[&id].only = Some(node);
@@ -167,6 +170,9 @@ impl PendingReads {
 
     /// Sends the unsent reads whose target is reachable.
     pub fn send(&mut self, incarnation: Incarnation, now: Mono, routing: &Routing, outbox: &mut Outbox) {
+        if self.checks_all {
+            self.queue_resends(now, routing, outbox);
+        }
         if self.unsent.is_empty() {
             return;
         }
@@ -191,16 +197,21 @@ impl PendingReads {
                 }
                 _ => outbox.round_trips().request_timeout(target),
             };
+            let due = read.deadline.due(outbox.excused());
             // Only a leader has no alternative. Its silence is more likely overload than loss.
             match read.target.replace(target) == Some(target)
                 && read.only.is_none()
                 && read.demand.is_linearizable()
             {
-                true => read.timer.back_off(now, timeout),
+                true => {
+                    read.timer.back_off(now, timeout);
+                    // The leader drops the read then, even if its client waits for a slow command.
+                    read.timer.expire_by(due.max(now + MIN_REQUEST_TIMEOUT));
+                }
                 false => read.timer.start(now, timeout),
             }
             // The replica can drop the read after this time, because the coordinator resends it.
-            let until = if read.only.is_some() { read.deadline.min(read.timer.due()) } else { read.deadline };
+            let until = if read.only.is_some() { due.min(read.timer.due()) } else { due };
             let message = Message::ForwardRead {
                 group: read.group,
                 id,
@@ -214,8 +225,14 @@ impl PendingReads {
         });
     }
 
-    /// Marks reads for resending if they have timed out or their leader has changed.
-    pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
+    /// Lets the next `send` repeat the reads that have timed out or whose leader has changed.
+    pub fn mark_for_resend(&mut self) {
+        self.checks_all = true;
+    }
+
+    #[cold]
+    fn queue_resends(&mut self, now: Mono, routing: &Routing, outbox: &Outbox) {
+        self.checks_all = false;
         for (id, read) in &mut self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
             let follows_leader = read.demand.is_linearizable();
@@ -223,7 +240,10 @@ impl PendingReads {
             if read.target.is_some() && leader_changed && read.only.is_none() {
                 read.timer = ResendTimer::default();
             }
-            if read.target.is_some() && read.timer.is_due(now) {
+            // The read itself may be what holds up the node's replies.
+            let may_be_running = read.only.is_none() && read.timer != ResendTimer::default();
+            let is_awaited = |node| may_be_running && outbox.is_held_up(node, MIN_REQUEST_TIMEOUT, now);
+            if read.timer.is_due(now) && read.target.is_some_and(|node| !is_awaited(node)) {
                 self.unsent.push(*id);
             }
         }
@@ -233,22 +253,6 @@ impl PendingReads {
     pub(crate) fn link_broke(&mut self, node: NodeId) {
         for read in self.reads.values_mut().filter(|read| read.target == Some(node)) {
             read.timer = ResendTimer::default();
-        }
-    }
-
-    /// Delays resending reads to a node whose replies are held up. One of them may be the cause.
-    pub(crate) fn postpone_resends(&mut self, node: NodeId, now: Mono) {
-        for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
-            read.timer.postpone(now + MIN_REQUEST_TIMEOUT);
-        }
-    }
-
-    /// Sets a later deadline. The replica drops the read at the earlier one, so the read must be
-    /// sent again in time, however far its timer has backed off.
-    pub(crate) fn extend(&mut self, id: u64, deadline: Mono, now: Mono) {
-        if let Some(read) = self.reads.get_mut(&id) {
-            read.deadline = deadline;
-            read.timer.expire_by(now + MIN_REQUEST_TIMEOUT.max((deadline - now) / 2));
         }
     }
 

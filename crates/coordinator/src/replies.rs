@@ -405,7 +405,7 @@ impl Coordinator {
     pub(crate) fn finish(&mut self, id: u64) {
         let limit = self.fold_limit_of(id);
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        self.deadlines.remove(&(flight.until, id));
+        self.deadlines.remove(&(flight.timer, id));
         let level = flight.ladder_position.level();
         let connection = self.connections.get_mut(&flight.connection);
         let mut connection_session =
@@ -417,8 +417,7 @@ impl Coordinator {
             self.watermarks.fold_session(&mut session);
         }
         if session.is_too_wide() {
-            flight.until = flight.deadline;
-            self.deadlines.insert((flight.until, id));
+            self.deadlines.insert((flight.wait_until(flight.deadline, self.excused), id));
             reached(Mark::SessionTooWide);
             self.too_wide.insert(id);
             return self.limit_wait_of(id, self.now.mono);
@@ -532,7 +531,7 @@ impl Coordinator {
             if let (Outcome::Done { .. }, Some(connection)) =
                 (&answer.outcome, self.connections.get_mut(&answer.connection))
             {
-                connection.served = now;
+                connection.served = (now, self.excused);
                 connection.returned.iter_mut().for_each(|returned| returned.note_success());
             }
             self.advance(answer.connection, now, routing);

@@ -11,7 +11,7 @@ use crate::transactions::homes::ScriptHash;
 use proto::error::Failure;
 use proto::ids::GroupId;
 use proto::session::Session;
-use proto::time::Mono;
+use worker::deadline::Deadline;
 
 /// The plan of the first queued request.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct RequestPlan {
     /// Its position on its ladder. Once a step has started, the request waits only for weak writes.
     pub(crate) ladder_position: LadderPosition,
     /// The end of the current step.
-    pub(crate) until: Option<Mono>,
+    pub(crate) until: Option<Deadline>,
     /// The error to return if its session does not become ready in time.
     pub(crate) blocker: Option<Failure>,
     /// Its wait for weak writes at the current step.

@@ -25,6 +25,7 @@ use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::limits::{DEFAULT_DEADLINE_MS, MAX_WRITE_CHANNEL_WINDOW};
 use worker::outbox::Outbox;
 use worker::outcomes::failure_for;
@@ -41,7 +42,7 @@ pub(crate) struct Retry {
     /// Whether it is a script that a later request to another shard has passed.
     pub(super) is_overtaken: bool,
     /// If it may still step down: its position on the ladder, and the end of that step.
-    pub(super) ladder: Option<(LadderPosition, Mono)>,
+    pub(super) ladder: Option<(LadderPosition, Deadline)>,
 }
 
 /// The state of a connection from a return until its queue is empty.
@@ -196,9 +197,9 @@ impl Coordinator {
             return self.read_directly_again(part.flight);
         }
         // A step that ends while its write is at a leader lasts until the deadline.
-        let has_step_ended = flight.until == flight.deadline || now >= flight.until;
-        if flight.ladder_position.has_next() && has_step_ended && now < flight.deadline {
-            self.deadlines.remove(&(flight.until, part.flight));
+        let has_step_ended = flight.until == flight.deadline || now >= flight.until.due(self.excused);
+        if flight.ladder_position.has_next() && has_step_ended && now < flight.deadline.due(self.excused) {
+            self.deadlines.remove(&(flight.timer, part.flight));
             return self.begin_next_step(part.flight, vec![action], now);
         }
         let (id, group) = (flight.connection, flight.parts[part.part].group);
@@ -219,7 +220,8 @@ impl Coordinator {
         };
         let returned = connection.returned.get_or_insert_default();
         returned.note(reason, group, now);
-        returned.retry_at = retry.ladder.iter().fold(returned.retry_at, |at, (_, until)| at.min(*until));
+        returned.retry_at =
+            retry.ladder.iter().fold(returned.retry_at, |at, (_, until)| at.min(until.due(self.excused)));
         self.hold(part.flight, action, retry);
         for read in reads {
             reached(Mark::ReadTakenBack);
@@ -233,8 +235,9 @@ impl Coordinator {
     /// Moves a request in flight to the held ones. `action` is what its channel had.
     fn hold(&mut self, id: u64, action: EntryAction, retry: Box<Retry>) {
         let Some(flight) = self.in_flight.swap_remove(&id) else { return impossible() };
-        let RequestInFlight { connection, request, body, mut parts, ordering, deadline, until, .. } = *flight;
-        self.deadlines.remove(&(until, id));
+        let deadline = self.due(&flight, flight.deadline);
+        let RequestInFlight { connection, request, body, mut parts, ordering, timer, .. } = *flight;
+        self.deadlines.remove(&(timer, id));
         let (Some(connection), Some(part)) = (self.connections.get_mut(&connection), parts.pop()) else {
             return impossible();
         };
@@ -254,7 +257,8 @@ impl Coordinator {
         let timeout =
             Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS));
         let arrived = Mono(deadline.0.saturating_sub(timeout.as_nanos() as u64));
-        let queued = QueuedRequest { request, body, arrived, timeout, retry: Some(retry) };
+        let queued =
+            QueuedRequest { request, body, arrived, excused: self.excused, timeout, retry: Some(retry) };
         connection.returned.get_or_insert_default().held.push((id, queued));
     }
 
@@ -267,7 +271,7 @@ impl Coordinator {
         };
         returned.held.sort_unstable_by_key(|(flight, _)| *flight);
         let Some(first) = returned.held().next() else { return impossible() };
-        let left = first.arrived.max(*served) + first.timeout - now;
+        let left = first.deadline(*served).due(self.excused) - now;
         // It fails early, so that the requests behind it can still run.
         let makes_way = returned.held.len() + waiting.len() > 1 || returned.cause == ReturnReason::Busy;
         let gives_up = returned.has_obstacle() && left <= first.timeout / if makes_way { 4 } else { 8 };

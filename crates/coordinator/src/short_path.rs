@@ -14,7 +14,7 @@ use crate::plan::Gather;
 use crate::reads::ReadReply;
 use crate::tentative::WeakWrite;
 use crate::write_channel::{PartId, WriteChannel};
-use crate::{ClientReply, Coordinator, busy};
+use crate::{ClientReply, Coordinator};
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use metadata::routing::Routing;
@@ -32,6 +32,7 @@ use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::weak_action::WeakAction;
 
@@ -53,9 +54,7 @@ pub(crate) struct ShortRequest {
     /// The time of its session at the start. The session had no dots.
     session: Timestamp,
     begun: Mono,
-    deadline: Mono,
-    /// Whether the deadline is the default one, which a busy node extends.
-    may_extend: bool,
+    deadline: Deadline,
     what: ShortOperation,
 }
 
@@ -89,7 +88,12 @@ impl Coordinator {
         if !is_plain || self.is_held(connection) {
             return false;
         }
-        let (group, deadline) = (routing.shard_of(slot).group(), now + Duration::from_millis(deadline_ms));
+        let group = routing.shard_of(slot).group();
+        let deadline = Deadline::of_request(
+            body.deadline_ms.is_none(),
+            now + Duration::from_millis(deadline_ms),
+            self.excused,
+        );
         let started = match &body.command {
             Command::Write { write, .. }
                 if !level.is_weak() && !self.precedence.may_delay(group, || keys_of_write(write)) =>
@@ -114,7 +118,7 @@ impl Coordinator {
             _ => None,
         };
         let Some((what, session)) = started else { return false };
-        let (begun, may_extend, orders_writes) = (now, body.deadline_ms.is_none(), body.orders_writes);
+        let (begun, orders_writes) = (now, body.orders_writes);
         let short = ShortRequest {
             connection,
             request,
@@ -125,7 +129,6 @@ impl Coordinator {
             session,
             begun,
             deadline,
-            may_extend,
             what,
         };
         self.short.insert(self.next_flight, short);
@@ -140,7 +143,7 @@ impl Coordinator {
         (group, slot): (GroupId, Slot),
         write: &Write,
         orders_writes: bool,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> Option<(ShortOperation, Timestamp)> {
         let connection = self.connections.entry(id).or_default();
         let is_announcement = write.announces();
@@ -172,7 +175,7 @@ impl Coordinator {
         connection: ConnectionId,
         group: GroupId,
         write: &Write,
-        until: Mono,
+        until: Deadline,
     ) -> Option<(ShortOperation, Timestamp)> {
         let known = self.connections.entry(connection).or_default();
         if !is_free(known, group, EVENTUAL) {
@@ -203,7 +206,7 @@ impl Coordinator {
         id: ConnectionId,
         group: GroupId,
         read: &Read,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> Option<(ShortOperation, Timestamp)> {
         let connection = self.connections.entry(id).or_default();
         if !is_free(connection, group, OrderingClass::Read) {
@@ -341,7 +344,8 @@ impl Coordinator {
             }
         };
         let ShortRequest { slot, level, orders_writes, .. } = short;
-        let deadline_ms = (!short.may_extend).then(|| (short.deadline - short.begun).as_millis() as u64);
+        let timer = short.deadline.due(self.excused);
+        let deadline_ms = short.deadline.is_fixed().then(|| (timer - short.begun).as_millis() as u64);
         let is_causal = self.connections.get(&short.connection).is_some_and(|it| it.session.is_causal);
         let promoted = RequestInFlight {
             connection: short.connection,
@@ -356,7 +360,7 @@ impl Coordinator {
             missing: 1,
             deadline: short.deadline,
             until: short.deadline,
-            extension_left: if short.may_extend { busy::MAX_EXTENSION } else { Duration::ZERO },
+            timer,
             ladder_position: LadderPosition::at_only_step(short.level, short.deadline),
             ordering,
             session: Session { is_causal, ..Session::at(short.session) },
@@ -371,7 +375,7 @@ impl Coordinator {
             returns_old_value: matches!(short.what, ShortOperation::Write { returns_old_value: true, .. }),
             observed: Observed::default(),
         };
-        self.deadlines.insert((short.deadline, flight));
+        self.deadlines.insert((timer, flight));
         self.in_flight.insert(flight, Box::new(promoted));
     }
 }

@@ -13,16 +13,23 @@ use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::time::Mono;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::outcomes::{behind, no_quorum};
 
 impl Coordinator {
     /// Handles the timeout of a request's ladder step: the request steps down or fails.
     pub(super) fn overdue(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+        let Some(flight) = self.in_flight.get(&id) else { return impossible() };
+        let due = self.due(flight, flight.until);
+        if now < due {
+            self.in_flight[&id].timer = due;
+            self.deadlines.insert((due, id));
+            return;
+        }
         if flight.missing == 0 {
             return self.fail_oversized_session(id);
         }
-        if now < flight.deadline && flight.ladder_position.has_next() {
+        if now < flight.deadline.due(self.excused) && flight.ladder_position.has_next() {
             return self.step_down(id, now);
         }
         let level = flight.ladder_position.level();
@@ -69,8 +76,9 @@ impl Coordinator {
         let writes = self.in_flight.iter().filter(|(_, flight)| flight.parts.iter().any(is_strong));
         for id in writes.map(|(id, _)| *id).collect::<Vec<_>>() {
             let Some(flight) = self.in_flight.get_mut(&id) else { continue };
-            self.deadlines.remove(&(flight.until, id));
-            flight.deadline = now;
+            self.deadlines.remove(&(flight.timer, id));
+            flight.deadline = Deadline::fixed(now);
+            flight.until = flight.deadline;
             self.overdue(id, now);
             self.accept_ready_reads();
         }
@@ -100,8 +108,7 @@ impl Coordinator {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         if !is_free || !flight.ladder_position.has_next() {
             reached(Mark::LadderIsHeld);
-            flight.until = flight.deadline;
-            self.deadlines.insert((flight.until, id));
+            self.deadlines.insert((flight.wait_until(flight.deadline, self.excused), id));
             self.held_ladders.extend(flight.ladder_position.has_next().then_some(id));
             return;
         }
@@ -122,11 +129,13 @@ impl Coordinator {
     /// Steps down the requests whose writes were rejected after the end of their step. Called once
     /// per tick.
     pub fn resume_held_ladders(&mut self, now: Mono) {
-        self.held_ladders.retain(|id| self.in_flight.get(id).is_some_and(|flight| now < flight.deadline));
+        self.held_ladders.retain(|id| {
+            self.in_flight.get(id).is_some_and(|flight| now < flight.deadline.due(self.excused))
+        });
         let is_free = |id: &u64| self.can_withdraw(&self.in_flight[id]);
         for id in self.held_ladders.iter().copied().filter(is_free).collect::<Vec<_>>() {
             let Some(flight) = self.in_flight.get(&id) else { continue };
-            self.deadlines.remove(&(flight.until, id));
+            self.deadlines.remove(&(flight.timer, id));
             self.step_down(id, now);
         }
     }
@@ -134,14 +143,13 @@ impl Coordinator {
     /// Sends a request at its next ladder step. No node has any of its `writes`.
     pub(super) fn begin_next_step(&mut self, id: u64, writes: Vec<EntryAction>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let Some(until) = flight.ladder_position.next(now) else { return impossible() };
+        let Some(until) = flight.ladder_position.next(now, self.excused) else { return impossible() };
         reached(Mark::LadderStepsDown);
         self.held_ladders.remove(&id);
         self.step_downs += 1;
-        flight.until = until;
         flight.missing = flight.parts.len();
         flight.observed = Observed::default();
-        self.deadlines.insert((until, id));
+        self.deadlines.insert((flight.wait_until(until, self.excused), id));
         flight.atomic_read.iter_mut().for_each(|read| read.restart());
         if writes.is_empty() { self.begin_reads(id, 0..usize::MAX) } else { self.begin_writes(id, writes) }
     }

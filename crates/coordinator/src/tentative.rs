@@ -7,8 +7,8 @@
 //! is final. If no reply arrives, the client gets *unknown*.
 //!
 //! The replica's deadline is slightly earlier than the client's. If the replica is too far behind
-//! the session, its rejection therefore arrives in time to try the next ladder step. If the
-//! client's deadline is extended (`busy`), so is that of the local replica, where pipelines wait.
+//! the session, its rejection therefore arrives in time to try the next ladder step. The local
+//! replica, where pipelines wait, also gets the deadline's allowance for slow commands.
 //! A write that a replica gives up too early is sent again, unless that could reorder its pipeline.
 //!
 //! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
@@ -40,10 +40,10 @@ use proto::tentative::Dot;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::heard::HeardTimes;
 use worker::outbox::Outbox;
 use worker::outcomes::behind;
-use worker::siblings::messages::Extensions;
 use worker::weak_action::WeakAction;
 
 /// The delay before retrying after a rejection.
@@ -75,7 +75,7 @@ pub(crate) struct WeakWrite {
     /// The number of nodes on which it must be durable before the reply.
     pub(crate) acks: u8,
     /// The end of its ladder step.
-    pub(crate) until: Mono,
+    pub(crate) until: Deadline,
 }
 
 #[derive(Debug)]
@@ -83,8 +83,6 @@ struct Entry {
     asked: WeakWrite,
     /// The node that was sent the write and has not rejected it.
     holder: Option<NodeId>,
-    /// The deadline that the holder was given, if that is this node.
-    local_deadline: Option<Mono>,
     /// The node that rejected it last.
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
@@ -123,7 +121,9 @@ impl Entry {
             return Some(node);
         }
         // Becoming a hint at once would keep the order too, but a busy key would stay hinted.
-        if now < self.wait_limit.ends(now, asked.until) && outbox.is_available(asked.group, routing) {
+        if now < self.wait_limit.ends(now, asked.until.due(outbox.excused()))
+            && outbox.is_available(asked.group, routing)
+        {
             return None;
         }
         match is_forwarded && earlier.origin.is_hints() {
@@ -152,7 +152,6 @@ impl PendingWeakWrites {
         self.insert(Entry {
             asked,
             holder: None,
-            local_deadline: None,
             rejected_by: None,
             is_behind: false,
             has_timed_out: false,
@@ -206,10 +205,11 @@ impl PendingWeakWrites {
             let Some(entry) = self.entries.get(&id) else { continue };
             let asked = &entry.asked;
             let replicas = routing.replicas(asked.group);
+            let until = asked.until.due(outbox.excused());
             let place = (asked.connection, asked.group);
             let is_hint = || {
                 let has_waited = now - self.unreachable_since(replicas) >= HINT_DELAY;
-                asked.can_be_hint() && (has_waited || asked.until - now <= DEADLINE_MARGIN)
+                asked.can_be_hint() && (has_waited || until - now <= DEADLINE_MARGIN)
             };
             // If one replica without a vote is catching up, the others may be too.
             let voters = routing.voters(asked.group);
@@ -228,17 +228,18 @@ impl PendingWeakWrites {
             }
             let asked = &entry.asked;
             let needed = if entry.has_timed_out { MIN_TIME_AFTER_TIMEOUT } else { Duration::ZERO };
-            let is_time = now >= entry.send_at && now + needed < asked.until && !waiting.contains(&place);
+            let is_time = now >= entry.send_at && now + needed < until && !waiting.contains(&place);
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
                 still_unsent.insert(id);
                 waiting.insert(place);
                 continue;
             };
             entry.holder = Some(target);
-            let left = asked.until - now;
+            let left = until - now;
             let deadline_ms =
                 u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX);
-            entry.local_deadline = (target == outbox.me()).then(|| now + Duration::from_millis(deadline_ms));
+            let allowance_ms =
+                u16::try_from(asked.until.allowance(outbox.excused()).as_millis()).unwrap_or(u16::MAX);
             let (group, session, client, acks) =
                 (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
             if let Some((heard, clock)) = heard
@@ -254,6 +255,7 @@ impl PendingWeakWrites {
                     id,
                     incarnation,
                     deadline_ms,
+                    allowance_ms,
                     session,
                     client,
                     acks,
@@ -264,6 +266,7 @@ impl PendingWeakWrites {
                     id,
                     incarnation,
                     deadline_ms,
+                    allowance_ms,
                     session,
                     client,
                     acks,
@@ -285,8 +288,8 @@ impl PendingWeakWrites {
         Some((part, group, self.insert(entry)))
     }
 
-    /// Handles a replica's report that it cannot catch up with the session in time. Only an
-    /// extension leaves time for another attempt at this ladder step. Returns the same as
+    /// Handles a replica's report that it cannot catch up with the session in time. Only excused
+    /// time leaves room for another attempt at this ladder step. Returns the same as
     /// `rejected`.
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
@@ -294,24 +297,6 @@ impl PendingWeakWrites {
         (entry.is_behind, entry.has_timed_out, entry.rejected_by) = (true, true, None);
         let (part, group) = (entry.asked.part, entry.asked.group);
         Some((part, group, self.insert(entry)))
-    }
-
-    /// Sets a later deadline. Adds it to `local` if this node's replica has the write and gains a
-    /// quarter of its remaining time. Smaller steps would fill the queue of a busy worker.
-    pub(super) fn extend(
-        &mut self,
-        id: u64,
-        deadline: Mono,
-        now: Mono,
-        local: &mut BTreeMap<GroupId, Extensions>,
-    ) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
-        entry.asked.until = deadline;
-        let later = now + (deadline - now).saturating_sub(DEADLINE_MARGIN);
-        if entry.holder.is_some() && entry.local_deadline.is_some_and(|old| later - old > (old - now) / 4) {
-            entry.local_deadline = Some(later);
-            local.entry(entry.asked.group).or_default().insert(id, later);
-        }
     }
 
     /// Records that the replica that has a write cannot catch up with its session. If no other
@@ -460,7 +445,7 @@ mod tests {
             session: Some(Session::default()),
             client: None,
             acks: 1,
-            until: Mono(1_000_000_000),
+            until: Deadline::fixed(Mono(1_000_000_000)),
         }
     }
 

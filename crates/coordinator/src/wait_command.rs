@@ -36,6 +36,7 @@ use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
+use worker::deadline::Deadline;
 use worker::outcomes::plain;
 use worker::watermarks::Watermarks;
 
@@ -194,7 +195,14 @@ impl Coordinator {
                         ReadRequirement::Session { session: asked.session.clone(), max_staleness_ms: None };
                     let nothing = Read::Key(KeyRead::Exists { keys: Vec::new() });
                     let waiter = PartId { flight: number, part };
-                    asking.read = self.reads.ask_of(asking.node, waiter, asked.group, nothing, demand, until);
+                    asking.read = self.reads.ask_of(
+                        asking.node,
+                        waiter,
+                        asked.group,
+                        nothing,
+                        demand,
+                        Deadline::fixed(until),
+                    );
                 }
                 part += 1;
             }

@@ -35,7 +35,7 @@ use proto::outcome::Outcome;
 use proto::session::Session;
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
-use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::outcomes::no_quorum;
 use worker::watermarks::Watermarks;
 
@@ -47,9 +47,7 @@ pub(crate) struct RequestPart {
     pub(crate) body: Request,
     /// The parent's session. Used unless the request runs in the connection's session.
     pub(crate) session: Session,
-    pub(crate) until: Mono,
-    /// By how much `busy` has extended that deadline.
-    pub(crate) extended: Duration,
+    pub(crate) until: Deadline,
     pub(crate) wait: UnaskedWait,
 }
 
@@ -62,7 +60,8 @@ impl Coordinator {
             Err(failure) => return self.reject_part(&part, failure),
         };
         planned.ladder_position.lasts_until(part.until);
-        planned.until = planned.ladder_position.next(now);
+        let due = part.until.due(self.excused);
+        planned.until = planned.ladder_position.next(now, self.excused);
         let connection = self.connections.entry(part.connection).or_default();
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
@@ -71,24 +70,31 @@ impl Coordinator {
         if !self.watching.has(part.connection) {
             let (watermarks, precedence, planted) = (&self.watermarks, &mut self.precedence, self.planted);
             std::mem::swap(&mut planned.wait, &mut part.wait);
-            Gate { now, routing, watermarks, precedence, planted }.examine(
+            Gate { now, excused: self.excused, routing, watermarks, precedence, planted }.examine(
                 &mut planned,
                 session,
                 (now, &mut None),
-                part.until,
+                due,
             );
             std::mem::swap(&mut planned.wait, &mut part.wait);
         }
         let session = session.clone();
         if let Some(failure) = planned.blocker.take() {
-            match now >= part.until || self.waits_in_vain(&part.body, &session) {
+            match now >= due || self.waits_in_vain(&part.body, &session) {
                 true => self.reject_part(&part, failure),
                 false => self.parts_waiting.push(part),
             }
             return;
         }
-        let RequestPart { connection, request, body, until, .. } = part;
-        let waited = QueuedRequest { request, body, arrived: now, timeout: until - now, retry: None };
+        let RequestPart { connection, request, body, .. } = part;
+        let waited = QueuedRequest {
+            request,
+            body,
+            arrived: now,
+            excused: self.excused,
+            timeout: due - now,
+            retry: None,
+        };
         self.start(connection, waited, planned, session, now, routing);
     }
 
@@ -178,7 +184,7 @@ impl Coordinator {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
-            let (Some(QueuedRequest { body, timeout, retry, .. }), Some(due)) =
+            let (Some(QueuedRequest { body, timeout, retry, .. }), Some(deadline)) =
                 (connection.waiting.front(), connection.first_deadline())
             else {
                 connection.returned = None;
@@ -187,6 +193,7 @@ impl Coordinator {
                 }
                 return;
             };
+            let due = deadline.due(self.excused);
             let is_late = now >= due;
             if let Some(failure) =
                 connection.returned.as_ref().and_then(|it| it.failure_if_late(due - now, *timeout))
@@ -227,7 +234,7 @@ impl Coordinator {
                 connection.planned = Some(planned);
                 return;
             }
-            planned.ladder_position.lasts_until(due);
+            planned.ladder_position.lasts_until(deadline);
             if planned.ordering == OrderingClass::Strong && connection.has_queued_reads() {
                 self.place_reads(id, &planned.operations);
             }
@@ -281,7 +288,7 @@ impl Coordinator {
                     session_of(body, &connection.session, (&Watermarks::default(), None), &self.key).ok();
             }
             let (watermarks, precedence, planted) = (&self.watermarks, &mut self.precedence, self.planted);
-            let mut gate = Gate { now, routing, watermarks, precedence, planted };
+            let mut gate = Gate { now, excused: self.excused, routing, watermarks, precedence, planted };
             match gate.first_of(connection, &mut planned, (limit, &self.key), &mut self.step_downs) {
                 Readiness::Rejected(failure) => self.reject_first(id, failure),
                 Readiness::Waits(until) => {
@@ -344,7 +351,8 @@ impl Coordinator {
     pub(crate) fn check_queued(&mut self, now: Mono, routing: &Routing) {
         self.check_waiting_parts(now, routing);
         let is_late = |connection: &Connection| {
-            connection.first_deadline().into_iter().chain(connection.wake).any(|due| now >= due)
+            let deadline = connection.first_deadline().map(|deadline| deadline.due(self.excused));
+            deadline.into_iter().chain(connection.wake).any(|due| now >= due)
         };
         self.queuing.retain(|id, ()| self.connections.get(id).is_some_and(|it| !it.waiting.is_empty()));
         let mut late: Vec<(usize, ConnectionId)> = self
@@ -400,7 +408,7 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         && (!only_reads || needs_all_keys)
         && !matches!(body.command, Command::Blocking(_));
     let is_read = only_reads && !spans_shards;
-    let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
+    let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Deadline::fixed(Mono(0)))
         .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
     let strongest = ladder_position.steps()[0].level;
     let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);

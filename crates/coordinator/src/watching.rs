@@ -24,6 +24,7 @@ use proto::time::Mono;
 use proto::watch::{PullId, Pulled, WatchRequest};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::outbox::Outbox;
 use worker::outcomes::plain;
@@ -60,10 +61,6 @@ impl Watching {
     /// The number of clients that wait for a change.
     pub fn count(&self) -> usize {
         self.watches.blocked()
-    }
-
-    pub(super) fn excuse(&mut self, span: Duration) {
-        self.watches.excuse(span);
     }
 
     pub fn usage(&self) -> WatchUsage {
@@ -126,6 +123,7 @@ impl Coordinator {
             ..Request::new(Command::Watch { keys })
         };
         let until = now + Duration::from_millis(MAX_WATCH_SILENCE_MS);
+        let until = Deadline::of_request(body.deadline_ms.is_none(), until, self.excused);
         self.start_part(
             RequestPart {
                 connection,
@@ -133,7 +131,6 @@ impl Coordinator {
                 body,
                 session: Session::default(),
                 until,
-                extended: Duration::ZERO,
                 wait: Default::default(),
             },
             now,
@@ -212,7 +209,8 @@ impl Coordinator {
         if !blocks {
             super::stop_waiting::clear_timeout(&mut body);
         }
-        let queued = QueuedRequest { request, body, arrived: now, timeout, retry: None };
+        let queued =
+            QueuedRequest { request, body, arrived: now, excused: self.excused, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_front(queued);
         self.queuing.insert(connection, ());
         self.advance(connection, now, routing);

@@ -29,6 +29,7 @@ use shard::batch::locks::KeyLocks;
 use shard::split::{counted_staged_bytes, counted_writes};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::memory::{GroupGrowth, Memory, Room};
 use worker::outbox::Outbox;
 use worker::subscriber_counts::SubscriberCounts;
@@ -125,7 +126,7 @@ impl Admitter<'_> {
     }
 
     fn is_stuck(&self) -> bool {
-        self.held().is_some_and(|held| held.is_stuck(self.now))
+        self.held().is_some_and(|held| held.is_stuck(self.now, self.outbox.excused()))
             && !self.planted.is(Planted::StuckLockStopsQueue)
     }
 
@@ -162,14 +163,14 @@ impl Admitter<'_> {
     }
 
     /// Whether a script has waited so long that it makes way for others.
-    fn has_waited_long(&self, forward: &ForwardedWrite, deadline: Mono) -> bool {
+    fn has_waited_long(&self, forward: &ForwardedWrite, deadline: Deadline) -> bool {
         let timeout = Duration::from_millis(forward.deadline_ms.into());
         forward.series != Series::NONE
-            && timeout.saturating_sub(deadline - self.now)
+            && timeout.saturating_sub(deadline.due(self.outbox.excused()) - self.now)
                 > longest_wait(&forward.position, forward.series, timeout)
     }
 
-    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite, deadline: Mono) -> Admission {
+    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite, deadline: Deadline) -> Admission {
         if self.closed.contains(&forward.position, forward.series) {
             reached(Mark::FollowerReturned);
             return self.give_back(forward, ReturnReason::Follows);
@@ -329,7 +330,7 @@ impl Admitter<'_> {
         if !(self.planted.is(Planted::WatchedNotLocked) && writes_nothing()) {
             keys.add(part);
         }
-        let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now);
+        let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now, self.outbox.excused());
         match &self.locks.held {
             Some(earlier) => held.since = earlier.since,
             None => self.turn.reset(),

@@ -24,6 +24,7 @@ use shard::batch::locks::KeyLocks;
 use shard::batch::{BatchProgress, BatchStatus};
 use std::sync::Arc;
 use std::time::Duration;
+use worker::deadline::{Excused, Stopwatch};
 use worker::resend_timer::ResendTimer;
 
 /// The longest time for which a leader holds an outcome that no request waits for.
@@ -54,20 +55,20 @@ pub(super) struct HeldLocks {
     pub(super) keys: Arc<KeyLocks>,
     /// When the first attempt was proposed.
     pub(super) since: Mono,
-    /// When the sequencer was last known to work on the batch.
-    pub(super) confirmed: Mono,
+    /// The time since the sequencer was last known to work on the batch.
+    silence: Stopwatch,
     /// When the leader asks for the outcome.
     query: ResendTimer,
 }
 
 impl HeldLocks {
-    pub(super) fn new(id: BatchId, attempt: u32, keys: KeyLocks, now: Mono) -> HeldLocks {
+    pub(super) fn new(id: BatchId, attempt: u32, keys: KeyLocks, now: Mono, excused: Excused) -> HeldLocks {
         HeldLocks {
             id,
             attempt,
             keys: Arc::new(keys),
             since: now,
-            confirmed: now,
+            silence: Stopwatch::start(now, excused),
             query: ResendTimer::started(now, OUTCOME_TIMEOUT),
         }
     }
@@ -78,8 +79,8 @@ impl HeldLocks {
     }
 
     /// Whether the outcome is overdue.
-    pub(super) fn is_stuck(&self, now: Mono) -> bool {
-        now - self.confirmed > STUCK_TIMEOUT
+    pub(super) fn is_stuck(&self, now: Mono, excused: Excused) -> bool {
+        self.silence.elapsed(now, excused) > STUCK_TIMEOUT
     }
 }
 
@@ -102,18 +103,24 @@ pub(super) struct BatchLeader {
 impl Group {
     /// Takes over the locks and returns of the applied state, once in each leadership. A serving
     /// leader has applied all entries of its predecessors.
-    pub(super) fn inherit_locks(&mut self, now: Mono, planted: Planted) {
+    pub(super) fn inherit_locks(&mut self, ctx: &GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
         let held = shard.batches.prepared().map(|prepared| {
-            let forgets = planted.is(Planted::NewLeaderForgetsLocks);
+            let forgets = ctx.planted.is(Planted::NewLeaderForgetsLocks);
             let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
             HeldLocks {
                 query: ResendTimer::default(),
-                ..HeldLocks::new(prepared.part.id, prepared.part.attempt, keys, now)
+                ..HeldLocks::new(
+                    prepared.part.id,
+                    prepared.part.attempt,
+                    keys,
+                    ctx.now.mono,
+                    ctx.outbox.excused(),
+                )
             }
         });
         let locks = ProposedLocks { held, decided: shard.batches.decided(), blocked_script: None };
-        let closed = if planted.is(Planted::NewLeaderForgetsReturns) {
+        let closed = if ctx.planted.is(Planted::NewLeaderForgetsReturns) {
             ClosedSeries::default()
         } else {
             ClosedSeries::of(&shard.dedup)
@@ -123,7 +130,7 @@ impl Group {
 
     /// Queues a part, or repeats the vote for one that is already applied.
     pub fn part_received(&mut self, part: Box<BatchPart>, ctx: &mut GroupContext<'_>) {
-        self.inherit_locks(ctx.now.mono, ctx.planted);
+        self.inherit_locks(ctx);
         let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
         match self.batch_leader.locks.held.as_ref().filter(|held| held.id == part.id) {
             Some(held) if held.attempt >= part.attempt => {
@@ -151,7 +158,7 @@ impl Group {
         committed: Option<Timestamp>,
         ctx: &mut GroupContext<'_>,
     ) {
-        self.inherit_locks(ctx.now.mono, ctx.planted);
+        self.inherit_locks(ctx);
         self.leader_state.drop_part(id);
         let is_any = ctx.planted.is(Planted::AnyOutcomeUnlocks);
         if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.id != id && !is_any) {
@@ -199,8 +206,8 @@ impl Group {
 
     /// Queues the deferred proposals again if nothing holds them any more, or so that they are
     /// dropped.
-    pub(super) fn resume_deferred(&mut self, now: Mono) {
-        if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.is_stuck(now)) {
+    pub(super) fn resume_deferred(&mut self, now: Mono, excused: Excused) {
+        if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.is_stuck(now, excused)) {
             self.leader_state.resume_writes();
             if !self.batch_leader.turn.is_running(now) {
                 self.leader_state.resume_part();
@@ -225,7 +232,7 @@ impl Group {
     /// Handles a shard's query about a batch that the sequencer is not running. This is the home
     /// shard. An open batch is aborted in the log first, and the next query gets that outcome.
     pub fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, id: BatchId, ctx: &mut GroupContext<'_>) {
-        self.inherit_locks(ctx.now.mono, ctx.planted);
+        self.inherit_locks(ctx);
         let Some(home) = self.machine.as_shard() else { return };
         let committed = match home.batches.status(id, shard) {
             BatchStatus::Committed(at) => Some(at),
@@ -248,16 +255,9 @@ impl Group {
     }
 
     /// Records that the sequencer is still working on a batch.
-    pub fn batch_is_running(&mut self, id: BatchId, now: Mono) {
+    pub fn batch_is_running(&mut self, id: BatchId, now: Mono, excused: Excused) {
         if let Some(held) = self.batch_leader.locks.held.as_mut().filter(|held| held.id == id) {
-            held.confirmed = now;
-        }
-    }
-
-    /// Discounts the time for which some node was busy with a slow command.
-    pub fn extend_lock_timeout(&mut self, span: Duration, now: Mono) {
-        if let Some(held) = &mut self.batch_leader.locks.held {
-            held.confirmed = now.min(held.confirmed + span);
+            held.silence = Stopwatch::start(now, excused);
         }
     }
 

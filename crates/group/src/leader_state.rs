@@ -21,7 +21,7 @@ use proto::entry_run::RunBuilder;
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
+use proto::limits::{MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::quota::Quota;
 use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
@@ -33,6 +33,7 @@ use smallvec::SmallVec;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use worker::cluster_time::Step;
+use worker::deadline::{Deadline, Excused};
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
 use worker::outcomes::GrowthRejection;
 
@@ -97,8 +98,9 @@ pub struct LeaderState {
     pub(crate) leaving: Leaving,
     /// The term in which this leader last began to change voters. Only a planted bug uses it.
     pub(crate) began_change: Option<Term>,
-    /// By how much the deadlines of the queue were extended since it was last empty.
-    extended: Duration,
+    /// The excused time at the first write since the queue was last empty. All later writes share
+    /// its allowance, so that a queue that never empties still sheds load.
+    allowance_from: Option<Excused>,
     /// Cross-shard transactions without a sequencer.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
@@ -143,13 +145,16 @@ impl LeaderState {
         refused: Option<GrowthRejection>,
         mark: u64,
         now: Mono,
+        excused: Excused,
     ) -> Acceptance {
         let is_full = self.proposals.len() >= 4 * MAX_WRITE_CHANNEL_WINDOW
             || self.proposal_bytes >= MAX_UNCOMMITTED_BYTES_PER_GROUP;
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
         }
-        let deadline = now + Duration::from_millis(forward.deadline_ms.into());
+        let at = now + Duration::from_millis(forward.deadline_ms.into());
+        let deadline = Deadline::excusing(Duration::ZERO, at, excused)
+            .with_allowance_from(*self.allowance_from.get_or_insert(excused));
         let proposal = Proposal::Write { forward, deadline, refused };
         self.may_have_legacy_part |= proposal.prepares();
         self.push(proposal);
@@ -161,20 +166,6 @@ impl LeaderState {
         self.may_have_legacy_part =
             self.may_have_legacy_part && self.proposals.iter().any(Proposal::prepares);
         self.may_have_legacy_part
-    }
-
-    /// Extends deadlines by the time for which some node was busy, as the coordinators do. A queue
-    /// that never empties still sheds load.
-    pub fn extend_deadlines(&mut self, span: Duration) {
-        let span = span.min(Duration::from_millis(MAX_BUSY_MS).saturating_sub(self.extended));
-        for proposal in &mut self.proposals {
-            if let Proposal::Write { deadline, .. } = proposal {
-                *deadline = *deadline + span;
-            }
-        }
-        if !self.proposals.is_empty() {
-            self.extended += span;
-        }
     }
 
     /// Whether a tentative write may be proposed next, given a state with these `marks`: the queue
@@ -480,6 +471,7 @@ impl LeaderState {
     pub(super) fn next_batch(
         &mut self,
         now: Mono,
+        excused: Excused,
         mut stamp: impl FnMut() -> Timestamp,
         mut admit: impl FnMut(usize, &mut Proposal) -> Admission,
     ) -> EncodedBatch {
@@ -490,7 +482,7 @@ impl LeaderState {
             if bytes + queued_bytes > BATCH_BYTES && count > 0 {
                 break;
             }
-            let is_void = matches!(next, Proposal::Write { deadline, refused, .. } if refused.is_some() || now >= *deadline);
+            let is_void = matches!(next, Proposal::Write { deadline, refused, .. } if refused.is_some() || now >= deadline.due(excused));
             let admission = match next {
                 _ if is_void => Admission::Propose,
                 Proposal::Tentative(operation) if self.deferred.precede(operation) => Admission::Defer,
@@ -527,7 +519,7 @@ impl LeaderState {
                     batch.entries.push(run.finish());
                 }
                 let queue_bytes = if shares { self.proposal_bytes.min(MAX_RUN_BYTES) } else { 0 };
-                push_entry(next, (now, proposed), &mut run, queue_bytes.max(entry_bytes));
+                push_entry(next, proposed, is_void, &mut run, queue_bytes.max(entry_bytes));
                 if !shares {
                     batch.entries.push(run.finish());
                 }
@@ -544,7 +536,7 @@ impl LeaderState {
             batch.entries.push(run.finish());
         }
         if self.proposals.is_empty() {
-            self.extended = Duration::ZERO;
+            self.allowance_from = None;
         }
         batch
     }
@@ -635,16 +627,24 @@ mod tests {
         }
     }
 
+    fn accept(leader_state: &mut LeaderState, forward: ForwardedWrite) -> Acceptance {
+        leader_state.accept(forward, None, 0, Mono(0), Excused::default())
+    }
+
+    fn propose(leader_state: &mut LeaderState, now: Mono, stamp: impl FnMut() -> Timestamp) -> EncodedBatch {
+        leader_state.next_batch(now, Excused::default(), stamp, |_, _| Admission::Propose)
+    }
+
     #[test]
     fn writes_of_a_coordinator_are_accepted_only_in_order() {
         let mut leader_state = LeaderState::default();
-        assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Gap { after: 0 });
-        assert_eq!(leader_state.accept(forward(1, 0), None, 0, Mono(0)), Acceptance::Accepted);
-        assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Accepted);
-        let entries = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose).entries;
+        assert_eq!(accept(&mut leader_state, forward(2, 1)), Acceptance::Gap { after: 0 });
+        assert_eq!(accept(&mut leader_state, forward(1, 0)), Acceptance::Accepted);
+        assert_eq!(accept(&mut leader_state, forward(2, 1)), Acceptance::Accepted);
+        let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
         assert_eq!(proto::entry_run::entries(&entries[0]).count(), 2);
         assert_eq!(
-            leader_state.accept(forward(2, 1), None, 0, Mono(0)),
+            accept(&mut leader_state, forward(2, 1)),
             Acceptance::Accepted,
             "a duplicate is not proposed again"
         );
@@ -657,10 +657,10 @@ mod tests {
         let delayed = forward(1, 0);
         let mut newer = forward(1, 0);
         newer.position.incarnation = Incarnation(2);
-        assert_eq!(leader_state.accept(newer.clone(), None, 0, Mono(0)), Acceptance::Accepted);
-        assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
-        assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
-        let entries = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose).entries;
+        assert_eq!(accept(&mut leader_state, newer.clone()), Acceptance::Accepted);
+        assert_eq!(accept(&mut leader_state, delayed), Acceptance::Stale);
+        assert_eq!(accept(&mut leader_state, newer), Acceptance::Accepted);
+        let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
         let writes = entries.iter().flat_map(proto::entry_run::entries);
         assert_eq!(writes.count(), 1, "the duplicate is not proposed again");
     }
@@ -670,8 +670,7 @@ mod tests {
         let mut leader_state = LeaderState::default();
         leader_state.want_time(Timestamp(5));
         leader_state.want_time(Timestamp(7));
-        let entries =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose).entries;
+        let entries = propose(&mut leader_state, Mono(0), || panic!("no new time")).entries;
         assert_eq!(entries.len(), 1);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!(entry, LogEntry::Empty { proposed: Timestamp(7) });
@@ -687,7 +686,7 @@ mod tests {
         let mut leader_state = LeaderState::default();
         let mut entries_at = |at: Timestamp| -> Vec<LogEntry> {
             leader_state.keep_step(Step { from_ms: 1_000, to_ms: 9_000 }, before, at);
-            let batch = leader_state.next_batch(Mono(0), || at, |_, _| Admission::Propose);
+            let batch = propose(&mut leader_state, Mono(0), || at);
             batch.entries.iter().map(|entry| postcard::from_bytes(entry).unwrap()).collect()
         };
         assert_eq!(entries_at(before), []);
@@ -704,8 +703,7 @@ mod tests {
         leader_state.keep_up(Timestamp(5), Timestamp(8), Mono(109), interval);
         assert!(!leader_state.proposals_wait());
         leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(110), interval);
-        let entries =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose).entries;
+        let entries = propose(&mut leader_state, Mono(0), || panic!("no new time")).entries;
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
@@ -716,10 +714,10 @@ mod tests {
     #[test]
     fn one_expire_entry_is_in_flight_and_goes_first() {
         let mut leader_state = LeaderState::default();
-        leader_state.accept(forward(1, 0), None, 0, Mono(0));
+        accept(&mut leader_state, forward(1, 0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let entries = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose).entries;
+        let entries = propose(&mut leader_state, Mono(0), || Timestamp(9)).entries;
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
         leader_state.expire(Timestamp(8), 7);
@@ -731,9 +729,8 @@ mod tests {
     #[test]
     fn a_write_past_its_deadline_is_proposed_as_nothing() {
         let mut leader_state = LeaderState::default();
-        leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let entries =
-            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| Admission::Propose).entries;
+        accept(&mut leader_state, forward(1, 0));
+        let entries = propose(&mut leader_state, Mono(11_000_000), || Timestamp(1)).entries;
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
@@ -741,8 +738,8 @@ mod tests {
     #[test]
     fn a_rejected_write_is_proposed_as_its_rejection() {
         let mut leader_state = LeaderState::default();
-        leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0));
-        let batch = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
+        leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0), Excused::default());
+        let batch = propose(&mut leader_state, Mono(0), || Timestamp(1));
         let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
     }
@@ -751,12 +748,12 @@ mod tests {
     fn writes_share_entries_up_to_another_proposal_or_the_limit_of_a_run() {
         let mut leader_state = LeaderState::default();
         for number in 1..=MAX_RUN_ENTRIES as u64 + 5 {
-            leader_state.accept(forward(number, number - 1), None, 0, Mono(0));
+            accept(&mut leader_state, forward(number, number - 1));
             if number == 3 {
                 leader_state.want_time(Timestamp(5));
             }
         }
-        let batch = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
+        let batch = propose(&mut leader_state, Mono(0), || Timestamp(1));
         let sizes: Vec<_> =
             batch.entries.iter().map(|data| proto::entry_run::entries(data).count()).collect();
         assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);
@@ -765,7 +762,7 @@ mod tests {
     #[test]
     fn queued_writes_are_returned_when_leadership_is_lost() {
         let mut leader_state = LeaderState::default();
-        leader_state.accept(forward(1, 0), None, 0, Mono(0));
+        accept(&mut leader_state, forward(1, 0));
         assert_eq!(
             leader_state.give_up(),
             vec![(CoordinatorId(1), Incarnation(1), RejectedRequest::Write(1))]

@@ -14,11 +14,11 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::peer::ForwardedWrite;
 use proto::quota::Quota;
 use proto::tentative::{Origin, Watermark};
-use proto::time::Mono;
 use proto::watch::Scope;
 use proto::wire::{SharedOperation, Wire, put_tentative};
 use shard::rebuilds::Rebuild;
 use std::mem::take;
+use worker::deadline::Deadline;
 use worker::outcomes::GrowthRejection;
 
 /// A queued proposal.
@@ -30,7 +30,7 @@ pub(crate) enum Proposal {
         /// The write as it was forwarded.
         forward: ForwardedWrite,
         /// After this moment the write is proposed as `EntryAction::Nothing`.
-        deadline: Mono,
+        deadline: Deadline,
         /// If set, a rejection for this reason is proposed instead of the write.
         refused: Option<GrowthRejection>,
     },
@@ -128,15 +128,17 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
     }
 }
 
-/// Adds the log entry of a proposal, which is used up, to a run of about `run_bytes`.
+/// Adds the log entry of a proposal, which is used up, to a run of about `run_bytes`. A write that
+/// `is_void` only uses its number.
 pub(super) fn push_entry(
     proposal: &mut Proposal,
-    (now, proposed): (Mono, Timestamp),
+    proposed: Timestamp,
+    is_void: bool,
     run: &mut RunBuilder,
     run_bytes: usize,
 ) {
     let entry = match proposal {
-        Proposal::Write { forward, deadline, refused } => {
+        Proposal::Write { forward, refused, .. } => {
             let action = match (refused, &forward.action) {
                 (Some(GrowthRejection::ForMemory), _) => &EntryAction::RejectOutOfMemory,
                 (Some(GrowthRejection::ForDisk), _) => &EntryAction::RejectDiskFull,
@@ -147,7 +149,7 @@ pub(super) fn push_entry(
                     | EntryAction::Together(_)
                     | EntryAction::Prepare(_)
                     | EntryAction::Commit(_)),
-                ) if now < *deadline => action,
+                ) if !is_void => action,
                 (None, action @ (EntryAction::RejectLocked | EntryAction::Return(_))) => action,
                 (None, _) => {
                     reached(Mark::WritePastDeadline);

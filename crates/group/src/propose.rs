@@ -37,7 +37,7 @@ impl Group {
 
     /// Proposes the queued writes in batches.
     pub(super) fn propose(&mut self, ctx: &mut GroupContext<'_>) {
-        self.inherit_locks(ctx.now.mono, ctx.planted);
+        self.inherit_locks(ctx);
         self.propose_outcomes(ctx);
         let ignores_part =
             ctx.planted.is(Planted::WriteThroughLock) || ctx.planted.is(Planted::OldPartLocksNothing);
@@ -69,7 +69,7 @@ impl Group {
         }
         loop {
             if self.leader_state.has_deferred() {
-                self.resume_deferred(ctx.now.mono);
+                self.resume_deferred(ctx.now.mono, ctx.outbox.excused());
             }
             if !(self.leader_state.proposals_wait()
                 && self.replica.0.accepts_proposals()
@@ -83,6 +83,7 @@ impl Group {
     /// Proposes one batch of entries. Returns whether another may follow.
     fn propose_batch(&mut self, ctx: &mut GroupContext<'_>) -> bool {
         let (now, is_quiet) = (ctx.now, self.applied.0 == self.view().last);
+        let excused = ctx.outbox.excused();
         let mut admitter = self.machine.as_shard().map(|shard| Admitter {
             group: self.id,
             shard,
@@ -111,6 +112,7 @@ impl Group {
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
             now.mono,
+            excused,
             || ctx.clock.next(now.wall_ms),
             |entries, next| {
                 admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))

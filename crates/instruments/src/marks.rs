@@ -80,7 +80,7 @@ marks! {
     ShippedCallUsed: "a program used the answer to a shipped call",
     PlaceholderUsed: "a program continued past an unknown reply",
     BatchLocksReads: "a batch locked its inputs before it ran again",
-    ShardLent: "a worker lent a shard to the sequencer",
+    ShardShared: "a worker shared a shard with the sequencer",
     ChunkStaged: "a shard staged a chunk of a large value",
     LockedKeyExpired: "a key expired while a batch had locked it",
     TrialResultInstalled: "the time between a vote and its outcome would have changed a key",

@@ -343,7 +343,7 @@ planted! {
     LeftValuesNotChecked,
     /// The time of a kept value stops advancing once any history of its shard is compacted.
     CompactionFreezesValues,
-    /// After a slow command, only the coordinator extends the deadlines of weak writes.
+    /// Only the coordinator of a weak write waits for a slow command, and not its replica.
     ReplicaKeepsDeadline,
     /// A slow command does not extend the ladder step of a request that waits for its session.
     WaitingStepNotExtended,

@@ -175,7 +175,7 @@ impl Core {
 
     /// Completes the broadcasts that have timed out.
     pub(super) fn expire_broadcasts(&mut self) {
-        while let Some((requester, reply)) = self.subscriptions.overdue(self.now.mono) {
+        while let Some((requester, reply)) = self.subscriptions.overdue(self.now.mono, &self.outbox) {
             self.reply_to_requester(requester, reply);
         }
     }

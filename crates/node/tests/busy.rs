@@ -298,7 +298,7 @@ fn a_strong_write_waits_for_a_causal_write_that_a_busy_leader_must_resolve() {
 
 #[test]
 fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
-    for busy_ms in [0, 40, 80, 120, 200, 280, 1_000] {
+    for busy_ms in [0, 40, 80, 120, 200, 280, 1_000, MAX_BUSY_MS + 4_000] {
         let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
         let (busy, request) = (leader(&cluster), cluster.send(at, "INCR@causal a"));
         stall(&mut cluster, &[busy], busy_ms, busy_ms);
@@ -311,6 +311,20 @@ fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
         cluster.pass(1_000);
         assert_eq!(cluster.call(at, "GET a"), text("1"));
     }
+}
+
+#[test]
+fn a_replica_does_not_wait_for_a_busy_node_beyond_an_explicit_deadline() {
+    let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
+    let body = proto::commands::parse_request(&words("INCR@causal a")).unwrap().request;
+    let request = cluster.send_request(at, Request { deadline_ms: Some(2_000), ..body });
+    let busy = leader(&cluster);
+    stall(&mut cluster, &[busy], 3_000, 3_000);
+    cluster.lost = None;
+    let outcome = cluster.outcome_of(at, request, "INCR");
+    assert!(matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::Behind), "{outcome:?}");
+    cluster.pass(1_000);
+    assert_eq!(cluster.call(at, "GET a"), text("1"));
 }
 
 #[test]

@@ -144,7 +144,10 @@ impl Batch {
         match self.stage {
             Stage::Fetching => {
                 // Their coordinators have already replied to the clients.
-                let overdue = self.requests.iter_mut().filter(|queued| ctx.now.mono >= queued.deadline);
+                let overdue = self
+                    .requests
+                    .iter_mut()
+                    .filter(|queued| queued.is_overdue(ctx.now.mono, ctx.outbox.excused()));
                 overdue.for_each(|queued| queued.fail(no_quorum()));
                 if !self.requests.iter().any(Queued::is_live) {
                     self.fetcher = Fetcher::default();

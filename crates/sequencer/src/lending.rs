@@ -85,7 +85,7 @@ impl Lender {
             if shard.is_some_and(|shard| shard.state.last() < since) {
                 return true;
             }
-            reached(Mark::ShardLent);
+            reached(Mark::ShardShared);
             let image = shard.map(|shard| Box::new(image_of(shard)));
             outbox.post(to, WorkerMessage::Lending(LendingMessage::Lent { group, image }));
             false

@@ -72,6 +72,7 @@ use std::time::Duration;
 use watches::ContendedKeys;
 use worker::batch_stats::BatchStats;
 use worker::clock::Clock;
+use worker::deadline::Excused;
 use worker::event::Event;
 use worker::outbox::Outbox;
 use worker::siblings::Layout;
@@ -145,6 +146,8 @@ pub struct Sequencer {
     cache: CopyCache,
     contended: ContendedKeys,
     availability: Availability,
+    /// The count of excused time at the last tick.
+    excused: Excused,
     slow_batches: SlowBatches,
     /// The greatest batch ID that the sequencer has used or seen.
     newest: BatchId,
@@ -162,7 +165,7 @@ impl Sequencer {
         ctx: &mut SequencerContext<'_>,
     ) -> Acceptance {
         self.follow_leadership(ctx);
-        self.queue.accept(forward, mark, ctx.now.mono)
+        self.queue.accept(forward, mark, ctx.now.mono, ctx.outbox.excused())
     }
 
     /// Whether there is anything to do or to wait for.
@@ -230,9 +233,9 @@ impl Sequencer {
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
         self.availability.refresh(ctx);
-        let requests = self
-            .queue
-            .take_batch(ctx.now.mono, |queued| screen(queued, &self.contended, &self.availability, ctx));
+        let requests = self.queue.take_batch(ctx.now.mono, ctx.outbox.excused(), |queued| {
+            screen(queued, &self.contended, &self.availability, ctx)
+        });
         self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
         true
     }
@@ -325,20 +328,12 @@ impl Sequencer {
         }
     }
 
-    /// Extends all timeouts by the time for which some node was busy.
-    pub fn extend_deadlines(&mut self, span: Duration) {
-        self.queue.extend_deadlines(span);
-        if let Some(batch) = &mut self.batch {
-            batch.waited = batch.waited.saturating_sub(span);
-            batch.requests.iter_mut().for_each(|request| request.extend(span));
-        }
-    }
-
     /// Resends parts, and aborts a batch that awaits an unavailable shard. Called once per `tick`.
     pub fn tick(&mut self, tick: Duration, ctx: &mut SequencerContext<'_>) {
         self.follow_leadership(ctx);
         self.cache.age(ctx.now.mono);
         self.availability.tick(ctx);
+        let excused = ctx.outbox.excused() - std::mem::replace(&mut self.excused, ctx.outbox.excused());
         if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
             let round_trips = ctx.outbox.round_trips();
             let slowness = 4 * (round_trips.farthest() + round_trips.fsync()) + batch.transfer_time();
@@ -350,7 +345,7 @@ impl Sequencer {
                 ctx.announce_transfer();
             }
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
-            batch.waited += tick;
+            batch.waited = batch.waited.saturating_sub(excused) + tick;
             self.availability.refresh(ctx);
             let (waited, mut is_hopeless) = (batch.waited.saturating_sub(slowness), false);
             for group in batch.awaited_shards() {

@@ -180,7 +180,12 @@ impl Batch {
     /// the values any more, a chunk cannot be logged, or a shard has had all its chunks and so
     /// could not decode one.
     pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
-        if self.run.results.keys().all(|index| ctx.now.mono >= self.requests[*index].deadline) {
+        if self
+            .run
+            .results
+            .keys()
+            .all(|index| self.requests[*index].is_overdue(ctx.now.mono, ctx.outbox.excused()))
+        {
             return false;
         }
         for (&group, known) in self.participants.iter_mut().filter(|(_, known)| known.needs_chunks()) {

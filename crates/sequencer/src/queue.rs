@@ -12,7 +12,7 @@ use group::closed_series::{ClosedSeries, longest_wait};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::error::Failure;
-use proto::limits::{MAX_BUSY_MS, MAX_DEADLINE_MS};
+use proto::limits::MAX_DEADLINE_MS;
 use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::outcome::Outcome;
 use proto::peer::ForwardedWrite;
@@ -23,6 +23,7 @@ use proto::time::Mono;
 use shard::dedup::DedupTable;
 use std::collections::VecDeque;
 use std::time::Duration;
+use worker::deadline::{Deadline, Excused, MAX_ALLOWANCE};
 use worker::limits::MAX_BATCH_REQUESTS;
 use worker::outcomes::{failure_for, plain};
 
@@ -44,11 +45,9 @@ pub(super) struct Queued {
     /// The most requests that its batch may execute, itself included.
     pub(super) batch_limit: usize,
     pub(super) arrived: Mono,
-    pub(super) deadline: Mono,
+    pub(super) deadline: Deadline,
     /// From this time on it is returned if the sequencer has a backlog.
-    busy_at: Mono,
-    /// By how much its deadline may still be extended.
-    extension_left: Duration,
+    busy_at: Deadline,
     bytes: usize,
 }
 
@@ -56,6 +55,11 @@ impl Queued {
     /// Whether it is still to be executed.
     pub(super) fn is_live(&self) -> bool {
         self.verdict.is_none()
+    }
+
+    /// Whether its coordinator has stopped waiting for it.
+    pub(super) fn is_overdue(&self, now: Mono, excused: Excused) -> bool {
+        now >= self.deadline.due(excused)
     }
 
     /// Ends it without executing it.
@@ -85,12 +89,6 @@ impl Queued {
     pub(super) fn reply(&mut self, reply: Reply) {
         self.verdict.get_or_insert(plain(reply));
     }
-
-    pub(super) fn extend(&mut self, span: Duration) {
-        let by = span.min(self.extension_left);
-        self.extension_left -= by;
-        (self.deadline, self.busy_at) = (self.deadline + by, self.busy_at + by);
-    }
 }
 
 /// The requests that wait.
@@ -110,7 +108,13 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Queues a request if it is the next of its write channel, which is applied up to `mark`.
-    pub(super) fn accept(&mut self, forward: ForwardedWrite, mark: u64, now: Mono) -> Acceptance {
+    pub(super) fn accept(
+        &mut self,
+        forward: ForwardedWrite,
+        mark: u64,
+        now: Mono,
+        excused: Excused,
+    ) -> Acceptance {
         let is_full = self.waiting.len() >= MAX_SEQUENCER_QUEUE || self.bytes >= MAX_SEQUENCER_QUEUE_BYTES;
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
@@ -131,6 +135,7 @@ impl Queue {
         // The keys that an earlier request of its batch had written would have no version yet.
         let shows_versions = matches!(&request, CrossShardRequest::Steps { steps, .. }
             if steps.iter().any(|(_, step)| step.described_keys().is_some()));
+        let after = |span| Deadline::excusing(MAX_ALLOWANCE, now + span, excused);
         self.bytes += bytes;
         self.waiting.push_back(Queued {
             position: forward.position,
@@ -141,9 +146,8 @@ impl Queue {
             is_watch_broken: false,
             batch_limit: if shows_versions { 1 } else { MAX_BATCH_REQUESTS },
             arrived: now,
-            deadline: now + timeout,
-            busy_at: now + longest_wait(&forward.position, forward.series, timeout),
-            extension_left: Duration::from_millis(MAX_BUSY_MS),
+            deadline: after(timeout),
+            busy_at: after(longest_wait(&forward.position, forward.series, timeout)),
             bytes,
         });
         Acceptance::Accepted
@@ -200,13 +204,18 @@ impl Queue {
     }
 
     /// Takes the requests of the next batch. `screen` may end each of them.
-    pub(super) fn take_batch(&mut self, now: Mono, mut screen: impl FnMut(&mut Queued)) -> Vec<Queued> {
+    pub(super) fn take_batch(
+        &mut self,
+        now: Mono,
+        excused: Excused,
+        mut screen: impl FnMut(&mut Queued),
+    ) -> Vec<Queued> {
         let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
         let closed = self.closed.get_or_insert_default();
         while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
             if closed.contains(&next.position, next.series) {
                 next.give_back(ReturnReason::Follows);
-            } else if self.is_backlogged && now >= next.busy_at {
+            } else if self.is_backlogged && now >= next.busy_at.due(excused) {
                 next.give_back(ReturnReason::Busy);
             } else if next.is_live() {
                 screen(next);
@@ -236,10 +245,6 @@ impl Queue {
             self.bytes += request.bytes;
             self.waiting.push_front(request);
         }
-    }
-
-    pub(super) fn extend_deadlines(&mut self, span: Duration) {
-        self.waiting.iter_mut().for_each(|queued| queued.extend(span));
     }
 }
 
@@ -300,7 +305,11 @@ mod tests {
             action,
             users_revision: 0,
         };
-        assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);
+        assert_eq!(queue.accept(forward, 0, Mono(0), Excused::default()), Acceptance::Accepted);
+    }
+
+    fn take_at(queue: &mut Queue, ms: u64) -> Vec<Queued> {
+        queue.take_batch(Mono(ms * MS), Excused::default(), |_| ())
     }
 
     fn reasons(batch: &[Queued]) -> Vec<Option<ReturnReason>> {
@@ -310,7 +319,7 @@ mod tests {
     #[test]
     fn only_a_backlog_is_returned_as_busy_and_before_its_deadline() {
         let mut queue = queue_of(3 * MAX_BATCH_REQUESTS as u64);
-        let mut batch_at = |ms: u64| reasons(&queue.take_batch(Mono(ms * MS), |_| ()));
+        let mut batch_at = |ms: u64| reasons(&take_at(&mut queue, ms));
         assert_eq!(batch_at(1_600), [None; MAX_BATCH_REQUESTS], "no batch was full yet");
         assert_eq!(batch_at(1_400), [None; MAX_BATCH_REQUESTS]);
         assert_eq!(batch_at(1_600), [Some(ReturnReason::Busy); MAX_BATCH_REQUESTS]);
@@ -323,9 +332,9 @@ mod tests {
             add_to_series(&mut queue, number, first);
         }
         let expected = [None, Some(ReturnReason::Busy), None, Some(ReturnReason::Follows), None];
-        assert_eq!(reasons(&queue.take_batch(Mono(600 * MS), |_| ())), expected);
+        assert_eq!(reasons(&take_at(&mut queue, 600)), expected);
         add_to_series(&mut queue, 6, 1);
-        assert_eq!(reasons(&queue.take_batch(Mono(0), |_| ())), [Some(ReturnReason::Follows)]);
+        assert_eq!(reasons(&take_at(&mut queue, 0)), [Some(ReturnReason::Follows)]);
     }
 
     #[test]
@@ -347,9 +356,6 @@ mod tests {
         queue.waiting[2].batch_limit = 1;
         let numbers =
             |batch: Vec<Queued>| batch.iter().map(|queued| queued.position.number).collect::<Vec<_>>();
-        assert_eq!(
-            [(); 3].map(|()| numbers(queue.take_batch(Mono(0), |_| ()))),
-            [vec![1, 2], vec![3], vec![4]]
-        );
+        assert_eq!([(); 3].map(|()| numbers(take_at(&mut queue, 0))), [vec![1, 2], vec![3], vec![4]]);
     }
 }

@@ -12,6 +12,7 @@ pub mod clock;
 pub mod cluster_time;
 pub mod combine;
 pub mod config;
+pub mod deadline;
 pub mod disk_health;
 mod displaced;
 pub mod event;

@@ -75,11 +75,6 @@ impl ResendTimer {
     pub fn expire_by(&mut self, latest: Mono) {
         self.due = self.due.min(latest);
     }
-
-    /// Keeps it from expiring before `until`.
-    pub fn postpone(&mut self, until: Mono) {
-        self.due = self.due.max(until);
-    }
 }
 
 #[cfg(test)]

@@ -233,17 +233,12 @@ impl Subscriptions {
         if sent.missing.is_empty() { self.end(number) } else { None }
     }
 
-    /// Extends the timeout of broadcasts that wait for a busy node, so that their counts are
-    /// complete.
-    pub fn wait_for(&mut self, node: NodeId, now: Mono) {
-        for sent in self.broadcasts.values_mut().filter(|sent| sent.missing.contains(&node)) {
-            sent.until = sent.until.max(now + REPLY_TIMEOUT);
-        }
-    }
-
-    /// Completes the next broadcast that has timed out.
-    pub fn overdue(&mut self, now: Mono) -> Option<(Requester, Reply)> {
-        while let Some((number, _)) = self.broadcasts.first_key_value().filter(|(_, sent)| now >= sent.until)
+    /// Completes the next broadcast that has timed out. It waits for a busy node, so that its count
+    /// is complete.
+    pub fn overdue(&mut self, now: Mono, outbox: &Outbox) -> Option<(Requester, Reply)> {
+        while let Some((number, sent)) = self.broadcasts.first_key_value()
+            && now >= sent.until
+            && !sent.missing.iter().any(|node| outbox.is_held_up(*node, REPLY_TIMEOUT, now))
         {
             let number = *number;
             if let Some(answer) = self.end(number) {

@@ -14,6 +14,7 @@ use proto::peer::ReadRequirement;
 use proto::tentative::{Dot, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
+use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::outbox::Outbox;
 use worker::siblings::messages::OwnWrite;
@@ -77,7 +78,7 @@ impl Coordinator {
         while let Some((group, dot)) = self.precedence.unsent_probes.pop_first() {
             let demand = ReadRequirement::Everything { after_write: 0, dots: [dot].into_iter().collect() };
             let (read, deadline) = (Read::Key(KeyRead::Exists { keys: Vec::new() }), now + PROBE_TIMEOUT);
-            let id = self.reads.ask(PROBE, group, read, demand, deadline);
+            let id = self.reads.ask(PROBE, group, read, demand, Deadline::fixed(deadline));
             self.precedence.probes.insert(id, (group, dot, deadline));
         }
     }
@@ -129,7 +130,7 @@ impl Coordinator {
         if let Some(flight) = self.in_flight.get_mut(&id).filter(|flight| !flight.session.is_causal)
             && !self.planted.is(Planted::StrongSessionWaits)
         {
-            self.precedence.flights.insert((flight.wait_limit.ends(now, flight.until), id));
+            self.precedence.flights.insert((flight.wait_limit.ends(now, flight.until.due(self.excused)), id));
         }
     }
 
@@ -140,7 +141,11 @@ impl Coordinator {
             && (due <= now || !self.in_flight.contains_key(&id))
         {
             self.precedence.flights.pop_first();
-            match self.in_flight.get_mut(&id).map(|flight| flight.wait_limit.ends(now, flight.until)) {
+            match self
+                .in_flight
+                .get_mut(&id)
+                .map(|flight| flight.wait_limit.ends(now, flight.until.due(self.excused)))
+            {
                 Some(ends) if ends <= now => self.forget_dots_of(id),
                 Some(_) => self.limit_wait_of(id, now),
                 None => {}

@@ -4,11 +4,12 @@
 use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_WATCH_SILENCE_MS};
+use proto::limits::MAX_WATCH_SILENCE_MS;
 use proto::peer::Message;
 use proto::time::Mono;
 use proto::watch::{HOLD, Pull, PullId, PullKind, Scope};
 use std::time::Duration;
+use worker::deadline::{Deadline, Excused, MAX_ALLOWANCE};
 use worker::outbox::Outbox;
 use worker::resend_timer::ResendTimer;
 
@@ -27,10 +28,8 @@ pub(super) struct Exchange(SmallMap<GroupId, OpenPull>);
 #[derive(Debug)]
 struct OpenPull {
     kind: PullKind,
-    /// Since when the shard owes a reply.
-    since: Mono,
-    /// The time since then in which a node was running a slow command.
-    excused: Duration,
+    /// When the shard counts as silent. A slow command may be the commit that is awaited.
+    deadline: Deadline,
     /// The leader that it was last sent to, and when to send it again.
     sent: Option<((Term, NodeId), ResendTimer)>,
 }
@@ -43,11 +42,13 @@ impl Exchange {
 
     /// Opens a pull, unless one is open. A pull that wants a time replaces one that the leader
     /// holds.
-    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, since: Mono) {
+    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, since: Mono, excused: Excused) {
+        let deadline =
+            Deadline::excusing(MAX_ALLOWANCE, since + Duration::from_millis(MAX_WATCH_SILENCE_MS), excused);
         match self.0.get_mut(&group) {
             Some(open) if open.kind.is_held() && !kind.is_held() => (open.kind, open.sent) = (kind, None),
             Some(_) => {}
-            None => drop(self.0.insert(group, OpenPull { kind, since, excused: Duration::ZERO, sent: None })),
+            None => drop(self.0.insert(group, OpenPull { kind, deadline, sent: None })),
         }
     }
 
@@ -67,17 +68,9 @@ impl Exchange {
         self.0.len()
     }
 
-    /// Gives the shards more time, because a node is busy.
-    pub(super) fn excuse(&mut self, span: Duration) {
-        for open in self.0.values_mut() {
-            open.excused = (open.excused + span).min(Duration::from_millis(MAX_BUSY_MS));
-        }
-    }
-
     /// A shard that has not replied in time.
-    pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
-        let limit = Duration::from_millis(MAX_WATCH_SILENCE_MS);
-        self.0.iter().find(|(_, open)| now - open.since >= limit + open.excused).map(|(group, _)| *group)
+    pub(super) fn silent_group(&self, now: Mono, excused: Excused) -> Option<GroupId> {
+        self.0.iter().find(|(_, open)| now >= open.deadline.due(excused)).map(|(group, _)| *group)
     }
 
     /// Sends the pulls that are new or overdue, or whose leader has changed.

@@ -25,6 +25,7 @@ use proto::watch::{
 };
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+use worker::deadline::Excused;
 
 /// The size of the pages of all shards together. It can be twice this when idle shards wake.
 const PULL_BYTES: usize = 2 * 1024 * 1024;
@@ -179,13 +180,9 @@ impl Feed {
         !self.readers.is_empty() && self.exchange.len() == 0 && self.wanted <= self.up_to
     }
 
-    pub(super) fn excuse(&mut self, span: Duration) {
-        self.exchange.excuse(span);
-    }
-
     /// A shard that has not replied in time.
-    pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
-        self.exchange.silent_group(now)
+    pub(super) fn silent_group(&self, now: Mono, excused: Excused) -> Option<GroupId> {
+        self.exchange.silent_group(now, excused)
     }
 
     /// The merged changes after a position.
@@ -326,7 +323,7 @@ impl Feed {
                 equal_bytes.max(if has_room { 2 * shard.last_page_bytes } else { shard.last_page_bytes / 2 });
             let kind = PullKind::Page { after, skip: skip as u64, wanted, max_bytes };
             if skip == shard.pending.len() {
-                self.exchange.open(group, kind, since);
+                self.exchange.open(group, kind, since, ctx.outbox.excused());
             }
         }
         let id = PullId { incarnation: ctx.incarnation, number };

@@ -150,17 +150,10 @@ impl Feeds {
         self.lookouts.pull(ctx);
     }
 
-    /// Gives the open pulls more time.
-    pub(super) fn excuse(&mut self, span: Duration) {
-        for number in self.dirty.union(&self.unsettled) {
-            self.all.entry(*number).and_modify(|feed| feed.excuse(span));
-        }
-        self.lookouts.excuse(span);
-    }
-
     /// Drops unused feeds, and lets lost pulls be repeated. Returns the readers of the feeds that
     /// have ended, each with the shard that was silent.
-    pub(super) fn check(&mut self, now: Mono, wall_ms: u64, is_crowded: bool) -> Vec<(ReaderId, GroupId)> {
+    pub(super) fn check(&mut self, ctx: &WatchContext<'_>, is_crowded: bool) -> Vec<(ReaderId, GroupId)> {
+        let (now, excused) = (ctx.now, ctx.outbox.excused());
         let is_full = self.bytes > MAX_WATCH_BUFFER_BYTES / 2;
         if is_full {
             self.unsettled
@@ -175,7 +168,7 @@ impl Feeds {
             }
             self.bytes = self.bytes + feed.bytes() - feed.counted_bytes;
             feed.counted_bytes = feed.bytes();
-            if let Some(group) = feed.silent_group(now) {
+            if let Some(group) = feed.silent_group(now, excused) {
                 failed.extend(self.close(number).into_iter().flatten().map(|reader| (reader, group)));
             } else if feed.readers.is_empty() && now - *feed.unused_since.get_or_insert(now) >= linger {
                 self.close(number);
@@ -183,7 +176,7 @@ impl Feeds {
                 self.dirty.insert(number);
             }
         }
-        while let Some(group) = self.lookouts.check(now) {
+        while let Some(group) = self.lookouts.check(now, excused) {
             let sleepers = self.all.iter().filter(|(_, feed)| feed.sleeps_in().any(|own| own == group));
             for number in sleepers.map(|(number, _)| *number).collect::<Vec<u64>>() {
                 failed.extend(self.close(number).into_iter().flatten().map(|reader| (reader, group)));
@@ -192,7 +185,7 @@ impl Feeds {
         }
         if now >= self.next_renewal {
             self.next_renewal = now + RENEWAL_INTERVAL;
-            self.renew(wall_ms);
+            self.renew(ctx.wall_ms);
         }
         failed
     }

@@ -17,7 +17,7 @@ use proto::time::Mono;
 use proto::watch::{PullId, PullKind, Scope};
 use std::collections::BTreeSet;
 use std::mem::take;
-use std::time::Duration;
+use worker::deadline::Excused;
 
 /// The number in the pulls of lookouts. Feeds and probes have greater ones.
 const NUMBER: u64 = 0;
@@ -89,15 +89,11 @@ impl Lookouts {
         take(&mut lookout.waiters)
     }
 
-    pub(super) fn excuse(&mut self, span: Duration) {
-        self.exchange.excuse(span);
-    }
-
     /// Lets lost pulls be repeated. Returns a shard that has not replied in time. The caller must
     /// end its sleepers, and then call `advance`.
-    pub(super) fn check(&mut self, now: Mono) -> Option<GroupId> {
+    pub(super) fn check(&mut self, now: Mono, excused: Excused) -> Option<GroupId> {
         self.is_dirty = true;
-        self.exchange.silent_group(now)
+        self.exchange.silent_group(now, excused)
     }
 
     /// Sends the pulls that are due.
@@ -107,7 +103,7 @@ impl Lookouts {
         }
         for (&group, Lookout { reached, wanted, .. }) in &self.all {
             let kind = PullKind::Keys { after: *reached, wanted: (wanted > reached).then_some(*wanted) };
-            self.exchange.open(group, kind, ctx.now);
+            self.exchange.open(group, kind, ctx.now, ctx.outbox.excused());
         }
         let id = PullId { incarnation: ctx.incarnation, number: NUMBER };
         self.exchange.send((id, &Scope::Prefix(Bytes::new())), ctx.now, ctx.routing, ctx.outbox);

@@ -157,12 +157,6 @@ impl Watches {
         }
     }
 
-    /// Does not count the time of a slow command as silence. It may be the commit that is awaited.
-    pub(crate) fn excuse(&mut self, span: Duration) {
-        self.feeds.excuse(span);
-        self.probes.values_mut().for_each(|probe| probe.exchange.excuse(span));
-    }
-
     /// Handles a leader's reply.
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
         match pulled {
@@ -266,9 +260,9 @@ impl Watches {
     /// Fails the readers of silent shards, drops unused feeds and probes, and repeats lost pulls.
     fn check(&mut self, ctx: &mut WatchContext<'_>) {
         self.next_check = ctx.now + CHECK_INTERVAL;
-        let mut failed = self.feeds.check(ctx.now, ctx.wall_ms, self.feeds.pulls() > MAX_WATCH_PULLS / 2);
+        let mut failed = self.feeds.check(ctx, self.feeds.pulls() > MAX_WATCH_PULLS / 2);
         self.probes.retain(|&number, probe| {
-            let silent = probe.exchange.silent_group(ctx.now);
+            let silent = probe.exchange.silent_group(ctx.now, ctx.outbox.excused());
             failed.extend(
                 silent.into_iter().flat_map(|group| probe.readers.iter().map(move |id| (*id, group))),
             );
@@ -401,7 +395,7 @@ impl Watches {
                 let Some((number, groups)) = self.start(scope, is_paced, ctx) else {
                     return ReaderState::Detached;
                 };
-                self.probes.insert(number, Probe::new(&question, groups, ctx.now));
+                self.probes.insert(number, Probe::new(&question, groups, ctx));
                 self.unsent_probes.insert(question, number);
                 number
             }

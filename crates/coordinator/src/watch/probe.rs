@@ -6,7 +6,6 @@ use super::{ReaderId, WatchContext};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::time::Mono;
 use proto::watch::{PullId, PullKind, Scope};
 use std::collections::BTreeSet;
 
@@ -36,13 +35,13 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    pub(super) fn new(question: &Question, groups: Vec<GroupId>, now: Mono) -> Probe {
+    pub(super) fn new(question: &Question, groups: Vec<GroupId>, ctx: &WatchContext<'_>) -> Probe {
         let (scope, kind) = match question.clone() {
             Question::Span { scope, is_linearizable } => (scope, PullKind::Present { is_linearizable }),
             Question::Time(_) => (Scope::Prefix(Bytes::new()), PullKind::Time),
         };
         let mut exchange = Exchange::default();
-        groups.into_iter().for_each(|group| exchange.open(group, kind, now));
+        groups.into_iter().for_each(|group| exchange.open(group, kind, ctx.now, ctx.outbox.excused()));
         Probe { scope, exchange, readers: BTreeSet::new(), span: Span::default() }
     }
 

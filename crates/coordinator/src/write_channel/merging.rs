@@ -17,6 +17,7 @@ use proto::ops::{StringWrite, Write};
 use proto::returned::Series;
 use proto::time::Mono;
 use std::ops::Range;
+use worker::deadline::Excused;
 
 /// The newest entries of a channel, while further SETs may join them.
 #[derive(Debug, Default)]
@@ -87,14 +88,15 @@ impl WriteChannel {
     }
 
     /// The action, session time and deadline with which the entries at these indexes are sent.
-    pub(super) fn merged(&self, entries: Range<usize>) -> (EntryAction, Timestamp, Mono) {
+    pub(super) fn merged(&self, entries: Range<usize>, excused: Excused) -> (EntryAction, Timestamp, Mono) {
         reached(Mark::SetsMerged);
         let (mut pairs, mut session, mut deadline) =
             (Vec::with_capacity(entries.len()), Timestamp::ZERO, Mono(0));
         for pending in self.pending.range(entries) {
             if let Some((key, value)) = pending.as_set() {
                 pairs.push((key.clone(), value.clone()));
-                (session, deadline) = (session.max(pending.session), deadline.max(pending.deadline));
+                session = session.max(pending.session);
+                deadline = deadline.max(self.deadline_of(pending.deadline).due(excused));
             }
         }
         let action = match pairs.is_empty() {

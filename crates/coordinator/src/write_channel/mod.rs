@@ -39,6 +39,7 @@ use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
 use withdrawals::Withdrawals;
+use worker::deadline::{Deadline, Excused};
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
 use worker::outbox::Outbox;
 use worker::outcomes::no_quorum;
@@ -79,7 +80,7 @@ struct Pending {
     client: Option<ClientRequestId>,
     /// The time of the writer's session when the request began.
     session: Timestamp,
-    deadline: Mono,
+    deadline: Deadline,
     series: Series,
     /// Whether its write is sent with that of the next entry, and its number is skipped.
     is_merged_into_next: bool,
@@ -107,8 +108,10 @@ pub struct WriteChannel {
     next_number: u64,
     /// The highest number that has a reply, along with all lower ones.
     acknowledged: u64,
-    /// Its value at the last call of `take_progress`.
+    /// Its value at the last call of `note_progress`.
     acknowledged_before: u64,
+    /// The count of excused time when `acknowledged` last advanced.
+    progressed: Excused,
     /// The predecessor of the first entry of `pending`. It equals `acknowledged`, unless the group
     /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
@@ -136,6 +139,7 @@ impl WriteChannel {
             next_number: 1,
             acknowledged: 0,
             acknowledged_before: 0,
+            progressed: Excused::default(),
             before_pending: 0,
             open_returns: OpenReturns::default(),
             open_merge: OpenMerge::default(),
@@ -198,7 +202,7 @@ impl WriteChannel {
         action: EntryAction,
         client: Option<ClientRequestId>,
         session: Timestamp,
-        deadline: Mono,
+        deadline: Deadline,
     ) -> Result<u64, Failure> {
         let bytes = action.weight_bytes();
         if self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW
@@ -245,12 +249,13 @@ impl WriteChannel {
         if self.sent == 0 {
             self.timeout = outbox.round_trips().request_timeout(target);
             self.probe.start(now, self.timeout);
-        } else if self.probe.is_due(now) {
+        } else if self.probe.is_due(now) && !outbox.is_held_up(target, self.timeout, now) {
             self.send_probes(target, (coordinator, incarnation), now, outbox);
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
         let acknowledged = self.acknowledgement();
+        let excused = outbox.excused();
         self.open_merge.close();
         for at in self.sent..self.pending.len() {
             self.pending[at].sent_to.push(target);
@@ -259,8 +264,10 @@ impl WriteChannel {
                 continue;
             }
             let (action, session, deadline) = match self.sent == at {
-                true => (pending.action.clone(), pending.session, pending.deadline),
-                false => self.merged(self.sent..at + 1),
+                true => {
+                    (pending.action.clone(), pending.session, self.deadline_of(pending.deadline).due(excused))
+                }
+                false => self.merged(self.sent..at + 1, excused),
             };
             let position =
                 ChannelPosition { coordinator, incarnation, number: pending.number, previous, acknowledged };
@@ -322,13 +329,6 @@ impl WriteChannel {
         }
     }
 
-    /// Postpones the next probe if this node is the target.
-    pub(crate) fn postpone_probe(&mut self, node: NodeId, now: Mono) {
-        if self.target == Some(node) {
-            self.probe.postpone(now + self.timeout);
-        }
-    }
-
     /// Sends everything again if this node is the target.
     pub(crate) fn link_broke(&mut self, node: NodeId) {
         if self.target == Some(node) {
@@ -336,16 +336,19 @@ impl WriteChannel {
         }
     }
 
-    /// Extends the deadline of a pending write.
-    pub(crate) fn extend(&mut self, number: u64, deadline: Mono) {
-        if let Some(at) = self.at(number).filter(|at| self.pending[*at].waiter.is_some()) {
-            self.pending[at].deadline = deadline;
-        }
+    /// The deadline of a request in this channel. Its allowance starts again with each reply, so a
+    /// pipeline of slow commands can take longer than any one of them may.
+    #[inline]
+    pub(crate) fn deadline_of(&self, deadline: Deadline) -> Deadline {
+        deadline.with_allowance_from(self.progressed)
     }
 
-    /// Whether its oldest write has had a reply since the last call.
-    pub(crate) fn take_progress(&mut self) -> bool {
-        std::mem::replace(&mut self.acknowledged_before, self.acknowledged) < self.acknowledged
+    /// Dates the replies since the last call. Called with the count of excused time before it
+    /// grows, so that a reply costs nothing.
+    pub(crate) fn note_progress(&mut self, excused: Excused) {
+        if std::mem::replace(&mut self.acknowledged_before, self.acknowledged) < self.acknowledged {
+            self.progressed = excused;
+        }
     }
 
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
@@ -355,7 +358,7 @@ impl WriteChannel {
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
-        pending.deadline = Mono(0);
+        pending.deadline = Deadline::fixed(Mono(0));
         // A completed entry stays until all earlier ones complete. If it is resent, the dedup table
         // replies to it.
         pending.sent_to.clear();
@@ -556,6 +559,8 @@ mod tests {
     use bytes::Bytes;
     use proto::ops::{StringWrite, Write};
 
+    const DEADLINE: Deadline = Deadline::fixed(Mono(u64::MAX));
+
     #[test]
     fn an_unsent_write_is_withdrawn_without_blocking_its_successors() {
         let mut outbox = Outbox::new(NodeId(1));
@@ -564,7 +569,7 @@ mod tests {
         let mut add = |part| {
             let waiter = PartId { flight: 1, part };
             channel
-                .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, Mono(5))
+                .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, DEADLINE)
                 .expect("there is room")
         };
         let (first, second) = (add(0), add(1));
@@ -584,7 +589,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let number = channel
-            .add(PartId { flight: 1, part: 0 }, EntryAction::Apply(write), None, Timestamp::ZERO, Mono(1_000))
+            .add(PartId { flight: 1, part: 0 }, EntryAction::Apply(write), None, Timestamp::ZERO, DEADLINE)
             .expect("there is room");
         channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = RejectReason::NotLeader { leader: NodeId(0) };
@@ -602,7 +607,7 @@ mod tests {
         }));
         let waiter = PartId { flight: 1, part: 0 };
         let number =
-            channel.add(waiter, write.clone(), None, Timestamp::ZERO, Mono(u64::MAX)).expect("there is room");
+            channel.add(waiter, write.clone(), None, Timestamp::ZERO, DEADLINE).expect("there is room");
         let at = |ms| Mono(0) + Duration::from_millis(ms);
         let sent_at = |channel: &mut WriteChannel, outbox: &mut Outbox, ms| {
             channel.send(Some(me), Incarnation(1), at(ms), outbox);
@@ -627,7 +632,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let add = |channel: &mut WriteChannel| {
             let action = EntryAction::Apply(Write::String(StringWrite::GetDel { key: Bytes::new() }));
-            channel.add(PartId { flight: 1, part: 0 }, action, None, Timestamp::ZERO, Mono(5)).expect("room")
+            channel.add(PartId { flight: 1, part: 0 }, action, None, Timestamp::ZERO, DEADLINE).expect("room")
         };
         let [first, second, third] = [(); 3].map(|()| add(&mut channel));
         channel.answered(first, Mono(0));
@@ -649,7 +654,7 @@ mod tests {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let waiter = PartId { flight: 1, part: 0 };
         let number = channel
-            .add(waiter, EntryAction::Apply(write), None, Timestamp(99), Mono(5))
+            .add(waiter, EntryAction::Apply(write), None, Timestamp(99), DEADLINE)
             .expect("there is room");
         channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
         channel.expire(number);

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
 use storage::state::{LazyFree, ShardLoader, ShardState, SlotState};
+use worker::deadline::{Deadline, Excused};
 use worker::outbox::Outbox;
 use worker::status::TransferStatus;
 
@@ -110,7 +111,8 @@ struct Outgoing {
     /// About how many bytes there are to send.
     wanted_bytes: u64,
     begun: Mono,
-    last_progress: Mono,
+    /// When it fails without further progress.
+    expires: Deadline,
     answer: Answer,
     /// How much bulk data this worker had sent before the transfer's last piece.
     last_turn: u64,
@@ -149,7 +151,8 @@ struct Incoming {
     received_bytes: u64,
     acknowledged_bytes: u64,
     begun: Mono,
-    last_progress: Mono,
+    /// When it fails without further progress.
+    expires: Deadline,
     writer: Option<SnapshotWriter>,
     /// Takes the slots once the file is durable.
     loader: Option<ShardLoader>,
@@ -209,6 +212,13 @@ pub struct SnapshotTransfers {
     pub received_bytes: u64,
     /// Slots that are no longer needed here, to be freed.
     remains: LazyFree,
+}
+
+/// When a transfer that has just made progress times out. One that `has_begun` waits for busy
+/// workers without a limit, because they may be installing large snapshots.
+fn expiry(has_begun: bool, now: Mono, excused: Excused) -> Deadline {
+    let allowance = if has_begun { Duration::MAX } else { Duration::ZERO };
+    Deadline::excusing(allowance, now + TRANSFER_TIMEOUT, excused)
 }
 
 impl SnapshotTransfers {
@@ -311,7 +321,7 @@ impl SnapshotTransfers {
             sent_bytes: 0,
             wanted_bytes: 0,
             begun: now,
-            last_progress: now,
+            expires: expiry(false, now, outbox.excused()),
             answer: Answer::Pending,
             last_turn: 0,
         };
@@ -320,7 +330,14 @@ impl SnapshotTransfers {
     }
 
     /// Handles a follower's answer to an offer, or its keepalive.
-    pub fn follower_progress(&mut self, group: GroupId, from: NodeId, step: &SnapshotStep, now: Mono) {
+    pub fn follower_progress(
+        &mut self,
+        group: GroupId,
+        from: NodeId,
+        step: &SnapshotStep,
+        now: Mono,
+        excused: Excused,
+    ) {
         let (SnapshotStep::Want { transfer, .. }
         | SnapshotStep::Received { transfer, .. }
         | SnapshotStep::Declined { transfer }) = step
@@ -350,7 +367,7 @@ impl SnapshotTransfers {
             }
             _ => {}
         }
-        outgoing.last_progress = now;
+        outgoing.expires = expiry(outgoing.answer == Answer::Accepted, now, excused);
     }
 
     /// A follower has ended a transfer. Returns the replica that it was for, if this node still had
@@ -369,21 +386,13 @@ impl SnapshotTransfers {
         self.outgoing.iter().find(is_meant).map(|((_, to), _)| *to)
     }
 
-    /// A worker on some node was busy for this long, perhaps with installing a large snapshot. That
-    /// time does not count against transfers that have begun to send.
-    pub fn extend_timeouts(&mut self, span: Duration, now: Mono) {
-        let sent = self.outgoing.values_mut().filter(|it| it.sent_bytes > 0).map(|it| &mut it.last_progress);
-        let received = self.incoming.values_mut().filter(|it| it.received_bytes > 0);
-        sent.chain(received.map(|it| &mut it.last_progress)).for_each(|at| *at = now.min(*at + span));
-    }
-
     /// Ends the outgoing transfers whose followers are silent. Returns them, to be reported to the
     /// library.
-    pub fn expire_outgoing(&mut self, now: Mono) -> Vec<(GroupId, ReplicaId)> {
+    pub fn expire_outgoing(&mut self, now: Mono, excused: Excused) -> Vec<(GroupId, ReplicaId)> {
         let failed: Vec<_> = self
             .outgoing
             .iter()
-            .filter(|(_, outgoing)| now - outgoing.last_progress > TRANSFER_TIMEOUT)
+            .filter(|(_, outgoing)| now > outgoing.expires.due(excused))
             .map(|(key, _)| *key)
             .collect();
         for key in &failed {

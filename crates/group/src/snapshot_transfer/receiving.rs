@@ -1,8 +1,6 @@
 //! The follower's side of a transfer: collects the tables and slots, and writes the snapshot file.
 
-use super::{
-    Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, TRANSFER_TIMEOUT,
-};
+use super::{Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, expiry};
 use bytes::{Bytes, BytesMut};
 use instruments::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId, Slot};
@@ -31,7 +29,7 @@ impl Incoming {
 
     /// Counts received bytes. A leader of protocol 14 sends more only if they are acknowledged.
     fn acknowledge(&mut self, group: GroupId, bytes: usize, now: Mono, outbox: &mut Outbox) {
-        self.last_progress = now;
+        self.expires = expiry(true, now, outbox.excused());
         self.received_bytes += bytes as u64 + 1;
         if self.received_bytes - self.acknowledged_bytes >= SNAPSHOT_CHUNK_BYTES as u64 {
             self.acknowledged_bytes = self.received_bytes;
@@ -92,7 +90,7 @@ impl SnapshotTransfers {
             received_bytes: 0,
             acknowledged_bytes: 0,
             begun: now,
-            last_progress: now,
+            expires: expiry(false, now, outbox.excused()),
             writer: None,
             loader: None,
         };
@@ -268,9 +266,10 @@ impl SnapshotTransfers {
     /// Gives up the incoming transfers without progress. One that has arrived waits for the disk
     /// however long that takes, unless it has no space.
     pub fn expire_incoming(&mut self, now: Mono, is_disk_full: bool, outbox: &mut Outbox) {
+        let excused = outbox.excused();
         let is_stale = |incoming: &Incoming| {
             let awaits_disk = incoming.writer.is_some() || incoming.has_arrived() && !is_disk_full;
-            !awaits_disk && now - incoming.last_progress > TRANSFER_TIMEOUT
+            !awaits_disk && now > incoming.expires.due(excused)
         };
         while let Some((&group, stale)) = self.incoming.iter().find(|(_, incoming)| is_stale(incoming)) {
             let step = SnapshotStep::Finished { transfer: stale.transfer, installed: false };

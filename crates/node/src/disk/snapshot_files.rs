@@ -182,7 +182,7 @@ impl Core {
             step @ (SnapshotStep::Want { .. }
             | SnapshotStep::Received { .. }
             | SnapshotStep::Declined { .. }) => {
-                self.transfers.follower_progress(id, from, &step, now);
+                self.transfers.follower_progress(id, from, &step, now, self.outbox.excused());
             }
         }
     }

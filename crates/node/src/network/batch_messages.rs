@@ -62,7 +62,9 @@ impl Core {
             BatchMessage::OutcomeWanted { shard, id: batch } if id == HOME => {
                 return self.outcome_wanted(from, shard, batch);
             }
-            BatchMessage::Running(batch) => return group.batch_is_running(batch, self.now.mono),
+            BatchMessage::Running(batch) => {
+                return group.batch_is_running(batch, self.now.mono, self.outbox.excused());
+            }
             BatchMessage::CommitIndexWanted => {
                 group.replica().broadcast_commit();
                 return self.dirty.insert(id);

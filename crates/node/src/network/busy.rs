@@ -2,25 +2,24 @@
 //!
 //! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
-//! not sent to that node again meanwhile, and the time does not count against default deadlines.
-//! Neither does the time in which the sequencer transfers a large value. The weak writes of a busy
-//! worker's siblings stop waiting for it.
+//! not sent to that node again meanwhile, and the time is excused ([`worker::deadline`]). So is the
+//! time in which the sequencer transfers a large value. The weak writes of a busy worker's siblings
+//! stop waiting for it.
 //!
 //! A large frame on a slow link holds up heartbeats too. Both ends then count each other as alive,
-//! but extend no deadline. The receiver learns of it from its driver. The sender sees that its peer
+//! but excuse no time. The receiver learns of it from its driver. The sender sees that its peer
 //! echoes an old announcement, although it still receives bytes.
 //!
 //! Invariant: a report changes only waiting times. It grants no lease and proves no read.
 
 use crate::Core;
-use instruments::Planted;
 use maps::SmallMap;
-use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, Term};
+use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::peer::Announce;
 use proto::time::Mono;
 use std::time::Duration;
 use worker::io::{Busy, Input};
-use worker::siblings::messages::{Extensions, WorkerMessage};
+use worker::siblings::messages::WorkerMessage;
 
 /// A report covers this much time. The driver repeats it more often.
 const REPORT_SPAN: Duration = Duration::from_millis(100);
@@ -31,10 +30,8 @@ pub(crate) struct BusyReports {
     /// When each peer was last reported.
     peers: SmallMap<NodeId, Mono>,
     last_flush: Mono,
-    /// Deadlines were extended for the time up to this moment.
-    credited_until: Mono,
-    /// The same for the deadlines of this worker's clients, which are extended first.
-    clients_credited_until: Mono,
+    /// The count of excused time is complete up to this moment.
+    counted_until: Mono,
     /// Since the last flush: whether there was a report, and whether one was about this node.
     is_any_new: bool,
     is_own_new: bool,
@@ -48,10 +45,10 @@ impl BusyReports {
 }
 
 impl Core {
-    /// When a slow command, on any node, has last extended the default deadlines.
+    /// When time was last excused for a slow command on any node.
     #[inline]
     pub fn last_busy(&self) -> Mono {
-        self.busy.clients_credited_until
+        self.busy.counted_until
     }
 
     /// Handles a report.
@@ -66,6 +63,7 @@ impl Core {
                     self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(busy))));
                 }
                 self.hold_elections(node);
+                self.outbox.note_held_up(node, now);
                 self.coordinator.target_is_busy(node, now);
             }
             Busy::Sending(node) => self.hold_elections(node),
@@ -76,6 +74,7 @@ impl Core {
             Busy::Sequencer => {}
             Busy::Core(core) => {
                 self.busy.is_own_new = true;
+                self.outbox.note_held_up(self.me, now);
                 self.coordinator.target_is_busy(self.me, now);
                 if core == CoreId::FIRST && !self.layout.is_first() {
                     // The first worker has the links, so this one receives no heartbeats either.
@@ -88,7 +87,7 @@ impl Core {
                 if now - self.busy.last_flush > REPORT_SPAN {
                     self.time.ignore_echoes_before(now);
                     // The inputs that have piled up must not find a waiting request overdue.
-                    self.credit_clients();
+                    self.count_excused_time();
                 }
             }
         }
@@ -99,7 +98,6 @@ impl Core {
         if self.layout.is_first() {
             let now = self.now.mono;
             self.mesh.frame_received(node, now);
-            self.subscriptions.wait_for(node, now);
             if self.peers.frame_received(node, now, &mut self.events) {
                 self.outbox.set_silent(node, false);
             }
@@ -129,7 +127,7 @@ impl Core {
             self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Receiving(node)))));
         }
         self.hold_elections(node);
-        self.coordinator.postpone_resends(node, self.now.mono);
+        self.outbox.note_held_up(node, self.now.mono);
     }
 
     /// Handles `BatchMessage::Transferring`.
@@ -153,47 +151,23 @@ impl Core {
         }
     }
 
-    /// Passes a worker's later deadlines to the local replica that has its writes.
-    pub(super) fn extend_weak_writes(&mut self, from: CoreId, group: GroupId, extensions: Extensions) {
-        if self.layout.has(group) {
-            self.tentative.extend_deadlines(group, CoordinatorId::of(self.me, from), &extensions);
-        } else {
-            self.outbox.post(self.layout.core_of(group), WorkerMessage::Extended(group, extensions));
-        }
-    }
-
-    /// Extends the default deadlines of this worker's clients by the reported busy time.
-    fn credit_clients(&mut self) {
+    /// Excuses the time that a report covers: at least everything since the last flush.
+    fn count_excused_time(&mut self) {
         let now = self.now.mono;
-        let credited_until = std::mem::replace(&mut self.busy.clients_credited_until, now);
-        let span = (now - credited_until).min((now - self.busy.last_flush).max(REPORT_SPAN));
-        for (group, extensions) in self.coordinator.extend_deadlines(span, now) {
-            if !self.config.planted.is(Planted::ReplicaKeepsDeadline) {
-                self.extend_weak_writes(self.layout.me, group, extensions);
-            }
-        }
+        let uncounted = now - std::mem::replace(&mut self.busy.counted_until, now);
+        self.outbox.add_excused(uncounted.min((now - self.busy.last_flush).max(REPORT_SPAN)));
+        self.coordinator.follow_excused(self.outbox.excused());
     }
 
-    /// Extends all timeouts by the reported busy time. Called at the start of a flush.
+    /// Accounts for the reports since the last flush. Called at the start of a flush.
     pub(crate) fn credit_busy_time(&mut self) {
         let now = self.now.mono;
         if !std::mem::take(&mut self.busy.is_any_new) {
             self.busy.last_flush = now;
             return;
         }
-        self.credit_clients();
+        self.count_excused_time();
         let gap = now - std::mem::replace(&mut self.busy.last_flush, now);
-        let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
-        let span = (now - credited_until).min(gap.max(REPORT_SPAN));
-        self.sequencer.extend_deadlines(span);
-        self.transfers.extend_timeouts(span, now);
-        for (id, group) in self.groups.iter_mut() {
-            if !self.config.planted.is(Planted::ReplicaKeepsDeadline) {
-                self.tentative.excuse_waiting(*id, span, now);
-            }
-            group.leader_state.extend_deadlines(span);
-            group.extend_lock_timeout(span, now);
-        }
         // This worker checked neither its peers nor its disk during the gap.
         if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
             self.time.ignore_echoes_before(now);

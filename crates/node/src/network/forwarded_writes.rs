@@ -94,7 +94,7 @@ impl Core {
             reached(Mark::WriteRefusedForMemory);
         }
         self.dirty.insert(id);
-        as_result(group.leader_state.accept(forward, refused, mark, self.now.mono))
+        as_result(group.leader_state.accept(forward, refused, mark, self.now.mono, self.outbox.excused()))
     }
 }
 

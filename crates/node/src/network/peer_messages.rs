@@ -33,6 +33,7 @@ use proto::two_phase::TwoPhaseStep;
 use shard::rebuilds::Rebuild;
 use std::time::Duration;
 use weak::tentative::{Tentative, Weak, WeakRequest, WriteBatch};
+use worker::deadline::Deadline;
 use worker::event::Event;
 use worker::io::{Input, Output};
 use worker::siblings::messages::WorkerMessage;
@@ -521,7 +522,7 @@ impl Core {
             coordinator: read.coordinator,
             incarnation: read.incarnation,
             id: read.id,
-            deadline: read.deadline,
+            deadline: Deadline::fixed(read.deadline),
             session,
             bound: self.oldest(max_staleness_ms).unwrap_or_default(),
             what: kind(read.read),
@@ -531,32 +532,27 @@ impl Core {
 
     /// Handles a causal or eventual write. A duplicate message has no effect.
     fn forwarded_tentative(&mut self, from: CoordinatorId, message: Message) {
-        let (group, id, incarnation, deadline_ms, session, client, acks, action) = match message {
-            Message::ForwardTentative {
-                group,
-                id,
-                incarnation,
-                deadline_ms,
-                session,
-                client,
-                acks,
-                write,
-            } => (group, id, incarnation, deadline_ms, session, client, acks, WeakAction::Command(write)),
-            Message::ForwardTentativeSteps {
-                group,
-                id,
-                incarnation,
-                deadline_ms,
-                session,
-                client,
-                acks,
-                steps,
-            } => (group, id, incarnation, deadline_ms, session, client, acks, WeakAction::Transaction(steps)),
+        let (Message::ForwardTentative { group, id, incarnation, deadline_ms, allowance_ms, acks, .. }
+        | Message::ForwardTentativeSteps {
+            group, id, incarnation, deadline_ms, allowance_ms, acks, ..
+        }) = message
+        else {
+            return impossible();
+        };
+        let (session, client, action) = match message {
+            Message::ForwardTentative { session, client, write, .. } => {
+                (session, client, WeakAction::Command(write))
+            }
+            Message::ForwardTentativeSteps { session, client, steps, .. } => {
+                (session, client, WeakAction::Transaction(steps))
+            }
             _ => return impossible(),
         };
         if self.tentative.once.is_first(from, incarnation, id) {
             let what = Weak::Write { action, client, required_replicas: usize::from(acks) };
-            let (deadline, bound) = (self.until(deadline_ms), Timestamp::ZERO);
+            let allowance = Duration::from_millis(allowance_ms.into());
+            let deadline = Deadline::excusing(allowance, self.until(deadline_ms), self.outbox.excused());
+            let bound = Timestamp::ZERO;
             let request = WeakRequest { coordinator: from, incarnation, id, deadline, session, bound, what };
             self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, group, request));
         }

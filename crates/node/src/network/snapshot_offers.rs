@@ -153,7 +153,7 @@ impl Core {
     /// per tick.
     pub(crate) fn tick_transfers(&mut self) {
         let now = self.now.mono;
-        for (group, to) in self.transfers.expire_outgoing(now) {
+        for (group, to) in self.transfers.expire_outgoing(now, self.outbox.excused()) {
             self.report_transfer(group, to, false);
         }
         self.transfers.expire_incoming(now, self.disk_health.is_out(), &mut self.outbox);

@@ -58,9 +58,6 @@ impl Core {
                 }
                 WorkerMessage::SteppedDown(group, dot) => self.coordinator.note_stepped_down(group, dot),
                 WorkerMessage::HintsResolved(group, dot) => self.coordinator.hints_resolved(group, dot),
-                WorkerMessage::Extended(group, extensions) => {
-                    self.extend_weak_writes(from, group, extensions)
-                }
                 WorkerMessage::Stable(message) => {
                     self.with_stable(|stable, ctx| stable.receive(ctx, from, message))
                 }

@@ -160,6 +160,10 @@ pub enum Message {
         incarnation: Incarnation,
         /// The remaining deadline, in milliseconds. No replica accepts the write after it.
         deadline_ms: u64,
+        /// For how long the write waits for slow commands beyond that. It is not encoded, so it is
+        /// zero unless the replica is on the coordinator's node.
+        #[serde(skip)]
+        allowance_ms: u16,
         /// The writer's session, if the write is causal. An eventual write has none and depends on
         /// nothing.
         session: Option<Session>,
@@ -524,6 +528,9 @@ pub enum Message {
         incarnation: Incarnation,
         /// The time that remains for it.
         deadline_ms: u64,
+        /// As in `ForwardTentative`.
+        #[serde(skip)]
+        allowance_ms: u16,
         /// The session on which it depends; `None` for an eventual transaction.
         session: Option<Session>,
         /// The client's request ID.

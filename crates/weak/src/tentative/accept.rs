@@ -349,7 +349,7 @@ impl Tentative {
             number,
             required_replicas,
             needs_delay: DelayedReplies::is_needed(ctx, id, request),
-            deadline: request.deadline,
+            deadline: request.deadline.due(ctx.outbox.excused()),
             coordinator,
             answer,
         });

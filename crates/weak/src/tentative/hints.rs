@@ -297,7 +297,7 @@ impl Tentative {
             number,
             required_replicas: 1,
             needs_delay: false,
-            deadline: request.deadline,
+            deadline: request.deadline.due(ctx.outbox.excused()),
             coordinator,
             answer,
         });

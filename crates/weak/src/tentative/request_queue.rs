@@ -13,13 +13,13 @@ use crate::limits::MAX_WAITING_TENTATIVE;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::ids::{GroupId, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::RejectReason;
 use proto::session::Session;
 use proto::time::Mono;
 use std::time::Duration;
-use worker::siblings::messages::Extensions;
+use worker::deadline::{Deadline, Excused, Stopwatch};
 
 /// How long a causal read waits for a log entry that expires a key.
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
@@ -40,8 +40,8 @@ const ORDERED_LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 struct WaitingRequest {
     request: WeakRequest,
     arrived: Mono,
-    /// For how long since then a slow command may have kept this replica from catching up.
-    excused: Duration,
+    /// Its wait, without the time in which a slow command may have kept this replica behind.
+    waited: Stopwatch,
     /// When it stops waiting for an expiry or for the cut, once it has begun to.
     wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
@@ -70,9 +70,9 @@ impl WaitingRequest {
         matches!(self.request.what, Weak::Write { .. })
     }
 
-    /// How long it has waited, without the time of slow commands.
-    fn waited(&self, now: Mono) -> Duration {
-        now - (self.arrived + self.excused)
+    /// Whether its deadline has passed. Time that is excused later does not revive a skipped one.
+    fn is_overdue(&self, now: Mono, excused: Excused) -> bool {
+        self.was_skipped || now >= self.request.deadline.due(excused)
     }
 
     /// Whether a replica that may be catching up has had time to reach a session if it were
@@ -81,7 +81,8 @@ impl WaitingRequest {
     /// A session that depends on this origin's backlog would wait elsewhere too.
     fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId, here: &Tentative) -> bool {
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
-        let (round_trips, waited) = (ctx.outbox.round_trips(), self.waited(ctx.now.mono));
+        let round_trips = ctx.outbox.round_trips();
+        let waited = self.waited.elapsed(ctx.now.mono, ctx.outbox.excused());
         let needed = self.request.session.as_ref().map_or(0, |session| session.dots.of(here.origin));
         let holdings = here.shard(id).map(|shard| &shard.holdings);
         let undelivered = holdings.and_then(|held| held.next(here.origin, held.acknowledged(leader)));
@@ -115,13 +116,6 @@ impl Waiting {
         is_due
     }
 
-    /// Takes the requests whose deadline has passed.
-    fn take_overdue(&mut self, now: Mono, keeps_writes: bool) -> Vec<WeakRequest> {
-        let overdue =
-            self.requests.extract_if(.., |it| now >= it.request.deadline && !(keeps_writes && it.is_write()));
-        overdue.map(|waiting| waiting.request).collect()
-    }
-
     /// The required safe time, and whether writes are missing.
     pub(super) fn wants(&self) -> (Timestamp, bool) {
         if self.is_empty() { (Timestamp::ZERO, false) } else { (self.wanted, self.lacks) }
@@ -130,7 +124,7 @@ impl Waiting {
 
 impl Tentative {
     /// Handles a causal or eventual request.
-    pub fn weak_request(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, request: WeakRequest) {
+    pub fn weak_request(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, mut request: WeakRequest) {
         // While a quarantined replica is rebuilt, `shards` has its tentative writes, but its group
         // is gone.
         let is_here = ctx.groups.shard(id).is_some();
@@ -151,10 +145,16 @@ impl Tentative {
                 if matches!(request.what, Weak::Write { .. }) {
                     self.shared.request_numbers(ctx);
                 }
+                let (excused, planted) = (ctx.outbox.excused(), ctx.config.planted);
+                if planted.is(Planted::ReplicaKeepsDeadline)
+                    || planted.is(Planted::WriteExpiresWithoutNumbers) && !self.shared.has_numbers()
+                {
+                    request.deadline = Deadline::fixed(request.deadline.due(excused));
+                }
                 shard.waiting.requests.push(WaitingRequest {
                     request,
                     arrived: ctx.now.mono,
-                    excused: Duration::ZERO,
+                    waited: Stopwatch::start(ctx.now.mono, excused),
                     wait_ends: None,
                     awaited: None,
                     lock: LockWait::default(),
@@ -191,7 +191,7 @@ impl Tentative {
 
     /// Tries each waiting request once.
     fn try_waiting(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let (now, excused) = (ctx.now.mono, ctx.outbox.excused());
         let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.waiting.is_empty()) else {
             return;
         };
@@ -205,7 +205,7 @@ impl Tentative {
                 still.push(waiting);
                 continue;
             }
-            if now >= waiting.request.deadline {
+            if waiting.is_overdue(now, excused) {
                 waiting.was_skipped = true;
                 still.push(waiting);
                 continue;
@@ -239,7 +239,7 @@ impl Tentative {
                 }
                 Err(MissingDependency::Cut(target)) => {
                     reached(Mark::RequestAwaitsCut);
-                    let timeout = CUT_TIMEOUT.min((waiting.request.deadline - now) / 2);
+                    let timeout = CUT_TIMEOUT.min((waiting.request.deadline.due(excused) - now) / 2);
                     ctx.stable.hurry(&target, *waiting.wait_ends.get_or_insert(now + timeout));
                     waiting.awaited = Some(target);
                     holds_causal_writes |= is_write;
@@ -252,7 +252,7 @@ impl Tentative {
                 Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
                     if waiting.request.could_be_overtaken(ctx, id, at) {
-                        if waiting.waited(now) >= ORDERED_LOCK_TIMEOUT {
+                        if waiting.waited.elapsed(now, excused) >= ORDERED_LOCK_TIMEOUT {
                             not_taken(ctx, id, &waiting.request, RejectReason::Busy);
                             continue;
                         }
@@ -288,51 +288,20 @@ impl Tentative {
         }
     }
 
-    /// Continues with the writes that have waited for numbers. Each gets an attempt, because the
-    /// first worker may have been too busy both to grant them and to extend its clients' deadlines.
-    pub(super) fn resume_writes(&mut self, ctx: &mut TentativeContext<'_>) {
-        for (id, shard) in self.shards.iter_mut() {
-            for WaitingRequest { request, .. } in shard.waiting.requests.iter_mut().filter(|it| it.is_write())
-            {
-                request.deadline = request.deadline.max(ctx.now.mono + ctx.config.tick);
-                ctx.dirty.insert(*id);
-            }
-        }
-    }
-
-    /// Extends the deadlines of the waiting writes of one of this node's coordinators.
-    pub fn extend_deadlines(&mut self, id: GroupId, from: CoordinatorId, extensions: &Extensions) {
-        let Some(shard) = self.shards.get_mut(&id) else { return };
-        for WaitingRequest { request, .. } in shard.waiting.requests.iter_mut().filter(|it| !it.was_skipped) {
-            if request.coordinator == from
-                && matches!(request.what, Weak::Write { .. })
-                && let Some(deadline) = extensions.get(&request.id)
-            {
-                request.deadline = request.deadline.max(*deadline);
-            }
-        }
-    }
-
-    /// Records that some worker of the cluster was busy for this long, up to now.
-    pub fn excuse_waiting(&mut self, id: GroupId, span: Duration, now: Mono) {
-        if let Some(shard) = self.shards.get_mut(&id) {
-            shard
-                .waiting
-                .requests
-                .iter_mut()
-                .for_each(|waiting| waiting.excused += span.min(waiting.waited(now)));
-        }
+    /// Continues with the writes that have waited for numbers.
+    pub(super) fn resume_writes(&self, ctx: &mut TentativeContext<'_>) {
+        ctx.dirty
+            .extend(self.shards.iter().filter(|(_, shard)| shard.waiting.has_writes()).map(|(id, _)| *id));
     }
 
     /// Drops requests whose deadline has passed. The coordinator of a read has already replied to
     /// the client. The coordinator of a write receives a rejection and may try the next ladder
     /// step.
     pub(super) fn drop_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let (now, excused) = (ctx.now.mono, ctx.outbox.excused());
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        let keeps_writes =
-            !self.shared.has_numbers() && !ctx.config.planted.is(Planted::WriteExpiresWithoutNumbers);
-        for request in shard.waiting.take_overdue(now, keeps_writes) {
+        let overdue = shard.waiting.requests.extract_if(.., |it| it.is_overdue(now, excused));
+        for WaitingRequest { request, .. } in overdue {
             if matches!(request.what, Weak::Write { .. }) {
                 let outcome = Outcome::Failed(worker::outcomes::behind());
                 let session = request.session.unwrap_or_default();

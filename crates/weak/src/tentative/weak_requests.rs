@@ -26,8 +26,8 @@ use proto::ops::{KeyRead, Read, keys_of_read};
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
-use proto::time::Mono;
 use shard::ShardMachine;
+use worker::deadline::Deadline;
 use worker::weak_action::WeakAction;
 
 /// A causal or eventual request.
@@ -40,7 +40,7 @@ pub struct WeakRequest {
     /// The number of the request there.
     pub id: u64,
     /// No reply is useful after this time.
-    pub deadline: Mono,
+    pub deadline: Deadline,
     /// The session on which the request depends; `None` for an eventual one.
     pub session: Option<Session>,
     /// A staleness bound, which the safe time must have reached.

@@ -16,6 +16,7 @@ pub(crate) use weights::weight_bytes;
 use super::absences::Absences;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
+use crate::deadline::Excused;
 use crate::io::Output;
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::siblings::Layout;
@@ -30,6 +31,7 @@ use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// A frame has messages of at most this size, or a single one.
 const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
@@ -66,6 +68,9 @@ pub struct Outbox {
     loopback: VecDeque<Message>,
     routes: Routes,
     absences: Absences,
+    excused: Excused,
+    /// When a slow command or a large frame was last known to hold up each node's replies.
+    held_up: SmallMap<NodeId, Mono>,
     /// For each peer that was sent a frame.
     windows: SmallMap<NodeId, SendWindow>,
     /// Bytes of bulk data that were sent since the node started.
@@ -153,6 +158,27 @@ impl Outbox {
     /// That revision.
     pub fn users_revision(&self) -> u32 {
         self.users_revision
+    }
+
+    /// This worker's count of excused time.
+    #[inline]
+    pub fn excused(&self) -> Excused {
+        self.excused
+    }
+
+    /// Counts a span in which some worker of the cluster was busy.
+    pub fn add_excused(&mut self, span: Duration) {
+        self.excused += span;
+    }
+
+    /// Records that a node's replies wait behind a slow command or a large frame.
+    pub fn note_held_up(&mut self, node: NodeId, now: Mono) {
+        self.held_up.insert(node, now);
+    }
+
+    /// Whether that was so within `timeout`. A repeated request would only be executed twice.
+    pub fn is_held_up(&self, node: NodeId, timeout: Duration, now: Mono) -> bool {
+        self.held_up.get(&node).is_some_and(|at| now - *at < timeout)
     }
 
     /// The measured round trips.

@@ -29,7 +29,6 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
-use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::log::Record;
@@ -88,7 +87,6 @@ impl WorkerBatch {
             WorkerMessage::Output(Output::Conflicts { records }) => {
                 records.iter().map(record_weight_bytes).sum()
             }
-            WorkerMessage::Extended(_, extensions) => extensions.len() * size_of::<(u64, Mono)>(),
             _ => 0,
         };
         self.worker_messages
@@ -131,8 +129,6 @@ pub enum WorkerMessage {
     SteppedDown(GroupId, Dot),
     /// This node's hints for this shard are resolved up to this one.
     HintsResolved(GroupId, Dot),
-    /// The sender's weak writes may wait longer at this shard.
-    Extended(GroupId, Extensions),
     /// About the numbers of the node's tentative writes.
     Origin(OriginMessage),
     /// About the node's cut.
@@ -237,9 +233,6 @@ pub struct Report {
     /// The final watermarks of earlier data directories, for its shards.
     pub closed: Vec<Watermark>,
 }
-
-/// Later deadlines for a coordinator's writes, by their numbers.
-pub type Extensions = BTreeMap<u64, Mono>;
 
 /// One key of an acknowledged weak write.
 #[derive(Clone, Copy, Debug)]
