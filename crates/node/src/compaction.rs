@@ -3,7 +3,8 @@
 //! It changes nothing that a client or a peer can see, so the driver calls it between turns, when
 //! the process has much more memory than its data needs.
 
-use super::Core;
+use crate::env::Env;
+use group::snapshots::Snapshots;
 use proto::ids::GroupId;
 use shard::StateMachine;
 use storage::state::{Place, Targets};
@@ -16,27 +17,29 @@ pub struct CompactionCursor {
     targets: Targets,
 }
 
-impl Core {
-    /// Moves about `bytes` of data to new allocations. Returns where the pass continues, or `None`
-    /// at its end.
-    pub fn compact_memory(&mut self, mut cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
-        let mut shards = self.groups.iter_mut().filter_map(|(id, group)| match &mut group.machine {
-            StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
-            _ => None,
-        });
-        let (id, shard) = shards.next()?;
-        // What the snapshot shares cannot move, and it is written within seconds.
-        if self.snapshots.group_being_written() == Some(id) {
-            return Some(cursor);
-        }
-        let place = if cursor.group == Some(id) { cursor.place } else { Place::default() };
-        match shard.state.compact(place, bytes, &mut cursor.targets) {
-            Some(place) => Some(CompactionCursor { group: Some(id), place, ..cursor }),
-            None => shards.next().map(|(id, _)| CompactionCursor {
-                group: Some(id),
-                place: Place::default(),
-                ..cursor
-            }),
-        }
+/// See `Core::compact_memory`.
+pub(crate) fn compact_memory(
+    env: &mut Env,
+    snapshots: &Snapshots,
+    mut cursor: CompactionCursor,
+    bytes: usize,
+) -> Option<CompactionCursor> {
+    let mut shards = env.groups.iter_mut().filter_map(|(id, group)| match &mut group.machine {
+        StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
+        _ => None,
+    });
+    let (id, shard) = shards.next()?;
+    // What the snapshot shares cannot move, and it is written within seconds.
+    if snapshots.group_being_written() == Some(id) {
+        return Some(cursor);
+    }
+    let place = if cursor.group == Some(id) { cursor.place } else { Place::default() };
+    match shard.state.compact(place, bytes, &mut cursor.targets) {
+        Some(place) => Some(CompactionCursor { group: Some(id), place, ..cursor }),
+        None => shards.next().map(|(id, _)| CompactionCursor {
+            group: Some(id),
+            place: Place::default(),
+            ..cursor
+        }),
     }
 }

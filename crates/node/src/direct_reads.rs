@@ -15,10 +15,22 @@
 //! draws no seed, so later commands make other random choices. And it does not update the
 //! coordinator's `KnownTimes`, for which any earlier time is also correct: a later read of several
 //! shards may need one more round.
+//!
+//! # Shards on another worker
+//!
+//! The sibling serves the read in its next flush or declines it, in which case the read takes the
+//! slow path. The coordinator does not see reads at a sibling, so this module preserves the
+//! connection's order: only reads of other shards may start meanwhile. After a declined read, the
+//! connection's later reads are repeated too. Otherwise they could return an older state than that
+//! one.
 
-use crate::Core;
+use crate::env::Env;
+use crate::prefetch::prefetch_queued;
 use bytes::Bytes;
+use coordinator::Coordinator;
+use coordinator::stop_waiting::clear_timeout;
 use datatypes::effort::effort;
+use group::Group;
 use group::leader_reads::PendingRead;
 use group::reading::SMALL_EFFORT;
 use instruments::Planted;
@@ -26,80 +38,123 @@ use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
 use proto::ops::{KeyRead, Read, ReadScope, keys_of_read, scope_of};
 use proto::outcome::{Achieved, Certificate, Outcome, State};
-use proto::peer::Message;
+use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::Dots;
 use shard::{ShardMachine, query};
+use std::collections::{BTreeMap, VecDeque};
+use weak::stable::StableReads;
+use weak::tentative::Tentative;
 use worker::io::Output;
 use worker::siblings::direct_read::{DirectRead, DirectReadResult};
+use worker::siblings::messages::WorkerMessage;
 
-impl Core {
-    /// Turns direct reads on or off while the core runs, so that a test can read one state on both
-    /// paths. It is for cores that have started with all fast paths.
-    #[cfg(feature = "marks")]
-    pub fn allow_direct_reads(&mut self, is_allowed: bool) {
-        let all = instruments::fast_paths::FastPaths::default();
-        self.config.fast_paths = if is_allowed { all } else { all.without(FastPath::DirectReads) };
+/// The reads for one sibling, which replies in order.
+#[derive(Debug, Default)]
+struct SiblingQueue {
+    unsent: Vec<(DirectRead, Read)>,
+    unanswered: VecDeque<(ConnectionId, RequestId, Request)>,
+}
+
+/// A connection with reads at siblings.
+#[derive(Debug, Default)]
+struct ConnectionReads {
+    reads: usize,
+    /// See `bit_of`.
+    groups: u64,
+    was_sent_back: bool,
+    /// Later requests, which start when all reads have returned.
+    behind: Vec<(RequestId, Request)>,
+}
+
+impl ConnectionReads {
+    fn holds_back(&self) -> bool {
+        self.was_sent_back || !self.behind.is_empty()
+    }
+}
+
+/// The requests that wait for the next clock reading, or for a sibling.
+#[derive(Default)]
+pub(crate) struct DirectReads {
+    /// Requests since the last flush, from the first read on.
+    arrived: Vec<(ConnectionId, RequestId, Request)>,
+    /// The linearizable reads that other coordinators have sent since the last flush.
+    forwarded_reads: Vec<(GroupId, PendingRead)>,
+    /// The reads at siblings, indexed by worker.
+    queue: Vec<SiblingQueue>,
+    connections: BTreeMap<ConnectionId, ConnectionReads>,
+    /// Reads from siblings, which wait for the next clock reading.
+    from_siblings: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
+}
+
+impl DirectReads {
+    /// Whether no read is at a sibling.
+    pub(crate) fn has_none_at_siblings(&self) -> bool {
+        self.connections.is_empty()
     }
 
-    /// Handles a client's request.
-    pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
-        if self.eviction.is_on() && body.touches {
-            self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
-        }
-        if body.ladder.has(Level::Causal) {
-            self.stable.note_request(self.now.mono, &mut self.outbox);
-            self.coordinator.note_causal(connection, &body.session);
-        }
-        // A sibling's message that this request must follow can still arrive before the flush.
-        if self.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. })
-        {
-            self.take_slow_path(connection, request, body);
-        } else {
-            self.arrived.push((connection, request, body));
-        }
+    /// Whether no request of this connection may begin now.
+    fn hold_back(&self, connection: ConnectionId) -> bool {
+        self.connections.get(&connection).is_some_and(ConnectionReads::holds_back)
+    }
+
+    /// Makes the held-back requests non-blocking (`Input::StopWaiting`). Returns whether one of
+    /// them would have blocked.
+    pub(crate) fn stop_waiting(&mut self, connection: ConnectionId) -> bool {
+        let behind = self.connections.get_mut(&connection).into_iter().flat_map(|remote| &mut remote.behind);
+        behind.fold(false, |any, (_, body)| any | clear_timeout(body))
     }
 
     /// Passes the queued requests to the coordinator, before another input about a connection is
     /// handled.
-    pub(super) fn forward_queued_requests(&mut self) {
+    pub(crate) fn forward_queued_requests(&mut self, env: &Env, coordinator: &mut Coordinator) {
         for (connection, request, body) in std::mem::take(&mut self.arrived) {
-            self.take_slow_path(connection, request, body);
+            self.take_slow_path(env, coordinator, connection, request, body);
         }
     }
 
     /// At the start of a flush, serves the queued requests that qualify for the fast path and
     /// passes the rest to the coordinator.
-    pub(super) fn serve_queued_requests(&mut self) {
-        self.prefetch_queued();
-        self.serve_forwarded_reads();
+    pub(crate) fn serve_queued_requests(
+        &mut self,
+        env: &mut Env,
+        coordinator: &mut Coordinator,
+        tentative: &Tentative,
+        stable: &StableReads,
+    ) {
+        prefetch_queued(env, &self.arrived, &self.forwarded_reads);
+        self.serve_forwarded_reads(env, tentative, stable);
         let mut arrived = std::mem::take(&mut self.arrived);
-        self.out.reserve(arrived.len());
+        env.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
-            match self.as_direct_read(connection, &body) {
-                Some((direct, read)) if !self.layout.has(direct.group) => {
-                    self.ask_sibling((direct, read.clone()), (connection, request, body));
+            match self.as_direct_read(env, coordinator, connection, &body) {
+                Some((direct, read)) if !env.layout.has(direct.group) => {
+                    self.ask_sibling(env, (direct, read.clone()), (connection, request, body));
                 }
-                direct => match direct.and_then(|(direct, read)| self.read_directly(direct, read)) {
-                    Some(found) => self.answer_directly(connection, request, body.wants_token, found),
-                    None => self.take_slow_path(connection, request, body),
+                direct => match direct
+                    .and_then(|(direct, read)| read_directly(env, tentative, stable, direct, read))
+                {
+                    Some(found) => {
+                        answer_directly(env, coordinator, connection, request, body.wants_token, found)
+                    }
+                    None => self.take_slow_path(env, coordinator, connection, request, body),
                 },
             }
         }
         self.arrived = arrived;
-        self.exchange_reads();
+        self.exchange_reads(env, tentative, stable);
     }
 
     /// Serves the forwarded reads that qualify, and passes the rest to their groups.
-    fn serve_forwarded_reads(&mut self) {
+    fn serve_forwarded_reads(&mut self, env: &mut Env, tentative: &Tentative, stable: &StableReads) {
         let mut forwarded = std::mem::take(&mut self.forwarded_reads);
         for (group, read) in forwarded.drain(..) {
-            let Some(found) = self.read_for_peer(group, &read) else {
-                self.forwarded_read(group, read);
+            let Some(found) = read_for_peer(env, tentative, stable, group, &read) else {
+                forwarded_read(env, group, read);
                 continue;
             };
             reached(Mark::ForwardedReadAnsweredDirectly);
@@ -108,135 +163,329 @@ impl Core {
                 (read.incarnation, read.id, Outcome::Done { reply, certificate });
             let (dots, state) = (Dots::NONE, State::Committed);
             let reply = Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups };
-            self.outbox.answer(read.coordinator, reply);
+            env.outbox.answer(read.coordinator, reply);
         }
         self.forwarded_reads = forwarded;
-    }
-
-    fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
-        let shard = self.groups.get(&group)?.machine.as_shard()?;
-        // The leader keeps track of the keys of a WATCH.
-        let is_plain = self.config.fast_paths.has(FastPath::DirectReads)
-            && read.dots.is_empty()
-            && !read.read.is_keyspace_read()
-            && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
-            && (read.after_write == 0
-                || shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write);
-        let direct =
-            DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
-        is_plain.then(|| self.read_directly(direct, &read.read))?
     }
 
     /// Returns the read, unless the request or its connection requires the slow path.
     fn as_direct_read<'a>(
         &self,
+        env: &Env,
+        coordinator: &Coordinator,
         connection: ConnectionId,
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
-        let (group, level) = (self.routing.shard_of(*slot).group(), body.ladder.steps().first()?.level);
-        let is_here = match (level, self.layout.has(group)) {
-            (Level::Linearizable, true) => self.groups.get(&group)?.view().serves,
-            (Level::Linearizable, false) => self.routing.group_leader(group)?.1 == self.me,
-            (_, is_own) => is_own || self.routing.replicas(group).contains(&self.me),
+        let (group, level) = (env.routing.shard_of(*slot).group(), body.ladder.steps().first()?.level);
+        let is_here = match (level, env.layout.has(group)) {
+            (Level::Linearizable, true) => env.groups.get(&group)?.view().serves,
+            (Level::Linearizable, false) => env.routing.group_leader(group)?.1 == env.me,
+            (_, is_own) => is_own || env.routing.replicas(group).contains(&env.me),
         };
         let is_plain = is_here
-            && self.config.fast_paths.has(FastPath::DirectReads)
+            && env.config.fast_paths.has(FastPath::DirectReads)
             && body.session == InSession::Connection
-            && (body.ladder.steps().len() == 1 || !self.coordinator.stepped_down.has(group))
+            && (body.ladder.steps().len() == 1 || !coordinator.stepped_down.has(group))
             && !(level == Level::Linearizable
-                && self.coordinator.precedence.may_delay(group, || keys_of_read(read)))
+                && coordinator.precedence.may_delay(group, || keys_of_read(read)))
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
             && !read.is_keyspace_read()
             && !read.needs_seed()
-            && body.command.protocol() <= self.routing.protocol();
-        if !is_plain || self.sibling_reads.hold_back(connection) {
+            && body.command.protocol() <= env.routing.protocol();
+        if !is_plain || self.hold_back(connection) {
             return None;
         }
         let (session, uses_cut) =
-            (self.coordinator.time_if_free(connection, group)?, self.coordinator.uses_cut(connection, level));
+            (coordinator.time_if_free(connection, group)?, coordinator.uses_cut(connection, level));
         Some((DirectRead { group, level, session, uses_cut }, read))
     }
 
-    /// Reads from this worker's replica, if that requires no waiting.
-    pub(super) fn read_directly(
-        &self,
-        DirectRead { group: id, level, session, uses_cut }: DirectRead,
-        read: &Read,
-    ) -> Option<DirectReadResult> {
-        let group = self.groups.get(&id)?;
-        let shard = group.machine.as_shard()?;
-        let is_stale = self.config.planted.is(Planted::LeaseByAnEarlierClock);
-        let may_answer = match level {
-            Level::Linearizable => group.is_newest_at(if is_stale { self.stepped_at } else { self.now.mono }),
-            Level::Sequential => true,
-            Level::Causal | Level::Eventual => !self.tentative.has_overlay(id, read, shard),
-        };
-        if !may_answer || !self.time.is_known_for_logs() || shard.is_locked(read) {
-            return None;
-        }
-        let now_ms = self.clock.peek(self.now.wall_ms).max(shard.state.last()).wall_ms();
-        let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.state.last() };
-        if matches!(level, Level::Sequential | Level::Causal) && safe < session
-            || query::needs_empty_entry(&shard.state, now_ms, read)
-            || effort(&shard.state, read) > SMALL_EFFORT
-        {
-            return None;
-        }
-        let answered = Some(query::serve_within_limit(shard, now_ms, read))
-            .filter(|answered| answered.dots.is_empty())?;
-        reached(Mark::ReadAnsweredDirectly);
-        let is_capped = uses_cut && !self.config.planted.is(Planted::VersionNotCapped);
-        let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
-        let session = if level == Level::Eventual { session } else { session.max(seen) };
-        let as_of = if level == Level::Sequential { session } else { safe };
-        let age_ms =
-            if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
-        let certificate = Certificate { version: answered.version, as_of, served_by: self.me };
-        Some(DirectReadResult {
-            reply: answered.reply,
-            certificate,
-            level,
-            session,
-            safe,
-            age_ms,
-            lookups: answered.lookups,
-        })
-    }
-
-    /// The time at which a session reads from the node's cut, if the keys have not changed since.
-    fn time_at_cut(
-        &self,
-        (id, shard): (GroupId, &ShardMachine),
-        session: Timestamp,
-        read: &Read,
-    ) -> Option<Timestamp> {
-        let cut = self.stable.cut_for(&Session::at(session))?;
-        let time = cut.time.max(session).max(shard.base()).max(self.tentative.promised(id));
-        let has_changed = |key: &Bytes| shard.has_changed_after(key, time);
-        let is_unchanged = match scope_of(read) {
-            ReadScope::Keys(keys) => !keys.iter().any(has_changed),
-            ReadScope::Pair(..) | ReadScope::KeySpace => false,
-        };
-        (is_unchanged && time <= shard.state.last()).then_some(time)
-    }
-
-    pub(super) fn answer_directly(
+    /// Queues a client's request, or passes it to the coordinator if no read can precede it.
+    #[inline]
+    pub(crate) fn accept(
         &mut self,
+        env: &Env,
+        coordinator: &mut Coordinator,
         connection: ConnectionId,
         request: RequestId,
-        wants_token: bool,
-        found: DirectReadResult,
+        body: Request,
     ) {
-        let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
-        let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
-        let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
-        self.out.push(Output::Answer {
-            connection,
-            request,
-            outcome: Outcome::Done { reply, certificate },
-            achieved,
-        });
+        // A sibling's message that this request must follow can still arrive before the flush.
+        if env.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
+            self.take_slow_path(env, coordinator, connection, request, body);
+        } else {
+            self.arrived.push((connection, request, body));
+        }
+    }
+
+    /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
+    fn take_slow_path(
+        &mut self,
+        env: &Env,
+        coordinator: &mut Coordinator,
+        connection: ConnectionId,
+        request: RequestId,
+        body: Request,
+    ) {
+        if let Some(remote) = self.connections.get_mut(&connection) {
+            let is_apart = matches!(body.command, Command::Read { slot, .. } if remote.groups & bit_of(env.routing.shard_of(slot).group()) == 0);
+            if remote.holds_back() || !is_apart {
+                reached(Mark::RequestBehindSiblingRead);
+                return remote.behind.push((request, body));
+            }
+        }
+        coordinator.request(connection, request, body, env.now.mono, &env.routing);
+    }
+
+    fn ask_sibling(
+        &mut self,
+        env: &Env,
+        read: (DirectRead, Read),
+        request: (ConnectionId, RequestId, Request),
+    ) {
+        let remote = self.connections.entry(request.0).or_default();
+        remote.reads += 1;
+        remote.groups |= bit_of(read.0.group);
+        self.queue.resize_with(env.layout.count(), SiblingQueue::default);
+        let queue = &mut self.queue[env.layout.core_of(read.0.group).index()];
+        queue.unsent.push(read);
+        queue.unanswered.push_back(request);
+    }
+
+    /// Sends this worker's new reads, and serves those from its siblings.
+    fn exchange_reads(&mut self, env: &mut Env, tentative: &Tentative, stable: &StableReads) {
+        for (queue, core) in self.queue.iter_mut().zip(0..).filter(|(queue, _)| !queue.unsent.is_empty()) {
+            env.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
+        }
+        for (core, reads) in std::mem::take(&mut self.from_siblings) {
+            let found = reads
+                .iter()
+                .map(|(direct, read)| read_directly(env, tentative, stable, *direct, read))
+                .collect();
+            env.outbox.post(core, WorkerMessage::ReadResults(found));
+        }
+    }
+
+    /// Handles a sibling's results for the oldest reads sent to it.
+    pub(crate) fn found_at_sibling(
+        &mut self,
+        env: &mut Env,
+        coordinator: &mut Coordinator,
+        core: CoreId,
+        all: Vec<Option<DirectReadResult>>,
+    ) {
+        env.out.reserve(all.len());
+        for found in all {
+            let (connection, request, body) =
+                self.queue[core.index()].unanswered.pop_front().expect("each result has a pending read");
+            let Some(remote) = self.connections.get_mut(&connection) else { continue };
+            remote.reads -= 1;
+            remote.was_sent_back |= found.is_none();
+            let is_last = remote.reads == 0;
+            match found.filter(|_| !remote.was_sent_back) {
+                Some(mut found) => {
+                    if found.level == Level::Sequential {
+                        // Its place follows the reads that have returned since it was sent.
+                        let earlier = coordinator.session_time(connection).min(found.safe);
+                        found.certificate.as_of = found.certificate.as_of.max(earlier);
+                    }
+                    answer_directly(env, coordinator, connection, request, body.wants_token, found);
+                }
+                None => {
+                    reached(Mark::SiblingReadSentBack);
+                    coordinator.request(connection, request, body, env.now.mono, &env.routing);
+                }
+            }
+            if is_last {
+                self.release_behind(env, coordinator, connection);
+            }
+        }
+    }
+
+    /// Starts a connection's held-back requests, once its reads have returned or it has closed.
+    pub(crate) fn release_behind(
+        &mut self,
+        env: &Env,
+        coordinator: &mut Coordinator,
+        connection: ConnectionId,
+    ) {
+        let Some(remote) = self.connections.remove(&connection) else { return };
+        for (request, body) in remote.behind {
+            coordinator.request(connection, request, body, env.now.mono, &env.routing);
+        }
+    }
+
+    /// Queues another coordinator's linearizable read.
+    pub(crate) fn queue_forwarded(&mut self, id: GroupId, read: PendingRead) {
+        self.forwarded_reads.push((id, read));
+    }
+
+    pub(crate) fn has_forwarded(&self) -> bool {
+        !self.forwarded_reads.is_empty()
+    }
+
+    pub(crate) fn queue_from_sibling(&mut self, from: CoreId, reads: Vec<(DirectRead, Read)>) {
+        self.from_siblings.push((from, reads));
+    }
+}
+
+fn read_for_peer(
+    env: &Env,
+    tentative: &Tentative,
+    stable: &StableReads,
+    group: GroupId,
+    read: &PendingRead,
+) -> Option<DirectReadResult> {
+    let shard = env.groups.get(&group)?.machine.as_shard()?;
+    // The leader keeps track of the keys of a WATCH.
+    let is_plain = env.config.fast_paths.has(FastPath::DirectReads)
+        && read.dots.is_empty()
+        && !read.read.is_keyspace_read()
+        && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
+        && (read.after_write == 0
+            || shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write);
+    let direct = DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
+    is_plain.then(|| read_directly(env, tentative, stable, direct, &read.read))?
+}
+
+/// Reads from this worker's replica, if that requires no waiting.
+fn read_directly(
+    env: &Env,
+    tentative: &Tentative,
+    stable: &StableReads,
+    DirectRead { group: id, level, session, uses_cut }: DirectRead,
+    read: &Read,
+) -> Option<DirectReadResult> {
+    let group = env.groups.get(&id)?;
+    let shard = group.machine.as_shard()?;
+    let is_stale = env.config.planted.is(Planted::LeaseByAnEarlierClock);
+    let may_answer = match level {
+        Level::Linearizable => group.is_newest_at(if is_stale { env.stepped_at } else { env.now.mono }),
+        Level::Sequential => true,
+        Level::Causal | Level::Eventual => !tentative.has_overlay(id, read, shard),
+    };
+    if !may_answer || !env.time.is_known_for_logs() || shard.is_locked(read) {
+        return None;
+    }
+    let now_ms = env.clock.peek(env.now.wall_ms).max(shard.state.last()).wall_ms();
+    let safe = if uses_cut {
+        time_at_cut(tentative, stable, (id, shard), session, read)?
+    } else {
+        shard.state.last()
+    };
+    if matches!(level, Level::Sequential | Level::Causal) && safe < session
+        || query::needs_empty_entry(&shard.state, now_ms, read)
+        || effort(&shard.state, read) > SMALL_EFFORT
+    {
+        return None;
+    }
+    let answered =
+        Some(query::serve_within_limit(shard, now_ms, read)).filter(|answered| answered.dots.is_empty())?;
+    reached(Mark::ReadAnsweredDirectly);
+    let is_capped = uses_cut && !env.config.planted.is(Planted::VersionNotCapped);
+    let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
+    let session = if level == Level::Eventual { session } else { session.max(seen) };
+    let as_of = if level == Level::Sequential { session } else { safe };
+    let age_ms =
+        if level == Level::Linearizable { 0 } else { env.now.wall_ms.saturating_sub(safe.wall_ms()) };
+    let certificate = Certificate { version: answered.version, as_of, served_by: env.me };
+    Some(DirectReadResult {
+        reply: answered.reply,
+        certificate,
+        level,
+        session,
+        safe,
+        age_ms,
+        lookups: answered.lookups,
+    })
+}
+
+/// The time at which a session reads from the node's cut, if the keys have not changed since.
+fn time_at_cut(
+    tentative: &Tentative,
+    stable: &StableReads,
+    (id, shard): (GroupId, &ShardMachine),
+    session: Timestamp,
+    read: &Read,
+) -> Option<Timestamp> {
+    let cut = stable.cut_for(&Session::at(session))?;
+    let time = cut.time.max(session).max(shard.base()).max(tentative.promised(id));
+    let has_changed = |key: &Bytes| shard.has_changed_after(key, time);
+    let is_unchanged = match scope_of(read) {
+        ReadScope::Keys(keys) => !keys.iter().any(has_changed),
+        ReadScope::Pair(..) | ReadScope::KeySpace => false,
+    };
+    (is_unchanged && time <= shard.state.last()).then_some(time)
+}
+
+fn answer_directly(
+    env: &mut Env,
+    coordinator: &mut Coordinator,
+    connection: ConnectionId,
+    request: RequestId,
+    wants_token: bool,
+    found: DirectReadResult,
+) {
+    let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
+    let token = coordinator.record_direct_read(connection, session, lookups, wants_token);
+    let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
+    env.out.push(Output::Answer {
+        connection,
+        request,
+        outcome: Outcome::Done { reply, certificate },
+        achieved,
+    });
+}
+
+/// A linearizable read, for the leader of a group.
+pub(crate) fn forwarded_read(env: &mut Env, id: GroupId, read: PendingRead) {
+    let view = env.groups.get(&id).map(Group::view);
+    if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves) {
+        group.machine.track_watches(&read.read);
+        let is_slow = group.is_slow(&read.read);
+        group.leader_state.reads.add(PendingRead { is_slow, ..read });
+        env.dirty.insert(id);
+        return;
+    }
+    reached(Mark::ReadAtFollower);
+    let why = match view {
+        Some(view) if view.leads => RejectReason::Busy,
+        Some(view) => RejectReason::NotLeader { leader: view.leader.node() },
+        None => RejectReason::NotLeader { leader: NodeId(0) },
+    };
+    read_not_taken(env, id, (read.coordinator, read.incarnation, read.id), why);
+}
+
+pub(crate) fn read_not_taken(
+    env: &mut Env,
+    id: GroupId,
+    (coordinator, incarnation, read): (CoordinatorId, Incarnation, u64),
+    why: RejectReason,
+) {
+    let what = RejectedRequest::Read(read);
+    env.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
+}
+
+/// A collision between two groups only causes needless waiting.
+fn bit_of(group: GroupId) -> u64 {
+    1 << (group.0 % 64)
+}
+
+#[cfg(debug_assertions)]
+impl DirectReads {
+    pub(crate) fn check_invariants(&self) {
+        for queue in &self.queue {
+            assert!(queue.unsent.len() <= queue.unanswered.len(), "an unsent read has no request");
+        }
+        for (id, connection) in &self.connections {
+            let mut reads = 0;
+            for queue in &self.queue {
+                reads += queue.unanswered.iter().filter(|(of, ..)| of == id).count();
+            }
+            assert!(reads > 0, "a connection waits without a read at a sibling");
+            assert_eq!(connection.reads, reads, "a connection has miscounted its reads at siblings");
+        }
     }
 }

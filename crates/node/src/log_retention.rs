@@ -12,8 +12,9 @@
 //!
 //! The budgets are enforced once per tick, which keeps them off the path of a write.
 
-use crate::Core;
+use crate::env::Env;
 use crate::limits::DATA_PER_CATCH_UP_BUDGET;
+use crate::transfers::Transfers;
 use consensus::{Demand, Follower};
 use proto::ids::{GroupId, ReplicaId};
 use std::cmp::Reverse;
@@ -53,64 +54,62 @@ impl Sizes {
     }
 }
 
-impl Core {
-    /// Brings this worker's logs within their budgets. Called once per tick.
-    pub(super) fn trim_logs(&mut self) {
-        let mut total = self.tail_bytes() as u64;
-        if total == 0 {
+/// Brings this worker's logs within their budgets. Called once per tick.
+pub(crate) fn trim_logs(env: &mut Env, transfers: &Transfers) {
+    let mut total = env.tail_bytes() as u64;
+    if total == 0 {
+        return;
+    }
+    let (sizes, min) = (log_sizes(env), env.config.catch_up);
+    let lowest = total.saturating_sub(TRIMMED_PER_TICK_BYTES.max(total / 8));
+    let limit = |demand| sizes.limit_bytes(demand, min).max(lowest);
+    for demand in [Demand::Unlikely, Demand::Absent, Demand::Recent] {
+        if total <= limit(demand) {
             return;
         }
-        let (sizes, min) = (self.log_sizes(), self.config.catch_up);
-        let lowest = total.saturating_sub(TRIMMED_PER_TICK_BYTES.max(total / 8));
-        let limit = |demand| sizes.limit_bytes(demand, min).max(lowest);
-        for demand in [Demand::Unlikely, Demand::Absent, Demand::Recent] {
-            if total <= limit(demand) {
-                return;
-            }
-            for (id, _) in self.longest_logs() {
-                total -= self.trim_log(id, total.saturating_sub(limit(demand)), demand);
-            }
-        }
-        if total <= limit(Demand::Recent) {
-            return;
-        }
-        for (id, bytes) in self.longest_logs() {
-            // A snapshot is cheaper than a log that is larger than its shard.
-            let useful = self.groups[&id].machine.allocated_bytes().max(min.lag_bytes);
-            let excess = bytes.saturating_sub(useful).max(total.saturating_sub(limit(Demand::Present)));
-            total -= self.trim_log(id, excess, Demand::Present);
+        for (id, _) in longest_logs(env) {
+            total -= trim_log(env, transfers, id, total.saturating_sub(limit(demand)), demand);
         }
     }
+    if total <= limit(Demand::Recent) {
+        return;
+    }
+    for (id, bytes) in longest_logs(env) {
+        // A snapshot is cheaper than a log that is larger than its shard.
+        let useful = env.groups[&id].machine.allocated_bytes().max(min.lag_bytes);
+        let excess = bytes.saturating_sub(useful).max(total.saturating_sub(limit(Demand::Present)));
+        total -= trim_log(env, transfers, id, excess, Demand::Present);
+    }
+}
 
-    fn log_sizes(&self) -> Sizes {
-        let shards = || self.groups.values().map(|group| group.machine.allocated_bytes());
-        Sizes {
-            workers: self.layout.count() as u64,
-            weights: (self.data_bytes(), self.node_data_bytes()),
-            own_bytes: shards().sum(),
-            largest_bytes: shards().max().unwrap_or(0),
-            spare_bytes: self.memory.spare_bytes(),
-        }
+fn log_sizes(env: &Env) -> Sizes {
+    let shards = || env.groups.values().map(|group| group.machine.allocated_bytes());
+    Sizes {
+        workers: env.layout.count() as u64,
+        weights: (env.data_bytes(), env.node_data_bytes()),
+        own_bytes: shards().sum(),
+        largest_bytes: shards().max().unwrap_or(0),
+        spare_bytes: env.memory.spare_bytes(),
     }
+}
 
-    /// The groups that have entries in memory, with their size, the largest first.
-    fn longest_logs(&self) -> Vec<(GroupId, u64)> {
-        let logs = self.groups.iter().map(|(id, group)| (*id, group.replica_ref().tail_bytes() as u64));
-        let mut logs: Vec<_> = logs.filter(|(_, bytes)| *bytes > 0).collect();
-        logs.sort_by_key(|(_, bytes)| Reverse(*bytes));
-        logs
-    }
+/// The groups that have entries in memory, with their size, the largest first.
+fn longest_logs(env: &Env) -> Vec<(GroupId, u64)> {
+    let logs = env.groups.iter().map(|(id, group)| (*id, group.replica_ref().tail_bytes() as u64));
+    let mut logs: Vec<_> = logs.filter(|(_, bytes)| *bytes > 0).collect();
+    logs.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    logs
+}
 
-    /// Returns the bytes that it has dropped.
-    fn trim_log(&mut self, id: GroupId, bytes: u64, demand: Demand) -> u64 {
-        let follower = |replica: ReplicaId| match self.transfers.follower(id, replica) {
-            Some(follower) => follower,
-            None if self.outbox.may_hand_to(replica.node()) => Follower::Present,
-            None => Follower::Absent,
-        };
-        let group = self.groups.get_mut(&id).filter(|_| bytes > 0);
-        group.map_or(0, |group| group.replica().trim(bytes, demand, follower))
-    }
+/// Returns the bytes that it has dropped.
+fn trim_log(env: &mut Env, transfers: &Transfers, id: GroupId, bytes: u64, demand: Demand) -> u64 {
+    let follower = |replica: ReplicaId| match transfers.streams().follower(id, replica) {
+        Some(follower) => follower,
+        None if env.outbox.may_hand_to(replica.node()) => Follower::Present,
+        None => Follower::Absent,
+    };
+    let group = env.groups.get_mut(&id).filter(|_| bytes > 0);
+    group.map_or(0, |group| group.replica().trim(bytes, demand, follower))
 }
 
 #[cfg(test)]

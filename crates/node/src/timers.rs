@@ -1,170 +1,170 @@
-//! What a core does as time passes: deadlines, ticks, and the end of a graceful stop.
+//! Decides when a worker ticks and announces, and which of its groups take part. It finds the idle
+//! groups for `worker::sleep`, and applies its decisions to their replicas.
+//!
+//! Invariant: ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
+//! Each group gets at most one for each flush.
 
-use super::Core;
-use group::Group;
-use group::eviction::Eviction;
-use group::quotas::{QuotaContext, budget_bytes};
-use proto::ids::GroupId;
-use proto::sequencer::HOME;
-use std::time::Duration;
-use worker::event::Event;
-use worker::io::Output;
-use worker::sleep::SWEEP_TICKS;
+use crate::env::Env;
+use instruments::marks::{Mark, reached};
+use maps::GroupSet;
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, LogIndex};
+use proto::time::Mono;
+use weak::tentative::Tentative;
+use worker::config::Config;
+use worker::sleep::{Changes, Offers, SWEEP_TICKS, Sleep};
 
-/// The maximum time that a stopping node waits for leadership transfers and client requests to
-/// finish.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a stopping node keeps running after its last leadership is gone, so that its messages
-/// still reach its peers. A round trip is added, for the requests that they sent before they knew.
-const STOP_LINGER: Duration = Duration::from_millis(100);
+/// The schedule of a worker's periodic work.
+pub(crate) struct Timers {
+    next_tick: Mono,
+    next_announce: Mono,
+    announce_soon: bool,
+    /// When an announcement must visit the groups although the worker rests.
+    next_review: Mono,
+    sleep: Sleep,
+    /// The newest time and metadata as of the last tick.
+    news_at_tick: (Timestamp, LogIndex),
+}
 
-impl Core {
-    pub(super) fn timers(&mut self) {
-        let now = self.now.mono;
-        if self.coordinator.next_deadline().is_some_and(|deadline| deadline <= now) {
-            self.coordinator.timers(now, &self.routing);
-        }
-        if self.delayed_outcomes.due.is_some_and(|due| due <= now) {
-            self.release_outcomes();
-        }
-        if now >= self.next_tick {
-            // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
-            // Each group gets at most one for each flush.
-            self.next_tick = now + self.config.tick;
-            self.tick();
-        }
-        if now >= self.next_announce || self.announce_soon {
-            self.next_announce = now + self.config.announce_interval;
-            let visits_groups =
-                std::mem::take(&mut self.announce_soon) || !self.sleep.rests() || now >= self.next_review;
-            self.announce(visits_groups);
-            if visits_groups {
-                self.next_review = now + SWEEP_TICKS as u32 * self.config.tick;
-                self.resize_histories();
-            }
+impl Timers {
+    pub(crate) fn new(config: &Config, now: Mono) -> Timers {
+        Timers {
+            next_tick: now,
+            next_announce: now,
+            announce_soon: true,
+            next_review: now,
+            sleep: Sleep::new(config.idle_ticks, config.pace.election_timeout_ticks as u64 / 2),
+            news_at_tick: Default::default(),
         }
     }
 
-    fn tick(&mut self) {
-        let now = self.now.mono;
-        if self.layout.is_first() {
-            self.update_links();
+    /// Lets groups fall asleep or wake. Returns those that get this tick.
+    pub(crate) fn awake_groups(&mut self, env: &mut Env, tentative: &Tentative, may_sleep: bool) -> GroupSet {
+        let (local, newest) = (env.groups.ids().clone(), env.clock.newest_seen());
+        // Every shard must keep up with a new time.
+        let news = (newest, env.metadata.index());
+        if std::mem::replace(&mut self.news_at_tick, news) != news || !may_sleep {
+            self.sleep.rouse();
+            self.sleep.mark_active(&local);
         }
-        self.outbox.follow_echoes();
-        self.outbox.follow_absences(self.routing.members().keys().copied(), now);
-        self.with_stable(|stable, ctx| stable.tick(ctx));
-        self.follow_partitions();
-        self.coordinator.follow_sequencer(self.outbox.is_available(HOME, &self.routing), now);
-        self.expire_broadcasts();
-        self.poll_changes();
-        self.watch_sources.retain(|id| self.groups.contains_key(id));
-        self.coordinator.timers(now, &self.routing);
-        self.tick_transfers();
-        for id in self.awake_groups() {
-            let group = self.groups.get_mut(&id).expect("only local groups are awake");
-            group.replica().set_preferred(self.leadership.preferred(id) == Some(self.me));
-            group.tick(now, &self.config, self.lease, &self.outbox);
-            group.safe_reads.drop_overdue(now);
-            // Sessions never read the cluster metadata.
-            if group.view().serves && id != GroupId::METADATA {
-                let newest = self.clock.newest_seen();
-                group.leader_state.keep_up(group.machine.last(), newest, now, self.config.safe_time_interval);
-            }
-            self.dirty.insert(id);
+        self.sleep.mark_active(&env.dirty);
+        let horizon = 2 * SWEEP_TICKS as u32 * env.config.tick;
+        for id in self.sleep.begin_tick(&local) {
+            let group = &env.groups[&id];
+            let is_idle = may_sleep
+                && group.is_idle(env.now, newest, horizon, &env.outbox)
+                && !tentative.is_busy_with(id);
+            let partners = group.replica_ref().partners().map(|node| env.outbox.worker_at(node, id));
+            self.sleep.check(id, group.view(), is_idle, partners);
         }
-        let visits_groups = !self.sleep.rests() || self.sleep.is_every(SWEEP_TICKS);
-        if visits_groups {
-            self.tick_shards();
-        } else if self.eviction.is_on() {
-            self.with_eviction(Eviction::report_accesses);
+        let Changes { fallen_asleep, abandoned } = self.sleep.settle(&local);
+        for id in fallen_asleep {
+            reached(Mark::GroupFellAsleep);
+            env.groups.get_mut(&id).into_iter().for_each(|group| group.replica().fall_asleep());
         }
-        self.report_memory();
-        self.check_disk();
-        if visits_groups {
-            self.tick_replicas();
+        for (id, ticks) in abandoned {
+            reached(Mark::SleeperAbandoned);
+            env.groups
+                .get_mut(&id)
+                .into_iter()
+                .for_each(|group| group.replica().count_silence(ticks as usize));
         }
-        self.advance_point_in_time();
-        self.stop_if_done();
-        if !self.layout.is_alone() {
-            self.tick_with_siblings();
+        if self.sleep.is_every(env.config.pace.heartbeat_ticks as u64) {
+            self.sleep.send(&mut env.outbox);
         }
+        if self.sleep.is_every(SWEEP_TICKS) {
+            env.dirty.extend(local.clone());
+        }
+        local.without(self.sleep.asleep())
     }
 
-    /// Keeps the workers of a node informed, with as few turns as possible while they rest.
-    fn tick_with_siblings(&mut self) {
-        let (now, rests) = (self.now.mono, self.sleep.rests());
-        if self.layout.is_first() {
-            self.update_view();
-        } else if rests {
-            self.next_tick = self.sleep.doze(self.config.pace.heartbeat_ticks as u64, self.config.tick, now);
+    /// Handles a peer's offers to sleep. For a replica that is awake, they count as a heartbeat or
+    /// its response, because the peer may already sleep.
+    pub(crate) fn offers_received(&mut self, env: &mut Env, from: CoordinatorId, offers: Offers) {
+        for id in offers.leads.without(self.sleep.asleep()) {
+            if let Some(group) = env.groups.get_mut(&id).filter(|it| it.view().leader.node() == from.node()) {
+                group.replica().restart_election_timeout();
+            }
+        }
+        for id in offers.follows.without(self.sleep.asleep()) {
+            if let Some(group) = env.groups.get_mut(&id).filter(|it| it.view().leads) {
+                group.replica().count_as_active(from.node());
+            }
+        }
+        self.sleep.receive(from, offers);
+    }
+
+    /// Lets the workers of a node take as few turns as possible while they rest.
+    pub(crate) fn doze(&mut self, env: &mut Env) {
+        let (now, rests) = (env.now.mono, self.sleep.rests());
+        if rests && !env.layout.is_first() {
+            self.next_tick = self.sleep.doze(env.config.pace.heartbeat_ticks as u64, env.config.tick, now);
         }
         if rests && now < self.next_announce {
             self.next_announce = self.next_announce.max(self.next_tick);
         }
     }
 
-    /// The timers of transactions, and the counts of memory.
-    fn tick_shards(&mut self) {
-        let now = self.now.mono;
-        self.share_usage();
-        self.limit_backlogs();
-        let has_some = |group: &Group| {
-            group.machine.as_shard().is_some_and(|shard| !shard.two_phase.is_empty()) && group.view().serves
-        };
-        let with_transactions: Vec<GroupId> =
-            self.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
-        for id in with_transactions {
-            self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
+    /// Whether a tick is due. If so, schedules the next.
+    #[inline]
+    pub(crate) fn begin_tick(&mut self, env: &Env) -> bool {
+        let is_due = env.now.mono >= self.next_tick;
+        if is_due {
+            self.next_tick = env.now.mono + env.config.tick;
         }
-        self.tick_batches();
-        self.propose_migration();
-        self.memory.begin_count();
-        self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
-        let is_connected = self.groups.values().any(|group| group.view().leader.0 != 0);
-        let change = self.memory.end_count(is_connected).filter(|_| self.layout.is_first());
-        self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
-        if self.eviction.is_on() {
-            self.with_eviction(Eviction::tick);
-        }
-        let budget_bytes = budget_bytes(&self.config, self.memory.limit_bytes());
-        let (groups, routing, outbox) = (&self.groups, &self.routing, &mut self.outbox);
-        self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
+        is_due
     }
 
-    /// The timers that keep replicas equal, and their files short.
-    fn tick_replicas(&mut self) {
-        self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
-        self.quarantine_diverged();
-        self.with_digests(|digests, ctx| digests.compare(ctx));
-        self.with_tentative(|tentative, ctx| tentative.tick(ctx));
-        self.broadcast_commit();
-        self.trim_logs();
-        self.drive_snapshots();
+    /// If an announcement is due, schedules the next, and returns whether this one visits the
+    /// groups.
+    #[inline]
+    pub(crate) fn begin_announcement(&mut self, env: &Env) -> Option<bool> {
+        (env.now.mono >= self.next_announce || self.announce_soon).then(|| {
+            self.next_announce = env.now.mono + env.config.announce_interval;
+            std::mem::take(&mut self.announce_soon) || !self.sleep.rests() || env.now.mono >= self.next_review
+        })
     }
 
-    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
-    /// write in flight, or after `STOP_TIMEOUT`.
-    pub(super) fn stop_if_done(&mut self) {
-        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
-        let now = self.now.mono;
-        let others_live = !self.peers.eligible().is_empty();
-        let leads = others_live && self.groups.values().any(|group| group.view().leads);
+    /// Notes that an announcement has visited the groups.
+    pub(crate) fn groups_reviewed(&mut self, env: &Env, now: Mono) {
+        self.next_review = now + SWEEP_TICKS as u32 * env.config.tick;
+    }
 
-        let busy = leads
-            || self.coordinator.in_progress() > 0
-            || !self.sibling_reads.is_empty()
-            || self.is_syncing();
-        if busy {
-            self.leaderless_since = None;
-        } else {
-            self.leaderless_since.get_or_insert(now);
-        }
-        let linger = STOP_LINGER + self.outbox.round_trips().farthest();
-        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= linger);
-        let is_last = !self.layout.is_first() || self.cores[1..].iter().all(|core| core.has_stopped);
-        if lingered && is_last || now - since > STOP_TIMEOUT {
-            self.stopped = true;
-            self.out.push(Output::Stopped);
-        }
+    /// Whether a resting worker visits its groups only because that is due.
+    pub(crate) fn is_review_routine(&self, now: Mono) -> bool {
+        self.sleep.rests() && now >= self.next_review
+    }
+
+    pub(crate) fn next_deadline(&self) -> Mono {
+        self.next_tick.min(self.next_announce)
+    }
+
+    /// Sends the next announcement with the next flush.
+    pub(crate) fn announce_soon(&mut self) {
+        self.announce_soon = true;
+    }
+
+    pub(crate) fn sleep(&self) -> &Sleep {
+        &self.sleep
+    }
+
+    /// Notes that these groups have had work.
+    pub(crate) fn mark_active(&mut self, groups: &GroupSet) {
+        self.sleep.mark_active(groups);
+    }
+
+    /// Notes a Raft message for a group.
+    pub(crate) fn stepped(&mut self, id: GroupId) {
+        self.sleep.stepped(id);
+    }
+
+    /// Ends the worker's rest.
+    pub(crate) fn rouse(&mut self) {
+        self.sleep.rouse();
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        self.sleep.check_invariants();
     }
 }

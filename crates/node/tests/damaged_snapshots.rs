@@ -2,7 +2,7 @@
 //! `crates/sim/tests/stories/rebuild` cover several workers, weak writes and the metadata group.
 
 use crate::cluster::{Cluster, text};
-use node::disk::recovery::StartError;
+use node::StartError;
 use proto::ids::{GroupId, NodeId};
 use std::collections::BTreeSet;
 use storage::disk::Disk;

@@ -2,8 +2,7 @@
 
 use crate::cluster::{Cluster, text};
 use crate::remote_values::leader_of;
-use node::inspect::info_stats::InfoStats;
-use node::inspect::whole_node::WholeNode;
+use node::{InfoStats, WholeNode};
 use proto::error::ErrorKind;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message, SnapshotStep};

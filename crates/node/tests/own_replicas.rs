@@ -3,7 +3,7 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use node::disk::recovery::StartError;
+use node::StartError;
 use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::ops::{Read, StringRead};
 use proto::peer::Message;

@@ -2,7 +2,7 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use node::inspect::whole_node::WholeNode;
+use node::WholeNode;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::ids::{ConnectionId, NodeId};

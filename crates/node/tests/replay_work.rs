@@ -2,8 +2,7 @@
 
 use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
-use node::inspect::info_stats::InfoStats;
-use node::inspect::whole_node::WholeNode;
+use node::{InfoStats, WholeNode};
 use proto::reply::Reply;
 use std::time::Duration;
 

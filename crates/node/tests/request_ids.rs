@@ -4,7 +4,7 @@ use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use crate::rules::only_without;
 use instruments::Planted;
-use node::inspect::whole_node::WholeNode;
+use node::WholeNode;
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;

@@ -3,8 +3,7 @@
 
 use crate::cluster::Cluster;
 use metadata::state::Change;
-use node::inspect::info_stats::InfoStats;
-use node::inspect::whole_node::WholeNode;
+use node::{InfoStats, WholeNode};
 use proto::ids::NodeId;
 use proto::outcome::Lookups;
 use proto::reply::Reply;

@@ -5,7 +5,7 @@
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
 use metadata::state::Change;
-use node::inspect::whole_node::WholeNode;
+use node::WholeNode;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, NodeId};

@@ -1,7 +1,7 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
 use crate::batch_metrics::BatchMetrics;
-use node::inspect::info_stats::InfoStats;
+use node::InfoStats;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

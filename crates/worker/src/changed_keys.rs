@@ -18,39 +18,39 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId};
 use proto::time::Mono;
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// A replica drops its recent changes after this long without a request for them.
+const RETENTION: Duration = Duration::from_secs(5);
 
 /// The newest changes of a shard.
 #[derive(Debug)]
-pub struct ChangeHistory {
+struct RecentChanges {
     /// All later changes are here.
     since: Timestamp,
     changes: VecDeque<Change>,
-    pub asked: Mono,
+    asked: Mono,
 }
 
-/// The polling state of a shard without a local replica.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RemoteShard {
-    pub up_to: Timestamp,
-    /// A reply waits for the changes up to this time.
-    pub awaited: Timestamp,
-    pub asked: Mono,
+/// The changes that a worker has yet to report.
+pub struct PendingChanges {
+    /// The workers that get them.
+    pub followers: BTreeSet<CoreId>,
+    /// The changes, with their shards.
+    pub news: Vec<(GroupId, Change)>,
+    /// The times up to which the changes of these shards are then complete.
+    pub times: SmallMap<GroupId, Timestamp>,
 }
 
 /// The key changes that one worker has collected.
 #[derive(Debug, Default)]
 pub struct ChangedKeys {
     /// The workers with tracking clients. Each worker reports its own shards to them.
-    pub followers: BTreeSet<CoreId>,
-    pub pending: Vec<(GroupId, Change)>,
+    followers: BTreeSet<CoreId>,
+    pending: Vec<(GroupId, Change)>,
     /// The times up to which the changes of these shards are complete, once `pending` is reported.
-    pub pending_up_to: SmallMap<GroupId, Timestamp>,
-    /// The times up to which this worker has reported all changes.
-    pub reported_up_to: SmallMap<GroupId, Timestamp>,
-    /// The newest changes reported by siblings, with the time after which none is missing.
-    pub at_siblings: SmallMap<GroupId, (Timestamp, VecDeque<Change>)>,
-    pub remembered: SmallMap<GroupId, ChangeHistory>,
-    pub elsewhere: SmallMap<GroupId, RemoteShard>,
+    pending_up_to: SmallMap<GroupId, Timestamp>,
+    remembered: SmallMap<GroupId, RecentChanges>,
 }
 
 impl ChangedKeys {
@@ -81,9 +81,32 @@ impl ChangedKeys {
         }
     }
 
-    /// Records that all changes of these shards up to these times have been reported.
-    pub fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
-        self.reported_up_to.extend(times);
+    /// Starts or stops collecting changes for the clients of a worker.
+    pub fn set_follower(&mut self, core: CoreId, is_on: bool) {
+        self.followers.remove(&core);
+        self.followers.extend(is_on.then_some(core));
+    }
+
+    /// Drops the changes that no other node polls any more. Returns whether any are still wanted.
+    pub fn forget_unpolled(&mut self, now: Mono) -> bool {
+        self.remembered.retain(|_, remembered| now - remembered.asked < RETENTION);
+        self.is_followed() || !self.remembered.is_empty()
+    }
+
+    /// Adds the changes of a remote shard up to this time.
+    pub fn add_polled(&mut self, id: GroupId, up_to: Timestamp, changes: Vec<Change>) {
+        self.complete(id, up_to);
+        self.pending.extend(changes.into_iter().map(|change| (id, change)));
+    }
+
+    /// Takes the changes that are complete, if there are any.
+    #[inline]
+    pub fn take_pending(&mut self) -> Option<PendingChanges> {
+        (!self.pending_up_to.is_empty()).then(|| PendingChanges {
+            followers: self.followers.clone(),
+            news: std::mem::take(&mut self.pending),
+            times: std::mem::take(&mut self.pending_up_to),
+        })
     }
 
     pub fn note(&mut self, id: GroupId, change: Change) {
@@ -110,7 +133,7 @@ impl ChangedKeys {
         last: Timestamp,
         now: Mono,
     ) -> ChangedKeysStep {
-        let new = || ChangeHistory { since: last, changes: VecDeque::new(), asked: now };
+        let new = || RecentChanges { since: last, changes: VecDeque::new(), asked: now };
         let remembered = self.remembered.entry(id).or_insert_with(new);
         remembered.asked = now;
         let is_lost = after < remembered.since;

@@ -5,11 +5,11 @@
 //! one message, as often as heartbeats. A replica *sleeps* while all its offers are returned. It
 //! then gets no Raft ticks, so it neither sends heartbeats nor misses them.
 //!
-//! A sleeping group still handles every message and request at once. That *stirs* it, and the next
-//! tick checks whether it is still idle. While all groups sleep, the worker *rests*: it makes its
-//! periodic passes over them only in occasional *sweeps*. Unless it is its node's first worker, it
-//! also *dozes*: it takes only the ticks at which it repeats its offers, together with its
-//! siblings. Offers wake no thread within a node, so those of all workers share a packet.
+//! A sleeping group still handles every message and request at once. That marks it *active*, and
+//! the next tick checks whether it is still idle. While all groups sleep, the worker *rests*: it
+//! makes its periodic passes over them only in occasional *sweeps*. Unless it is its node's first
+//! worker, it also *dozes*: it takes only the ticks at which it repeats its offers, together with
+//! its siblings. Offers wake no thread within a node, so those of all workers share a packet.
 //!
 //! Invariant: a follower that wakes counts no more ticks than have passed since its leader's last
 //! Raft message. So sleep can only delay an election, and leases hold.
@@ -68,7 +68,7 @@ pub struct Sleep {
     seen: GroupMap<Seen>,
     offered: GroupSet,
     asleep: GroupSet,
-    stirred: GroupSet,
+    active: GroupSet,
     /// For each peer's worker: the offers to it, and its own with the time of their arrival.
     sent: SmallMap<CoordinatorId, Offers>,
     received: SmallMap<CoordinatorId, (u64, Offers)>,
@@ -93,9 +93,9 @@ impl Sleep {
 
     /// Notes that these groups have had work.
     #[inline]
-    pub fn stir(&mut self, groups: &GroupSet) {
+    pub fn mark_active(&mut self, groups: &GroupSet) {
         if !self.asleep.is_empty() {
-            self.stirred.extend(groups.clone());
+            self.active.extend(groups.clone());
         }
     }
 
@@ -131,7 +131,7 @@ impl Sleep {
     pub fn begin_tick(&mut self, local: &GroupSet) -> GroupSet {
         self.now += 1;
         self.offered.without(local).for_each(|id| self.withdraw(id));
-        local.without(&self.asleep.without(&std::mem::take(&mut self.stirred)))
+        local.without(&self.asleep.without(&std::mem::take(&mut self.active)))
     }
 
     /// Records the check of a group. `partners` are the workers that it would offer to sleep.

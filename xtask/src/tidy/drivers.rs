@@ -7,7 +7,7 @@ use crate::source;
 
 const DRIVERS: [&str; 4] = [
     // This file defines the functions.
-    "crates/node/src/disk/recovery.rs",
+    "crates/node/src/core/startup.rs",
     "crates/server/src/startup/mod.rs",
     "crates/sim/src/world/",
     "crates/node/tests/cluster/",

@@ -9,12 +9,12 @@
 //!   snapshot, or the group no longer has this replica. The files are then renamed, not removed.
 //! * Damage to the only replica of a group prevents the start.
 
-use crate::disk::recovery::{StartError, newest_copy};
-use crate::{Core, Purpose};
+use crate::disk::recovery::newest_copy;
+use crate::disk::start_error::StartError;
 use maps::SmallMap;
 use metadata::state::MetadataState;
 use proto::ids::GroupId;
-use storage::disk::{Disk, DiskError, Lane};
+use storage::disk::{Disk, DiskError};
 use storage::{metadata_copy, snapshot};
 use worker::config::Config;
 
@@ -26,11 +26,16 @@ pub(crate) struct DamagedSnapshots {
 
 impl DamagedSnapshots {
     /// Adds all snapshot files of a group, because a damaged delta may no longer name its base.
-    pub(super) fn add(&mut self, id: GroupId, disk: &mut dyn Disk) -> Result<(), DiskError> {
+    pub(crate) fn add(&mut self, id: GroupId, disk: &mut dyn Disk) -> Result<(), DiskError> {
         let mut files = disk.list()?;
         files.retain(|file| snapshot::group_of(file) == Some(id));
         self.files.insert(id, files);
         Ok(())
+    }
+
+    /// Forgets the files of a group, and returns them.
+    pub(crate) fn take(&mut self, id: GroupId) -> Vec<String> {
+        self.files.remove(&id).unwrap_or_default()
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
@@ -38,22 +43,13 @@ impl DamagedSnapshots {
     }
 
     /// The same without the metadata group.
-    pub(super) fn shards(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub(crate) fn shards(&self) -> impl Iterator<Item = GroupId> + '_ {
         self.groups().filter(|id| *id != GroupId::METADATA)
     }
 }
 
-impl Core {
-    /// Renames the files of a group's damaged snapshot, if it has one.
-    pub(crate) fn set_aside_damaged(&mut self, id: GroupId) {
-        for file in self.damaged.files.remove(&id).unwrap_or_default() {
-            self.job(Lane::Bulk, vec![snapshot::set_aside_op(file)], Purpose::SetAside);
-        }
-    }
-}
-
 /// The groups that, by the stored cluster metadata, no other node replicates.
-pub(super) fn unreplicated_groups(config: &Config, disk: &mut dyn Disk) -> Result<Vec<GroupId>, DiskError> {
+pub(crate) fn unreplicated_groups(config: &Config, disk: &mut dyn Disk) -> Result<Vec<GroupId>, DiskError> {
     let metadata = match newest_copy(disk)? {
         Some((_, copy)) => copy,
         // The cluster may have grown since its bootstrap.
@@ -68,7 +64,7 @@ pub(super) fn unreplicated_groups(config: &Config, disk: &mut dyn Disk) -> Resul
 }
 
 /// Keeps an error from advising a rebuild that would discard the only replica of a group.
-pub(super) fn with_remedy(error: StartError, config: &Config, disk: &mut dyn Disk) -> StartError {
+pub(crate) fn with_remedy(error: StartError, config: &Config, disk: &mut dyn Disk) -> StartError {
     if error.is_damage() && unreplicated_groups(config, disk).is_ok_and(|groups| !groups.is_empty()) {
         return StartError::OnlyReplica(Box::new(error));
     }

@@ -1,13 +1,16 @@
-//! Tracks disk jobs and handles their completion.
+//! The disk jobs in flight. `core::disk` handles their completion.
 //!
 //! The jobs of all workers go through the first one. A job's ID identifies its worker.
+//!
+//! Invariant: conflict records precede every later job (rule 8 of the contract, `worker::io`).
 
-use crate::Core;
 use crate::disk::sealing::Batch;
+use proto::conflict_record::ConflictRecord;
 use proto::ids::GroupId;
-use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
-use worker::disk_health::fatal_disk_message;
-use worker::io::{Input, Output};
+use std::collections::BTreeMap;
+use storage::disk::JobId;
+use worker::io::Output;
+use worker::siblings::Layout;
 
 /// The purpose of a disk job.
 #[derive(Debug)]
@@ -28,96 +31,42 @@ pub(crate) enum Purpose {
     Housekeeping,
 }
 
-impl Core {
-    pub(crate) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
-        self.last_job = self.layout.number_after(self.last_job);
-        let id = JobId(self.last_job);
-        self.jobs.insert(id, purpose);
-        self.emit_conflict_records();
-        self.out.push(Output::Disk(DiskJob { id, lane, ops }));
+/// One worker's jobs.
+#[derive(Default)]
+pub(crate) struct DiskJobs {
+    in_flight: BTreeMap<JobId, Purpose>,
+    last: u64,
+    conflict_records: Vec<ConflictRecord>,
+}
+
+impl DiskJobs {
+    /// Returns the ID of a new job, which must be the next output.
+    pub(crate) fn begin(&mut self, purpose: Purpose, layout: Layout, out: &mut Vec<Output>) -> JobId {
+        self.last = layout.number_after(self.last);
+        self.in_flight.insert(JobId(self.last), purpose);
+        self.emit_conflict_records(out);
+        JobId(self.last)
     }
 
-    /// Hands the new conflict records to the driver. They precede every later job (rule 8 of the
-    /// contract, `io`).
+    /// Ends a job. `None` if it is another worker's.
+    pub(crate) fn end(&mut self, id: JobId) -> Option<Purpose> {
+        self.in_flight.remove(&id)
+    }
+
+    pub(crate) fn in_flight(&self) -> &BTreeMap<JobId, Purpose> {
+        &self.in_flight
+    }
+
+    /// Records for the conflict file that are not yet in an output.
+    pub(crate) fn conflict_records(&mut self) -> &mut Vec<ConflictRecord> {
+        &mut self.conflict_records
+    }
+
+    /// Hands those records to the driver.
     #[inline]
-    pub(crate) fn emit_conflict_records(&mut self) {
+    pub(crate) fn emit_conflict_records(&mut self, out: &mut Vec<Output>) {
         if !self.conflict_records.is_empty() {
-            self.out.push(Output::Conflicts { records: std::mem::take(&mut self.conflict_records) });
+            out.push(Output::Conflicts { records: std::mem::take(&mut self.conflict_records) });
         }
-    }
-
-    /// Begins a job that nothing waits for, if there are operations.
-    pub(crate) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
-        if !ops.is_empty() {
-            self.job(Lane::Bulk, ops, Purpose::Housekeeping);
-        }
-    }
-
-    pub(crate) fn disk_done(&mut self, job: JobId, result: JobResult) {
-        self.sent_view.outdate();
-        let is_batch = matches!(self.jobs.get(&job), Some(Purpose::Batch(_)));
-        if let Err(error) = &result
-            && error.full
-            && !is_batch
-            && self.layout.is_first()
-        {
-            self.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
-            self.broadcast_view();
-        }
-        let owner = self.layout.core_of_number(job.0);
-        if owner != self.layout.me {
-            return self.pass_on(owner, Input::DiskDone { job, result });
-        }
-        let Some(purpose) = self.jobs.remove(&job) else { return };
-        if let Err(error) = result {
-            // Other files can be rewritten. Only a failed WAL batch leaves durability in doubt.
-            if error.full && !is_batch {
-                return self.space_ran_out(&purpose);
-            }
-            // An operator may have moved the damaged file away already.
-            if matches!(purpose, Purpose::SetAside) && !error.sync {
-                return;
-            }
-            // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
-            // unknown, so the process must stop.
-            self.fatal = true;
-            self.out.push(Output::Fatal { message: fatal_disk_message(&error) });
-            return;
-        }
-        match purpose {
-            Purpose::Batch(batch) => self.batch_durable(batch),
-            Purpose::LogMaintenance => {
-                self.log.owned_mut().maintenance_done(true);
-            }
-            Purpose::OwnSnapshot => self.own_piece_written(),
-            Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
-            Purpose::PartialSnapshot => self.transfers.partials().job_done(),
-            Purpose::SetAside | Purpose::Housekeeping => {}
-        }
-    }
-
-    /// Abandons a job other than a WAL batch that ran out of space. The work is retried when space
-    /// is available.
-    fn space_ran_out(&mut self, purpose: &Purpose) {
-        let ops = match purpose {
-            Purpose::LogMaintenance => {
-                self.log.owned_mut().maintenance_done(false);
-                self.log.owned_mut().remove_unprepared()
-            }
-            Purpose::OwnSnapshot => self.snapshots.abandon(),
-            Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
-            Purpose::PartialSnapshot => self.transfers.partials().job_failed(),
-            Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
-        };
-        self.housekeeping(ops);
-    }
-
-    /// Checks disk health. Called once per tick.
-    pub(crate) fn check_disk(&mut self) {
-        if self.layout.is_first() {
-            self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
-        }
-        // As long as another node can lead, it can accept the writes that this one cannot.
-        self.coordinator.has_no_room = self.disk_health.is_out() && self.peers.eligible().is_empty();
     }
 }

@@ -1,21 +1,18 @@
-//! The core's disk work.
+//! A worker's disk work.
 //!
 //! * `batching`, `sealing`: when to write the next WAL batch, and what it contains.
-//! * `jobs`: disk jobs in flight and their completion.
-//! * `snapshot_files`: writing, installing and deleting snapshots.
-//! * `recovery`, `replay`, `start_error`: startup from the data directory.
-//! * `damage`: snapshots that startup cannot read.
+//! * `jobs`: disk jobs in flight.
+//! * `snapshot_files`: writing the snapshots of local replicas.
+//! * `recovery`, `start_error`: reading the data directory. `damage`: snapshots that are
+//!   unreadable.
 //! * `point_in_time`, `restore`: snapshots for backups, and a new cluster from a backup.
-//! * `reload`: tests the snapshot encoding on the live state.
 
-pub(super) mod batching;
-pub(super) mod damage;
-pub(super) mod jobs;
-pub(super) mod point_in_time;
-pub mod recovery;
-mod reload;
-mod replay;
+pub(crate) mod batching;
+pub(crate) mod damage;
+pub(crate) mod jobs;
+pub(crate) mod point_in_time;
+pub(crate) mod recovery;
 pub mod restore;
-pub(super) mod sealing;
-mod snapshot_files;
-mod start_error;
+pub(crate) mod sealing;
+pub(crate) mod snapshot_files;
+pub(crate) mod start_error;

@@ -2,7 +2,7 @@
 //! state.
 //!
 //! Recovery reads the disk synchronously and in order (`RecoveredCore`), assembles the core, and
-//! applies the older part of a long WAL (`replay`). The node serves nothing meanwhile. If the WAL
+//! applies the older part of a long WAL (`startup`). The node serves nothing meanwhile. If the WAL
 //! is corrupt, startup fails with the reason: a node that has lost acknowledged state must not
 //! vote. A replica with a damaged snapshot (`damage`), and those of an emptied data directory, must
 //! be rebuilt first (`group::rebuild`).
@@ -10,42 +10,21 @@
 //! The node's own WAL determines which replicas it has. The bootstrap set is used only at the first
 //! start, and for data directories of earlier versions, whose WAL has no replica records.
 
-use crate::Core;
-use crate::disk::batching::Batching;
-use crate::disk::damage::{DamagedSnapshots, unreplicated_groups, with_remedy};
-use crate::disk::replay::PendingEntries;
-use crate::disk::sealing::Handovers;
+use crate::disk::damage::{DamagedSnapshots, unreplicated_groups};
+use crate::disk::start_error::StartError;
 use crate::members::forced_recovery::{self, force_recover};
-use crate::members::local_metadata::{key_events, outdated};
-use crate::members::membership::ReplicaChanges;
-use crate::network::batch_messages::DelayedOutcomes;
-use crate::network::busy::BusyReports;
-use crate::network::worker_messages::CoreState;
-use crate::sibling_reads::SiblingReads;
+use crate::members::local_metadata::outdated;
 use consensus::{InitialState, Replica, bootstrap_point};
-use coordinator::Coordinator;
-use coordinator::precedence::Precedence;
 use group::Group;
-use group::eviction::Eviction;
-use group::leader_reads::LeaseTerms;
-use group::leader_regions::LeaderRegions;
-use group::leadership::Leadership;
 use group::rebuild::RebuildingReplicas;
-use group::snapshot_transfer::SnapshotTransfers;
-use group::snapshots::Snapshots;
-use group::state_digests::Digests;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use maps::{GroupMap, GroupSet, SmallMap};
-use metadata::routing::Routing;
+use maps::{GroupMap, SmallMap};
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
-use proto::peer::SnapshotPoint;
-use proto::session::TokenKey;
+use proto::peer::{ConsensusEntry, SnapshotPoint};
 use proto::time::Now;
-use sequencer::Sequencer;
-use sequencer::lending::Lender;
 use shard::StateMachine;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -57,199 +36,49 @@ use storage::log::{
     DeferredEntries, EntryBudget, Log, LogError, LogOwner, Record, Recovered, RecoveredGroup,
 };
 use storage::snapshot::{self, Partial, SnapshotError};
-use storage::state::{LazyFree, SlotState};
-use weak::stable::StableReads;
+use storage::state::SlotState;
 use weak::tentative::{Tentative, skip_released_numbers};
-use worker::changed_keys::ChangedKeys;
 use worker::clock::Clock;
-use worker::cluster_time::ClusterTime;
 use worker::config::Config;
-use worker::disk_health::DiskHealth;
 use worker::event::Event;
-use worker::memory::Memory;
-use worker::mesh::Mesh;
-use worker::outbox::Outbox;
-use worker::peers::Peers;
 use worker::shared_log::journal_entry::JOURNAL;
 use worker::shared_log::{Journals, SharedLog};
 use worker::siblings::Layout;
-use worker::siblings::shared_counts::SharedCounts;
-use worker::sleep::Sleep;
-use worker::slowness::{Detector, Tally};
 use worker::stable_cut::Cut;
-use worker::subscriber_counts::{CountExchange, SubscriberCounts};
-use worker::subscriptions::Subscriptions;
-
-pub use super::start_error::StartError;
 
 /// Everything that startup reads from the data directory for one worker.
-struct RecoveredCore {
-    data_dir: DataDirState,
-    layout: Layout,
-    log: SharedLog,
+pub(crate) struct RecoveredCore {
+    pub(crate) data_dir: DataDirState,
+    pub(crate) layout: Layout,
+    pub(crate) log: SharedLog,
     /// The newest copy of the cluster metadata, or the bootstrap state.
-    metadata: (LogIndex, MetadataState),
+    pub(crate) metadata: (LogIndex, MetadataState),
     /// For each group, the index of the snapshot recorded in the WAL.
-    marks: BTreeMap<GroupId, LogIndex>,
+    pub(crate) marks: BTreeMap<GroupId, LogIndex>,
     /// The bases of those that are deltas.
-    bases: BTreeMap<GroupId, LogIndex>,
-    replicas: Replicas,
-    tentative: Tentative,
+    pub(crate) bases: BTreeMap<GroupId, LogIndex>,
+    pub(crate) replicas: RecoveredReplicas,
+    pub(crate) tentative: Tentative,
     /// The cut from which the node last served causal requests.
-    cut: Option<Cut>,
-    clock: Clock,
+    pub(crate) cut: Option<Cut>,
+    pub(crate) clock: Clock,
 }
 
 /// The replicas of one worker.
 #[derive(Default)]
-struct Replicas {
-    groups: GroupMap<Group>,
-    rebuilding: RebuildingReplicas,
-    damaged: DamagedSnapshots,
+pub(crate) struct RecoveredReplicas {
+    pub(crate) groups: GroupMap<Group>,
+    pub(crate) rebuilding: RebuildingReplicas,
+    pub(crate) damaged: DamagedSnapshots,
     /// Events for the groups that were force-recovered or are damaged.
-    events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
-    partials: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
-}
-
-impl Core {
-    /// Recovers all workers of a node, regardless of how many wrote its data directory.
-    pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
-        let begin = |found| {
-            let mut core = Core::assemble(config.clone(), found, now);
-            core.refresh_metadata();
-            core.events.extend(core.rebuilding.begun(&core.routing));
-            core
-        };
-        let (found, pending) =
-            RecoveredCore::read(config, disk, now).map_err(|error| with_remedy(error, config, disk))?;
-        let mut cores: Vec<Core> = found.into_iter().map(begin).collect();
-        pending.replay(&mut cores, disk).map_err(|error| with_remedy(error.into(), config, disk))?;
-        Core::recover_precedents(&mut cores);
-        Ok(cores)
-    }
-
-    fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
-        let RecoveredCore { data_dir, layout, log, metadata, marks, bases, replicas, tentative, cut, clock } =
-            found;
-        let Replicas { mut groups, rebuilding, damaged, events, partials } = replicas;
-        let (me, incarnation) = (config.identity.node, config.identity.incarnation);
-        let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
-        let mut outbox = Outbox::of_core(me, layout);
-        outbox.set_version(metadata.1.protocol());
-        let seed = config.seed.wrapping_add(layout.me.0.into());
-        let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
-        coordinator.planted = config.planted;
-        coordinator.fast_paths = config.fast_paths;
-        coordinator.shards = layout.shards;
-        coordinator.precedence = Precedence::new(config.seed, !layout.is_alone());
-        coordinator.follow_protocol(metadata.1.protocol());
-        let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
-        let worker = (layout, tentative.own().origin);
-        let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
-        let mut core = Core {
-            tentative,
-            stable,
-            me,
-            now,
-            time: ClusterTime::new(me, incarnation, now),
-            stepped_at: now.mono,
-            clock,
-            log,
-            lease: LeaseTerms::of(&config),
-            dirty: groups.keys().copied().collect(),
-            arrived: Vec::new(),
-            forwarded_reads: Vec::new(),
-            sibling_reads: SiblingReads::default(),
-            leased: GroupSet::default(),
-            groups,
-            data_dir,
-            rebuilding,
-            damaged,
-            rebuilding_peers: Default::default(),
-            digests: Digests::default(),
-            replica_changes: ReplicaChanges::default(),
-            point_in_time_leases: BTreeMap::new(),
-            proofs_of_loss: 0,
-            unsealed: GroupSet::default(),
-            awaited: GroupSet::default(),
-            commit_unsent: GroupSet::default(),
-            batching: Batching::new(now.mono),
-            bulk: Default::default(),
-            snapshot_claims: Default::default(),
-            snapshot_turns: Default::default(),
-            busy: BusyReports::default(),
-            outbox,
-            coordinator,
-            sequencer: Sequencer::default(),
-            answering: Default::default(),
-            batch_stats: Default::default(),
-            lender: Lender::default(),
-            watch_sources: Default::default(),
-            delayed_outcomes: DelayedOutcomes::default(),
-            early_messages: Default::default(),
-            scripts: None,
-            subscriptions: Subscriptions::default(),
-            subscriber_counts: SubscriberCounts::default(),
-            shared_counts: SharedCounts::default(),
-            count_exchange: CountExchange::default(),
-            changed: ChangedKeys::default(),
-            mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),
-            peers: Peers::default(),
-            sleep: Sleep::new(config.idle_ticks, config.pace.election_timeout_ticks as u64 / 2),
-            news_at_tick: Default::default(),
-            next_review: now.mono,
-            slow_peers: Detector::default(),
-            slow_nodes: Tally::default(),
-            leadership: Leadership::default(),
-            leader_regions: LeaderRegions::default(),
-            routing: Routing::new(&metadata.1),
-            key_events: key_events(&metadata.1),
-            migration: metadata.1.migration(),
-            metadata: metadata.1,
-            metadata_index: metadata.0,
-            snapshots,
-            transfers: SnapshotTransfers::new(incarnation.0, partials),
-            jobs: BTreeMap::new(),
-            last_job: 0,
-            held_frames: None,
-            earlier_expired_keys: 0,
-            earlier_superseded_writes: 0,
-            layout,
-            cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
-            handovers: Handovers::default(),
-            sent_view: Default::default(),
-            next_tick: now.mono,
-            next_announce: now.mono,
-            announce_soon: true,
-            postponed: GroupSet::default(),
-            effort: 0,
-            memory: Memory::new(config.memory_limit_bytes),
-            memory_reports: Default::default(),
-            quotas: Default::default(),
-            conflict_records: Vec::new(),
-            eviction: Eviction::new(config.seed ^ me.0),
-            remains: LazyFree::default(),
-            disk_health: DiskHealth::default(),
-            stopping: None,
-            leaderless_since: None,
-            stopped: false,
-            fatal: false,
-            events,
-            out: Vec::new(),
-            config,
-        };
-        core.configure_memory();
-        core.stable.configure(&core.metadata, core.config.expects_causal);
-        core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
-        core.coordinator.await_protocol(core.awaits_protocol(), now.mono, &core.routing);
-        core
-    }
+    pub(crate) partials: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
 }
 
 impl RecoveredCore {
     /// Reads the data directory in order: the log, then the snapshot of each group.
-    fn read(
+    pub(crate) fn read(
         config: &Config,
         disk: &mut dyn Disk,
         now: Now,
@@ -277,11 +106,12 @@ impl RecoveredCore {
         let mut marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
         let layout =
             Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.bootstrap_set.shards };
-        let mut cores: Vec<Replicas> = (0..config.cores).map(|_| Replicas::default()).collect();
+        let mut cores: Vec<RecoveredReplicas> =
+            (0..config.cores).map(|_| RecoveredReplicas::default()).collect();
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
         for id in all_groups(&genesis) {
-            let Replicas { groups, rebuilding, damaged, events, partials } =
+            let RecoveredReplicas { groups, rebuilding, damaged, events, partials } =
                 &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let initial_members = initial_members(id, &genesis);
@@ -397,6 +227,13 @@ impl RecoveredCore {
     }
 }
 
+/// The entries that the replicas have not got yet.
+pub(crate) struct PendingEntries {
+    pub(crate) deferred: DeferredEntries,
+    /// For each replica with deferred entries, those that follow them.
+    pub(crate) newest: BTreeMap<GroupId, Vec<ConsensusEntry>>,
+}
+
 /// The data directory's number and phase, if a node may start on it.
 fn load_data_dir(disk: &mut dyn Disk) -> Result<DataDirState, StartError> {
     let data_dir = data_dir::load(disk)?.unwrap_or(DataDirState::FIRST);
@@ -453,7 +290,7 @@ fn stored_indexes(
 }
 
 /// The cluster metadata stored in the data directory, if any.
-pub(super) fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
+pub(crate) fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
     let copy = storage::metadata_copy::load(disk)?;
     Ok(copy.and_then(|(index, state)| Some((index, MetadataState::decode(&state).ok()?))))
 }
@@ -503,7 +340,7 @@ fn recover_tentative(
     me: NodeId,
     data_dir: DataDirState,
     journal: RecoveredGroup,
-    Replicas { groups, damaged, .. }: &Replicas,
+    RecoveredReplicas { groups, damaged, .. }: &RecoveredReplicas,
 ) -> Result<(Tentative, Timestamp), StartError> {
     let intact = groups.keys().copied().filter(|id| *id != GroupId::METADATA);
     let shards: Vec<GroupId> = intact.chain(damaged.shards()).collect();

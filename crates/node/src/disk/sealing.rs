@@ -6,14 +6,19 @@
 //! Invariant: at most one batch is in flight, which the log enforces. Records queued meanwhile go
 //! into the next one.
 
-use crate::{Core, Purpose};
-use group::Group;
+use crate::disk::batching::Batching;
+use crate::disk::jobs::Purpose;
+use crate::env::Env;
+use group::snapshots::Snapshots;
+use group::{Group, Logged};
 use instruments::Planted;
 use maps::{GroupSet, SmallMap};
 use proto::ids::{CoreId, GroupId, LogIndex};
+use proto::time::Mono;
 use std::collections::VecDeque;
 use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
+use weak::tentative::Tentative;
 use worker::event::Event;
 use worker::siblings::messages::WorkerMessage;
 
@@ -29,20 +34,20 @@ pub(crate) struct Batch {
 
 /// The work that one worker does when its records are durable.
 #[derive(Debug)]
-struct Completion {
+pub(crate) struct Completion {
     /// The newest work of each group.
-    works: Vec<(GroupId, u64)>,
+    pub(crate) works: Vec<(GroupId, u64)>,
     /// The newest entry of the tentative journal.
-    journal: LogIndex,
+    pub(crate) journal: LogIndex,
     /// Replicas whose rebuild is durable.
-    finish_rebuild: Vec<GroupId>,
+    pub(crate) finish_rebuild: Vec<GroupId>,
     /// Operations that remove the files that are then obsolete.
-    retire: Vec<DiskOp>,
+    pub(crate) retire: Vec<DiskOp>,
 }
 
 /// Records that other workers send to the first.
 #[derive(Debug, Default)]
-pub(crate) struct Handovers {
+struct Handovers {
     /// On other workers: one entry for each record message that is not yet durable.
     parts: VecDeque<Completion>,
     /// On the first worker: the number of queued record messages from each sibling.
@@ -51,126 +56,153 @@ pub(crate) struct Handovers {
     answers: usize,
 }
 
-impl Core {
+/// Who waits for which WAL batch.
+pub(crate) struct WalBatches {
+    batching: Batching,
+    handovers: Handovers,
+    /// The groups with records that are in no batch yet.
+    unsealed: GroupSet,
+    /// Those of `unsealed` with entries that a client or a leader waits for.
+    awaited: GroupSet,
+}
+
+impl WalBatches {
+    pub(crate) fn new(now: Mono) -> WalBatches {
+        let (handovers, unsealed, awaited) = Default::default();
+        WalBatches { batching: Batching::new(now), handovers, unsealed, awaited }
+    }
+
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
     /// tentative writes that this node has accepted.
-    pub(crate) fn waiters(&self) -> usize {
-        self.awaited.len() + self.tentative.unsealed_replies() + self.handovers.answers
+    fn waiters(&self, tentative: &Tentative) -> usize {
+        self.awaited.len() + tentative.unsealed_replies() + self.handovers.answers
     }
 
     /// Whether records are being written.
-    pub(crate) fn is_syncing(&self) -> bool {
-        self.log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
-    }
-
-    /// Whether the queued records wait until there is space for the next segment. Writing them now
-    /// would fail and stop the node, which can still serve reads.
-    pub(crate) fn awaits_segment(&self) -> bool {
-        self.disk_health.is_out() && self.log.as_owned().is_some_and(Log::needs_segment)
+    pub(crate) fn is_syncing(&self, env: &Env) -> bool {
+        env.log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
     /// Seals all queued records as one batch, unless one is in flight or this one waits for more
-    /// writes.
-    pub(crate) fn seal(&mut self) {
-        if !self.log.has_queued() || self.awaits_segment() {
-            return;
+    /// writes. Returns whether it has, or has sent them to the first worker.
+    pub(crate) fn seal(
+        &mut self,
+        env: &mut Env,
+        tentative: &mut Tentative,
+        snapshots: &mut Snapshots,
+    ) -> bool {
+        if !env.log.has_queued() || awaits_segment(env) {
+            return false;
         }
-        if !self.layout.is_first() {
-            return self.send_records();
+        if !env.layout.is_first() {
+            self.send_records(env, tentative, snapshots);
+            return true;
         }
-        self.batching.queued(self.now.mono);
-        let waiters = self.waiters();
-        if !self.batching.may_seal(self.now.mono, waiters) {
-            return;
+        self.batching.queued(env.now.mono);
+        let waiters = self.waiters(tentative);
+        if !self.batching.may_seal(env.now.mono, waiters) {
+            return false;
         }
-        let log = self.log.owned_mut();
+        let log = env.log.owned_mut();
         let before = log.statistics().bytes;
-        let Some((number, ops)) = log.seal() else { return };
+        let Some((number, ops)) = log.seal() else { return false };
         let bytes = log.statistics().bytes - before;
         self.awaited = GroupSet::default();
-        self.disk_health.sync_begins(self.now.mono);
-        self.batching.sealed(self.now.mono, waiters);
-        let (own, messages) = (self.close_part(), std::mem::take(&mut self.handovers).messages);
-        self.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
+        env.disk_health.sync_begins(env.now.mono);
+        self.batching.sealed(env.now.mono, waiters);
+        let (own, messages) =
+            (self.close_part(env, tentative, snapshots), std::mem::take(&mut self.handovers).messages);
+        env.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
+        true
     }
 
-    fn send_records(&mut self) {
-        let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_replies());
-        let (records, is_urgent) = (self.log.take_records(), self.batching.take_urgency());
-        self.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, awaited, answers, is_urgent });
-        let part = self.close_part();
+    fn send_records(&mut self, env: &mut Env, tentative: &mut Tentative, snapshots: &mut Snapshots) {
+        let (awaited, answers) = (std::mem::take(&mut self.awaited), tentative.unsealed_replies());
+        let (records, is_urgent) = (env.log.take_records(), self.batching.take_urgency());
+        env.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, awaited, answers, is_urgent });
+        let part = self.close_part(env, tentative, snapshots);
         self.handovers.parts.push_back(part);
     }
 
     /// The first worker queues the records of a sibling.
     pub(crate) fn take_records(
         &mut self,
+        env: &mut Env,
         from: CoreId,
         records: Vec<Record>,
         awaited: GroupSet,
         answers: usize,
     ) {
-        records.into_iter().for_each(|record| self.log.push_for(from, record));
-        if self.config.planted.is(Planted::DurableWhenHandedOver) {
-            return self.outbox.post(from, WorkerMessage::Durable(1));
+        records.into_iter().for_each(|record| env.log.push_for(from, record));
+        if env.config.planted.is(Planted::DurableWhenHandedOver) {
+            return env.outbox.post(from, WorkerMessage::Durable(1));
         }
         *self.handovers.messages.entry(from).or_default() += 1;
         self.handovers.answers += answers;
         self.awaited.extend(awaited);
     }
 
-    fn close_part(&mut self) -> Completion {
-        self.sleep.rouse();
-        let newest = |id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
+    fn close_part(
+        &mut self,
+        env: &mut Env,
+        tentative: &mut Tentative,
+        snapshots: &mut Snapshots,
+    ) -> Completion {
+        let newest = |id| env.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
         Completion {
             works: std::mem::take(&mut self.unsealed).filter_map(newest).collect(),
-            journal: self.tentative.seal(),
-            finish_rebuild: self.rebuilding.take_persisted(),
-            retire: self.snapshots.take_retiring(),
+            journal: tentative.seal(),
+            finish_rebuild: env.rebuilding.take_persisted(),
+            retire: snapshots.take_retiring(),
         }
     }
 
-    pub(crate) fn batch_durable(&mut self, Batch { number, bytes, own, messages }: Batch) {
-        self.log.owned_mut().completed(number);
-        let took = self.disk_health.sync_ends(self.now.mono);
-        self.outbox.round_trips_mut().record_fsync(took);
-        self.events.push(Event::LogSynced { bytes });
-        messages.into_iter().for_each(|(core, count)| self.outbox.post(core, WorkerMessage::Durable(count)));
-        self.part_durable(own);
+    /// On other workers than the first: the part of the oldest record message, which is now
+    /// durable.
+    pub(crate) fn take_oldest_part(&mut self) -> Completion {
+        self.handovers.parts.pop_front().expect("each record message has a pending part")
     }
 
-    /// Handles the notice that this many more of this worker's record messages are durable.
-    pub(crate) fn records_durable(&mut self, messages: usize) {
-        for _ in 0..messages {
-            let part = self.handovers.parts.pop_front().expect("each record message has a pending part");
-            self.part_durable(part);
+    /// Notes what a group has added to the next batch.
+    #[inline]
+    pub(crate) fn note_logged(&mut self, id: GroupId, logged: Logged) {
+        if logged != Logged::Nothing {
+            self.unsealed.insert(id);
+        }
+        if logged == Logged::Urgent {
+            self.batching.hurry();
+        }
+        if logged >= Logged::Awaited {
+            self.awaited.insert(id);
         }
     }
 
-    fn part_durable(&mut self, Completion { works, journal, finish_rebuild, retire }: Completion) {
-        for (id, work) in works {
-            self.with_group(id, |group, ctx| group.persisted(work, ctx));
-            self.install_restored(id);
-            self.dirty.insert(id);
-        }
-        finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
-        self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
-        if self.stable.is_on() {
-            self.with_stable(|stable, ctx| stable.journal_synced(ctx, journal));
-        }
-        self.housekeeping(retire);
+    /// Lets the queued records be sealed without delay.
+    pub(crate) fn hurry(&mut self) {
+        self.batching.hurry();
     }
-}
 
-#[cfg(debug_assertions)]
-impl Core {
+    /// When the queued records must be sealed, if they wait only for more writes.
+    #[inline]
+    pub(crate) fn next_deadline(&self, env: &Env, tentative: &Tentative) -> Option<Mono> {
+        let waits = env.log.has_queued() && !self.is_syncing(env) && !awaits_segment(env);
+        waits.then(|| self.batching.deadline(self.waiters(tentative)))
+    }
+
+    /// Forgets a group whose replica was removed.
+    pub(crate) fn forget(&mut self, id: GroupId) {
+        self.unsealed.remove(&id);
+        self.awaited.remove(&id);
+    }
+
     /// Every record is queued or in the one batch in flight, and its group learns when it is
     /// durable.
-    pub(crate) fn check_wal_batches(&self) {
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self, env: &Env) {
         let mut batches = 0;
         let mut works: Vec<(GroupId, u64)> = Vec::new();
-        for (job, purpose) in &self.jobs {
-            assert!(self.layout.core_of_number(job.0) == self.layout.me, "a job has another worker's ID");
+        for (job, purpose) in env.jobs.in_flight() {
+            assert!(env.layout.core_of_number(job.0) == env.layout.me, "a job has another worker's ID");
             if let Purpose::Batch(batch) = purpose {
                 batches += 1;
                 works.extend(&batch.own.works);
@@ -179,13 +211,13 @@ impl Core {
         for part in &self.handovers.parts {
             works.extend(&part.works);
         }
-        let in_flight = usize::from(self.log.as_owned().is_some_and(Log::in_flight));
+        let in_flight = usize::from(env.log.as_owned().is_some_and(Log::in_flight));
         assert_eq!(batches, in_flight, "the WAL and the jobs disagree about the batch in flight");
         assert!(
-            self.log.has_queued() || self.unsealed.is_empty() && self.handovers.messages.is_empty(),
+            env.log.has_queued() || self.unsealed.is_empty() && self.handovers.messages.is_empty(),
             "a group or a sibling waits for a batch without records"
         );
-        for (id, group) in self.groups.iter() {
+        for (id, group) in env.groups.iter() {
             let Some(work) = group.newest_in_log() else { continue };
             assert!(
                 works.contains(&(*id, work)) || self.unsealed.clone().any(|of| of == *id),
@@ -193,4 +225,20 @@ impl Core {
             );
         }
     }
+}
+
+/// Whether the queued records wait until there is space for the next segment. Writing them now
+/// would fail and stop the node, which can still serve reads.
+fn awaits_segment(env: &Env) -> bool {
+    env.disk_health.is_out() && env.log.as_owned().is_some_and(Log::needs_segment)
+}
+
+/// Tells the siblings that a batch is durable, and returns this worker's part.
+pub(crate) fn batch_durable(env: &mut Env, Batch { number, bytes, own, messages }: Batch) -> Completion {
+    env.log.owned_mut().completed(number);
+    let took = env.disk_health.sync_ends(env.now.mono);
+    env.outbox.round_trips_mut().record_fsync(took);
+    env.events.push(Event::LogSynced { bytes });
+    messages.into_iter().for_each(|(core, count)| env.outbox.post(core, WorkerMessage::Durable(count)));
+    own
 }

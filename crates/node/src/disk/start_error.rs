@@ -31,7 +31,7 @@ pub enum StartError {
 
 impl StartError {
     /// Whether stored data is corrupt or missing. A file of a newer format is neither.
-    pub(super) fn is_damage(&self) -> bool {
+    pub(crate) fn is_damage(&self) -> bool {
         matches!(
             self,
             StartError::Log(LogError::Damage { .. })

@@ -4,11 +4,7 @@
 //! it, and an expired key at the leader that applied the expiry. So the statistics of all nodes can
 //! be summed.
 
-use super::watch_stats::WatchStats;
-use crate::Core;
-use proto::database::Database;
 use proto::outcome::Lookups;
-use proto::time::Now;
 use std::time::Duration;
 use worker::batch_stats::BatchStats;
 
@@ -73,66 +69,9 @@ pub struct InfoStats {
     pub snapshot_bytes_received: u64,
 }
 
-impl Core {
-    /// This worker's part of the statistics.
-    pub(super) fn info_stats(&self, now: Now) -> InfoStats {
-        let (groups, coordinator) = (|| self.groups.values(), &self.coordinator);
-        let shards = || groups().filter_map(|group| group.machine.as_shard());
-        let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
-        for shard in shards() {
-            let (count, sum) = shard.state.expiries();
-            expiring_keys += count as u64;
-            sum_ms += sum;
-            for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
-                *keys += shard.state.len_in(database);
-                *expiring += shard.state.expiring_in(database);
-            }
-        }
-        InfoStats {
-            superseded_writes: self.earlier_superseded_writes
-                + groups().map(|group| group.superseded_writes).sum::<u64>(),
-            step_downs: coordinator.step_downs,
-            oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
-            delayed_replies: self.tentative.delayed_replies() as u64,
-            ordered_keys: coordinator.precedence.ordered_keys() as u64,
-            passed_weak_writes: coordinator.precedence.passed(),
-            log_memory_bytes: self.tail_bytes() as u64,
-            lazy_free_bytes: self.remains.bytes(),
-            replay_work: self.snapshots.replay_work(&self.groups),
-            outgoing_snapshots: self.transfers.outgoing_count() as u64,
-            waiting_snapshots: self.snapshot_turns.waiting() as u64,
-            independent_reply_spans: shards()
-                .map(|shard| shard.independent_replies.len() as u64)
-                .max()
-                .unwrap_or(0),
-            lookups: coordinator.lookups,
-            batches: self.batch_stats(),
-            watches: WatchStats::of(self),
-            expired_keys: self.earlier_expired_keys + groups().map(|group| group.expired_keys).sum::<u64>(),
-            evicted_keys: self.memory.evicted_keys,
-            dropped_replies: self.memory.dropped_replies,
-            expiring_keys,
-            mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
-            waiting_clients: coordinator.waits.count()
-                + coordinator.blocked.count()
-                + coordinator.watching.count(),
-            subscriptions: self.subscriptions.counts(),
-            numbered_keys,
-            linked_nodes: self.mesh.linked().len(),
-            messages_sent: self.outbox.sent,
-            messages_received: self.mesh.received,
-            snapshot_bytes_received: self.snapshot_bytes_received(),
-        }
-    }
-}
-
-fn mean(sum: u128, count: u64) -> u64 {
-    u64::try_from(sum.checked_div(count.into()).unwrap_or(0)).unwrap_or(u64::MAX)
-}
-
 impl InfoStats {
     /// Adds the part of a further worker. Only the first knows the subscriptions and the links.
-    pub(super) fn with(mut self, other: InfoStats) -> InfoStats {
+    pub(crate) fn with(mut self, other: InfoStats) -> InfoStats {
         let ttls_ms = |stats: &InfoStats| u128::from(stats.mean_ttl_ms) * u128::from(stats.expiring_keys);
         let expiring_keys = self.expiring_keys + other.expiring_keys;
         self.lookups.join(other.lookups);
@@ -169,4 +108,39 @@ impl InfoStats {
             snapshot_bytes_received: self.snapshot_bytes_received + other.snapshot_bytes_received,
         }
     }
+}
+
+/// Sums over the workers of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WatchStats {
+    /// The histories of all local replicas.
+    pub history_bytes: u64,
+    /// The dropped changes that they keep for a few seconds.
+    pub backlog_bytes: u64,
+    /// The keys and prefixes that they record.
+    pub scopes: u64,
+    /// The pairs of a watched key or prefix and a shard that the node follows.
+    pub pulls: u64,
+    /// The changes that it buffers for its watchers.
+    pub buffer_bytes: u64,
+    /// The watches that wait for their turn to start.
+    pub waiting: u64,
+}
+
+impl WatchStats {
+    /// The sum of both.
+    fn with(self, other: WatchStats) -> WatchStats {
+        WatchStats {
+            history_bytes: self.history_bytes + other.history_bytes,
+            backlog_bytes: self.backlog_bytes + other.backlog_bytes,
+            scopes: self.scopes + other.scopes,
+            pulls: self.pulls + other.pulls,
+            buffer_bytes: self.buffer_bytes + other.buffer_bytes,
+            waiting: self.waiting + other.waiting,
+        }
+    }
+}
+
+pub(crate) fn mean(sum: u128, count: u64) -> u64 {
+    u64::try_from(sum.checked_div(count.into()).unwrap_or(0)).unwrap_or(u64::MAX)
 }

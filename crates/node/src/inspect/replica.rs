@@ -1,7 +1,7 @@
 //! Reads of the local replica that ignore leadership and sessions, so that an operator can compare
 //! replicas.
 
-use crate::Core;
+use crate::env::Env;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
@@ -12,7 +12,7 @@ use proto::tentative::Dot;
 use shard::ShardMachine;
 use shard::arbitration::overlay::{self, Held};
 use shard::arbitration::{KeyView, Supply, format_writes};
-use weak::tentative::Shard;
+use weak::tentative::{Shard, Tentative};
 
 /// One key in this node's replica.
 pub struct ReplicaKey<'a> {
@@ -51,26 +51,28 @@ impl ReplicaKey<'_> {
     }
 }
 
-impl Core {
-    /// A key, by its stored name. `None` if this worker has no replica of its shard.
-    pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
-        let id = self.routing.shard_of(slot_of(key)).group();
-        let group = self.groups.get(&id)?;
-        let machine = group.machine.as_shard()?;
-        let shard = self.tentative.shard(id);
-        let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
-        let unresolved = held.unwrap_or_default();
-        let now_ms = self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms();
-        let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
-        Some(ReplicaKey {
-            applied: group.view().applied,
-            applied_at,
-            version,
-            machine,
-            key,
-            unresolved,
-            now_ms,
-            shard,
-        })
-    }
+/// See `Core::replica_key`.
+pub(crate) fn replica_key<'a>(
+    env: &'a Env,
+    tentative: &'a Tentative,
+    key: &'a Bytes,
+) -> Option<ReplicaKey<'a>> {
+    let id = env.routing.shard_of(slot_of(key)).group();
+    let group = env.groups.get(&id)?;
+    let machine = group.machine.as_shard()?;
+    let shard = tentative.shard(id);
+    let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
+    let unresolved = held.unwrap_or_default();
+    let now_ms = env.clock.peek(env.now.wall_ms).max(machine.state.last()).wall_ms();
+    let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
+    Some(ReplicaKey {
+        applied: group.view().applied,
+        applied_at,
+        version,
+        machine,
+        key,
+        unresolved,
+        now_ms,
+        shard,
+    })
 }

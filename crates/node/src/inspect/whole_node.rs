@@ -1,12 +1,10 @@
 //! A combined view of all cores of a node, valid while none of them takes a step.
 //!
-//! Each method combines the results of the `Core` method with the same name (`report`).
+//! Each method combines the results of the `Core` method with the same name.
 
-use crate::Core;
-use crate::inspect::figures::CoreFigures;
+use crate::core::{Core, CoreFigures};
 use crate::inspect::info_stats::InfoStats;
 use crate::inspect::replica::ReplicaKey;
-use crate::inspect::report::Probe;
 use bytes::Bytes;
 use consensus::View;
 use group::point_in_time::PointInTimeSnapshot;
@@ -35,7 +33,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// The core that has this group.
     pub fn of(&self, group: GroupId) -> &Core {
-        self.0[self.first().layout.core_of(group).index()].borrow()
+        self.0[self.first().layout().core_of(group).index()].borrow()
     }
 
     /// Whether the node is ready.
@@ -80,7 +78,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// The location of a key.
     pub fn locate_key(&self, key: &[u8]) -> KeyLocation {
-        self.of(self.first().routing.shard_of(slot_of(key)).group()).locate_key(key)
+        self.of(self.first().routing().shard_of(slot_of(key)).group()).locate_key(key)
     }
 
     /// A key in the local replica, by its stored name.
@@ -90,7 +88,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// The point-in-time snapshot of a shard at this time.
     pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
-        self.first().routing.placement(shard)?;
+        self.first().routing().placement(shard)?;
         self.of(shard.group()).point_in_time_of(shard, at)
     }
 
@@ -104,4 +102,17 @@ impl<C: Borrow<Core>> WholeNode<C> {
     pub fn info_stats(&self, now: Now) -> InfoStats {
         self.cores().map(|core| core.info_stats(now)).reduce(InfoStats::with).unwrap_or_default()
     }
+}
+
+/// The state of one group, for the invariants of the simulator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Probe {
+    /// The group.
+    pub group: GroupId,
+    /// Its consensus state.
+    pub view: View,
+    /// The last entry that `digest` includes.
+    pub applied: LogIndex,
+    /// A hash of the whole replicated state.
+    pub digest: u128,
 }

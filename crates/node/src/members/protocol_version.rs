@@ -11,9 +11,9 @@
 //! node of that release learns of the new version, it sends the messages of the one before. So this
 //! build still serves those, although it sends none.
 
-use crate::Core;
+use crate::env::Env;
 use metadata::state::{Change, PROTOCOL_SETTING};
-use proto::ids::{GroupId, NodeId};
+use proto::ids::NodeId;
 use proto::time::Mono;
 use proto::versions::Versions;
 use std::time::Duration;
@@ -34,7 +34,14 @@ pub(crate) struct VersionProposer {
 impl VersionProposer {
     /// The version that `me` proposes now, if any. The cluster uses `used`, and all its members
     /// support `common`.
-    fn poll(&mut self, me: NodeId, leader: NodeId, used: u8, common: Option<u8>, now: Mono) -> Option<u8> {
+    pub(crate) fn poll(
+        &mut self,
+        me: NodeId,
+        leader: NodeId,
+        used: u8,
+        common: Option<u8>,
+        now: Mono,
+    ) -> Option<u8> {
         self.unchanged.take_if(|(seen, _)| *seen != (leader, used));
         let (_, since) = *self.unchanged.get_or_insert(((leader, used), now));
         let oldest = Versions::OURS.oldest;
@@ -51,67 +58,43 @@ impl VersionProposer {
     }
 }
 
-impl Core {
-    /// Whether the cluster's version, as this node knows it, is older than this build supports.
-    pub fn awaits_protocol(&self) -> bool {
-        self.routing.awaits_protocol()
+/// The newest version to which this node lets the cluster switch.
+pub(crate) fn offered_version(env: &Env) -> u8 {
+    if env.config.holds_upgrade {
+        env.metadata.protocol().max(Versions::OURS.oldest)
+    } else {
+        env.config.speaks
     }
+}
 
-    /// The newest version to which this node lets the cluster switch.
-    pub(crate) fn offered_version(&self) -> u8 {
-        if self.config.holds_upgrade {
-            self.metadata.protocol().max(Versions::OURS.oldest)
-        } else {
-            self.config.speaks
+/// See `Core::may_raise_version`.
+pub(crate) fn may_raise_version(env: &Env) -> bool {
+    let next = env.metadata.protocol() + 1;
+    member_versions(env).all(|newest| newest.is_none_or(|newest| newest >= next))
+}
+
+pub(crate) fn propose_version(env: &mut Env, version: u8) {
+    let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
+    env.propose_to_metadata(&Change::Setting { name, value });
+}
+
+/// The newest version that each member offers, if this node knows it. A silent member does
+/// not count if it was replaced, or was removed and has no replicas: it will not return.
+pub(crate) fn member_versions(env: &Env) -> impl Iterator<Item = Option<u8>> {
+    let membership = &env.metadata.membership;
+    let is_gone = |node: NodeId| {
+        env.metadata.is_replaced(node) || membership.removed.contains(&node) && !membership.has_replicas(node)
+    };
+    let members = env.metadata.members.keys().copied();
+    members.filter(move |node| env.answers(*node) || !is_gone(*node)).map(|node| {
+        if node == env.me {
+            return Some(offered_version(env));
         }
-    }
-
-    /// Whether every member offers the next protocol version or its version is unknown.
-    pub fn may_raise_version(&self) -> bool {
-        let next = self.metadata.protocol() + 1;
-        self.member_versions().all(|newest| newest.is_none_or(|newest| newest >= next))
-    }
-
-    /// Proposes a newer version, if that is due.
-    pub(crate) fn raise_version(&mut self) {
-        let Some((_, leader)) = self.routing.group_leader(GroupId::METADATA) else { return };
-        if leader == self.me && !self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
-        {
-            return;
-        }
-        // `None` is less than every version, so one unknown version leaves the result unknown.
-        let common = self.member_versions().min().flatten();
-        let proposer = &mut self.replica_changes.version_proposer;
-        if let Some(version) = proposer.poll(self.me, leader, self.metadata.protocol(), common, self.now.mono)
-        {
-            self.propose_version(version);
-        }
-    }
-
-    pub(crate) fn propose_version(&mut self, version: u8) {
-        let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
-        self.propose_to_metadata(&Change::Setting { name, value });
-    }
-
-    /// The newest version that each member offers, if this node knows it. A silent member does
-    /// not count if it was replaced, or was removed and has no replicas: it will not return.
-    fn member_versions(&self) -> impl Iterator<Item = Option<u8>> {
-        let membership = &self.metadata.membership;
-        let is_gone = |node: NodeId| {
-            self.metadata.is_replaced(node)
-                || membership.removed.contains(&node) && !membership.has_replicas(node)
-        };
-        let members = self.metadata.members.keys().copied();
-        members.filter(move |node| self.answers(*node) || !is_gone(*node)).map(|node| {
-            if node == self.me {
-                return Some(self.offered_version());
-            }
-            // A silent member may return with the previous release, or hold the upgrade. Only a
-            // cluster that does not serve yet relies on its last offer.
-            let offer = self.peers.speaks(node).or_else(|| self.config.initial_versions.get(&node).copied());
-            offer.filter(|_| self.answers(node) || self.awaits_protocol())
-        })
-    }
+        // A silent member may return with the previous release, or hold the upgrade. Only a
+        // cluster that does not serve yet relies on its last offer.
+        let offer = env.peers.speaks(node).or_else(|| env.config.initial_versions.get(&node).copied());
+        offer.filter(|_| env.answers(node) || env.routing.awaits_protocol())
+    })
 }
 
 #[cfg(test)]

@@ -11,7 +11,9 @@
 //! Invariant: a worker raises the revision of its writes only at the start of a flush. Its
 //! frontends enforce the change by then.
 
-use crate::Core;
+use crate::env::Env;
+use crate::siblings::Siblings;
+use coordinator::Coordinator;
 use maps::SmallMap;
 use metadata::users::Users;
 use proto::ids::{CoreId, LogIndex, NodeId};
@@ -39,109 +41,108 @@ pub(crate) struct Revocations {
     has_unauthorized_writes: bool,
 }
 
-fn revision_of(users: &Users) -> u32 {
-    u32::try_from(users.revision).unwrap_or(u32::MAX)
-}
-
-impl Core {
-    /// Whether the latest revocation reached this node late.
-    pub fn has_missed_revocation(&self) -> bool {
-        self.replica_changes.revocations.was_latest_missed
+impl Revocations {
+    /// See `Core::has_missed_revocation`.
+    pub(crate) fn has_missed_revocation(&self) -> bool {
+        self.was_latest_missed
     }
 
     /// The members that are out of touch and have not announced the latest revocation.
-    pub(crate) fn members_with_outdated_users(&self) -> Vec<NodeId> {
-        let Some(latest) = self.replica_changes.revocations.latest else { return Vec::new() };
+    pub(crate) fn members_with_outdated_users(&self, env: &Env) -> Vec<NodeId> {
+        let Some(latest) = self.latest else { return Vec::new() };
         let is_outdated = |node: &NodeId| {
-            !self.is_in_touch_with(*node)
-                && self.announced_metadata(*node) < latest.at
-                && !self.metadata.is_replaced(*node)
+            !is_in_touch_with(env, *node)
+                && announced_metadata(env, *node) < latest.at
+                && !env.metadata.is_replaced(*node)
         };
-        self.metadata.members.keys().copied().filter(is_outdated).collect()
-    }
-
-    fn announced_metadata(&self, node: NodeId) -> LogIndex {
-        self.peers.get(node, self.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
-    }
-
-    /// Whether a node has echoed a recent announcement. That ends before either side counts the
-    /// other as silent.
-    fn is_in_touch_with(&self, node: NodeId) -> bool {
-        let round_trip = self.outbox.round_trips().of(node);
-        node == self.me || round_trip.is_some_and(|it| self.now.mono - it.echoed < self.config.silence)
+        env.metadata.members.keys().copied().filter(is_outdated).collect()
     }
 
     /// Returns whether this node is out of touch: from the loss of the majority until it knows that
     /// its metadata is current. Call it before each announcement.
-    pub(crate) fn check_contact(&mut self) -> bool {
-        let is_out_of_touch = !self.routing.geography().is_majority(|node| self.is_in_touch_with(node))
-            || self.replica_changes.revocations.is_out_of_touch && !self.is_metadata_current();
-        self.replica_changes.revocations.is_out_of_touch = is_out_of_touch;
+    pub(crate) fn check_contact(&mut self, env: &Env) -> bool {
+        let is_out_of_touch = !env.routing.geography().is_majority(|node| is_in_touch_with(env, node))
+            || self.is_out_of_touch && !env.is_metadata_current();
+        self.is_out_of_touch = is_out_of_touch;
         is_out_of_touch
     }
 
     /// Requires the latest revocation of the members that are out of touch, or of all. Call it
     /// before new echoes are recorded, because they hide that a member was out of touch.
-    pub(crate) fn require_revocation(&mut self, of_all: bool) {
-        if self.metadata.users.revision == 0 && self.replica_changes.revocations.latest.is_none() {
+    pub(crate) fn require_revocation(&mut self, env: &Env, of_all: bool) {
+        if env.metadata.users.revision == 0 && self.latest.is_none() {
             return;
         }
         // Any change from before the start may have been a revocation.
-        let current = Revocation { revision: revision_of(&self.metadata.users), at: self.metadata_index };
-        let latest = self.replica_changes.revocations.latest.unwrap_or(current);
-        for node in self.metadata.members.keys().copied() {
-            if of_all || !self.is_in_touch_with(node) {
-                self.replica_changes.revocations.required.insert(node, latest);
+        let current = Revocation { revision: revision_of(&env.metadata.users), at: env.metadata.index() };
+        let latest = self.latest.unwrap_or(current);
+        for node in env.metadata.members.keys().copied() {
+            if of_all || !is_in_touch_with(env, node) {
+                self.required.insert(node, latest);
             }
         }
-        self.replica_changes.revocations.required.retain(|node, _| self.metadata.members.contains_key(node));
+        self.required.retain(|node, _| env.metadata.members.contains_key(node));
     }
 
     /// Records the users of the metadata that is about to be adopted. `is_late`: this node is out
     /// of touch, so it cannot tell which others have been.
-    pub(crate) fn users_arrived(&mut self, users: &Users, is_late: bool) {
-        let known = &self.metadata.users;
+    pub(crate) fn users_arrived(&mut self, env: &Env, users: &Users, is_late: bool) {
+        let known = &env.metadata.users;
         if users.revision != known.revision && known.may_be_revoked_by(users) {
-            let revocations = &mut self.replica_changes.revocations;
-            revocations.has_unauthorized_writes |= is_late;
-            revocations.was_latest_missed = revocations.has_unauthorized_writes;
-            revocations.latest = Some(Revocation { revision: revision_of(users), at: self.metadata_index });
-            self.require_revocation(is_late);
+            self.has_unauthorized_writes |= is_late;
+            self.was_latest_missed = self.has_unauthorized_writes;
+            self.latest = Some(Revocation { revision: revision_of(users), at: env.metadata.index() });
+            self.require_revocation(env, is_late);
         }
     }
 
     /// Subjects the pending writes to the current users.
     #[inline]
-    pub(crate) fn enforce_users(&mut self) {
-        if std::mem::take(&mut self.replica_changes.revocations.has_unauthorized_writes) {
-            self.coordinator.fail_strong_writes(self.now.mono, &self.routing);
+    pub(crate) fn enforce_users(&mut self, env: &mut Env, coordinator: &mut Coordinator) {
+        if std::mem::take(&mut self.has_unauthorized_writes) {
+            coordinator.fail_strong_writes(env.now.mono, &env.routing);
         }
-        self.outbox.set_users_revision(revision_of(&self.metadata.users));
+        env.outbox.set_users_revision(revision_of(&env.metadata.users));
     }
 
-    fn required_of(&self, node: NodeId) -> Option<Revocation> {
-        let Revocations { latest, required, .. } = &self.replica_changes.revocations;
-        latest.filter(|_| !self.is_in_touch_with(node)).or(required.get(&node).copied())
+    fn required_of(&self, env: &Env, node: NodeId) -> Option<Revocation> {
+        let Revocations { latest, required, .. } = self;
+        latest.filter(|_| !is_in_touch_with(env, node)).or(required.get(&node).copied())
     }
 
     /// Whether a node's write with this revision of the users predates a revocation that the node
     /// may have missed.
     #[inline]
-    pub(crate) fn is_write_outdated(&self, node: NodeId, revision: u32) -> bool {
-        revision < revision_of(&self.metadata.users)
-            && self.required_of(node).is_some_and(|it| revision < it.revision)
+    pub(crate) fn is_write_outdated(&self, env: &Env, node: NodeId, revision: u32) -> bool {
+        revision < revision_of(&env.metadata.users)
+            && self.required_of(env, node).is_some_and(|it| revision < it.revision)
     }
 
     /// Whether a sibling may have authorized a change of the metadata under users that a late
     /// revocation has since replaced. Its changes and its reports arrive in order.
-    pub(crate) fn is_change_of_sibling_outdated(&self, sibling: CoreId) -> bool {
-        let Revocations { latest, was_latest_missed, .. } = self.replica_changes.revocations;
-        let reported = self.cores.get(usize::from(sibling.0)).map(|core| core.report.metadata);
+    pub(crate) fn is_change_of_sibling_outdated(&self, siblings: &Siblings, sibling: CoreId) -> bool {
+        let Revocations { latest, was_latest_missed, .. } = *self;
+        let reported = siblings.reports().get(usize::from(sibling.0)).map(|report| report.metadata);
         was_latest_missed && latest.zip(reported).is_some_and(|(it, reported)| reported < it.at)
     }
 
     /// The same for a node's change of the metadata. Changes and announcements arrive in order.
-    pub(crate) fn is_change_outdated(&self, node: NodeId) -> bool {
-        node != self.me && self.required_of(node).is_some_and(|it| self.announced_metadata(node) < it.at)
+    pub(crate) fn is_change_outdated(&self, env: &Env, node: NodeId) -> bool {
+        node != env.me && self.required_of(env, node).is_some_and(|it| announced_metadata(env, node) < it.at)
     }
+}
+
+fn announced_metadata(env: &Env, node: NodeId) -> LogIndex {
+    env.peers.get(node, env.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
+}
+
+/// Whether a node has echoed a recent announcement. That ends before either side counts the
+/// other as silent.
+fn is_in_touch_with(env: &Env, node: NodeId) -> bool {
+    let round_trip = env.outbox.round_trips().of(node);
+    node == env.me || round_trip.is_some_and(|it| env.now.mono - it.echoed < env.config.silence)
+}
+
+fn revision_of(users: &Users) -> u32 {
+    u32::try_from(users.revision).unwrap_or(u32::MAX)
 }

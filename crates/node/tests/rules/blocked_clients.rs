@@ -4,7 +4,7 @@ use super::{A, B, CLIENT, each_leads_its_shard, group, is_outcome, story};
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
-use node::inspect::whole_node::WholeNode;
+use node::WholeNode;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::error::ErrorKind;

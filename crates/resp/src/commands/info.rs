@@ -11,7 +11,7 @@ use crate::lock::locked;
 use crate::state::context::Context;
 use crate::{Host, NodeFigures, Resident};
 use bytes::Bytes;
-use node::inspect::info_stats::InfoStats;
+use node::InfoStats;
 use proto::level::Level;
 use proto::reply::Reply;
 use std::fmt::Write;

@@ -24,7 +24,7 @@ use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
 use metadata::users::{Rules, UserChange};
 use metadata::{Address, Change, ChangeOutcome, MetadataState};
-use node::disk::restore::{self, RestoreError};
+use node::restore::{self, RestoreError};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};

@@ -10,8 +10,7 @@
 //! memory again. A pass therefore pauses huge pages until the data has outgrown its earlier size.
 
 use crate::os::memory;
-use node::Core;
-use node::compaction::CompactionCursor;
+use node::{CompactionCursor, Core};
 use proto::time::Mono;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
 use group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use metadata::map::ShardPlacement;
-use node::disk::restore::empty_shard;
+use node::restore::empty_shard;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
 use proto::ops::{Read, StringRead, keys_of_read};

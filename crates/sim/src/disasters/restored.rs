@@ -21,7 +21,7 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{World, bootstrap};
 use instruments::Planted;
 use metadata::bootstrap::BootstrapSet;
-use node::disk::restore::{self, RestoreError};
+use node::restore::{self, RestoreError};
 use proto::ids::ClusterId;
 use std::collections::BTreeSet;
 use std::convert::Infallible;

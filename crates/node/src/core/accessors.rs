@@ -1,0 +1,626 @@
+//! What the driver and the simulator call between turns: routing, cluster metadata, readiness,
+//! probes and invariants. Nothing here has an output, or changes replicated state.
+//!
+//! A core has only its own replicas; `WholeNode` combines those of all workers.
+
+use crate::compaction::{CompactionCursor, compact_memory};
+use crate::core::Core;
+use crate::disk::point_in_time::store_point_in_time;
+use crate::inspect::replica::{ReplicaKey, replica_key};
+use crate::inspect::whole_node::Probe;
+use crate::members::protocol_version::may_raise_version;
+use bytes::Bytes;
+use consensus::View;
+use group::applied_entry::AppliedEntry;
+use group::point_in_time::{CapturedState, PointInTimeSnapshot, StoredFile};
+use instruments::Planted;
+use instruments::fast_paths::FastPath;
+use metadata::bootstrap::BootstrapSet;
+use metadata::moves::{Planned, Situation};
+use metadata::routing::Routing;
+use metadata::state::MetadataState;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ShardId};
+use proto::migration::Stage;
+use proto::ops::{Read, keys_of_read};
+use proto::reply::Reply;
+use proto::slots::slot_of;
+use proto::time::Now;
+use shard::ShardMachine;
+use std::sync::Arc;
+use std::time::Duration;
+use worker::siblings::Layout;
+use worker::stable_cut::StableReport;
+use worker::status::{KeyLocation, LocalKey};
+use worker::subscriber_counts::SubscriberCounts;
+
+/// The state of requests and messages changes with every flush, and is small.
+const CONTROL_CHECK_INTERVAL: u64 = 16;
+/// Checks of stored data take time in proportion to it, but an error in it stays.
+const DATA_CHECK_INTERVAL: u64 = 2_048;
+
+impl Core {
+    /// Returns the entries that were applied since the last call, group by group. Empty unless
+    /// `Config::record_applied` is set.
+    pub fn take_applied(&mut self) -> Vec<AppliedEntry> {
+        self.env
+            .groups
+            .values_mut()
+            .filter_map(|group| group.recorded.as_mut())
+            .flat_map(std::mem::take)
+            .collect()
+    }
+
+    /// How many unresolved tentative writes this node holds, hints included.
+    pub fn held_operations(&self) -> usize {
+        self.tentative.held()
+    }
+
+    /// The number of hints on this node that are not known to be resolved.
+    pub fn held_hints(&self) -> usize {
+        self.tentative.hints()
+    }
+
+    /// `held_operations` as a `u64`.
+    pub fn unresolved_writes(&self) -> u64 {
+        self.held_operations() as u64
+    }
+
+    /// How far the time of the next tentative write is ahead of this worker's clock, in
+    /// milliseconds. It follows held writes from faster clocks, even where the clock does not.
+    pub fn operation_lead_ms(&self) -> u64 {
+        self.env.clock.operation_lead_ms(self.env.now.wall_ms)
+    }
+
+    /// The groups whose replica here is being rebuilt.
+    pub fn rebuilding(&self) -> impl Iterator<Item = GroupId> + '_ {
+        self.env.rebuilding.ids()
+    }
+
+    /// This node's copy of the cluster metadata.
+    pub fn metadata(&self) -> &MetadataState {
+        &self.env.metadata
+    }
+
+    /// The local cluster metadata, with its index in the metadata group's log.
+    pub fn metadata_copy(&self) -> (LogIndex, &MetadataState) {
+        (self.env.metadata.index(), &self.env.metadata)
+    }
+
+    /// The bootstrap set of the cluster.
+    pub fn bootstrap_set(&self) -> &BootstrapSet {
+        &self.env.config.bootstrap_set
+    }
+
+    /// The shard and leader of each slot.
+    pub fn routing(&self) -> &Routing {
+        &self.env.routing
+    }
+
+    /// The ID of this node.
+    pub fn node(&self) -> NodeId {
+        self.env.me
+    }
+
+    /// The bug that is planted in this node.
+    pub fn planted(&self) -> Planted {
+        self.env.config.planted
+    }
+
+    /// Whether this node is ready: it has caught up since its start, and serves every shard.
+    pub fn is_ready(&self) -> bool {
+        self.has_caught_up() && self.serves_every_shard()
+    }
+
+    /// Whether no local replica is being rebuilt, the node votes in the groups that it takes over
+    /// (`takeover`), and every group has a known, reachable leader. A local leader must also be
+    /// serving, and the cluster must use a protocol version of this build.
+    pub(crate) fn serves_every_shard(&self) -> bool {
+        let env = &self.env;
+        let led = |group: GroupId| {
+            env.routing.group_leader(group).is_some_and(|(_, leader)| leader == env.me)
+                || env.announced_leader(group).is_some()
+        };
+        !env.routing.awaits_protocol()
+            && self.readiness.are_replicas_ready(env)
+            && self.siblings.reports()[1..].iter().all(|report| report.is_ready)
+            && env.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
+    }
+
+    /// How far this node's wall clock is ahead of a majority's, in milliseconds. `None` unless it
+    /// counts as wrong.
+    pub fn clock_ahead_ms(&self) -> Option<i64> {
+        self.env.time.ahead_ms(self.env.me)
+    }
+
+    /// The cluster time of the latest step. It follows a jump of the wall clocks with a delay.
+    pub fn latest_time(&self) -> Now {
+        self.env.now
+    }
+
+    /// Bytes of snapshots that other nodes have sent since the node started.
+    pub fn snapshot_bytes_received(&self) -> u64 {
+        self.transfers.streams().received_bytes
+    }
+
+    /// The memory that the data of all local replicas occupies.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.env.groups.values().map(|group| group.machine.allocated_bytes()).sum()
+    }
+
+    /// Bytes of the unresolved tentative writes, the hints, and the values that they renew.
+    pub fn unresolved_bytes(&self) -> u64 {
+        self.env.memory.held_bytes()
+    }
+
+    /// The node's stable reads. Only the first worker knows all of this.
+    pub fn stable_reads(&self) -> StableReport {
+        self.stable.status(self.env.now)
+    }
+
+    /// Whether this worker serves causal requests from a cut that has reached the bases of all its
+    /// shards, and none of those has just moved away from a mate.
+    pub fn keeps_sessions_available(&self) -> bool {
+        let env = &self.env;
+        let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_mate()) else { return false };
+        let is_ready = |id: GroupId| {
+            let Some(shard) = env.shard_machine(id) else {
+                return false;
+            };
+            let has_left = |mate: &NodeId| {
+                !env.routing.replicas(id).contains(mate) && shard.origins.iter().any(|it| it.node == *mate)
+            };
+            cut.shards.contains(id) && shard.base() <= cut.time && !self.mates().iter().any(has_left)
+        };
+        let own = env.routing.map().shards.iter().filter(|placement| placement.replicas.contains(&env.me));
+        own.map(|placement| placement.shard.group()).filter(|id| env.layout.has(*id)).all(is_ready)
+    }
+
+    /// The round trip to the farthest peer.
+    pub fn longest_round_trip(&self) -> Duration {
+        self.env.outbox.round_trips().farthest()
+    }
+
+    /// Whether this node sends requests to another.
+    pub fn may_hand_to(&self, node: NodeId) -> bool {
+        self.env.outbox.may_hand_to(node)
+    }
+
+    /// The other nodes that share this node's cut.
+    pub fn mates(&self) -> &[NodeId] {
+        self.stable.mates()
+    }
+
+    /// Whether a session has seen nothing beyond the cuts of this worker and its node's mates.
+    pub fn cut_admits(&self, session: &proto::session::Session) -> bool {
+        self.stable.admits(session)
+    }
+
+    /// Whether this worker's cut covers a session.
+    pub fn cut_covers(&self, session: &proto::session::Session) -> bool {
+        self.stable.covers(session)
+    }
+
+    /// The consensus state and the last applied entry of every group that is not frozen. Cheap.
+    pub fn views(&self) -> impl Iterator<Item = (GroupId, View, LogIndex)> + '_ {
+        self.env
+            .groups
+            .iter()
+            .filter(|(_, group)| !group.replica_ref().frozen())
+            .map(|(id, group)| (*id, group.view(), group.applied()))
+    }
+
+    /// Reads one key from the local replica's committed state. `None` if the key's shard has no
+    /// replica here.
+    pub fn look(&self, read: &Read) -> Option<Reply> {
+        let key = keys_of_read(read)?.pop()?;
+        let shard = self.env.routing.shard_of(slot_of(key));
+        let machine = self.env.groups.get(&shard.group())?.machine.as_shard()?;
+        Some(shard::query::read(&machine.state, machine.state.last().wall_ms(), read).reply)
+    }
+
+    /// A hash of a group's whole replicated state. `None` if the group is not here. Expensive: it
+    /// reads all slots.
+    pub fn digest(&self, group: GroupId) -> Option<u128> {
+        self.env.groups.get(&group).map(|group| group.machine.digest())
+    }
+
+    /// The state of each group that is not frozen.
+    pub fn probes(&self) -> Vec<Probe> {
+        self.env
+            .groups
+            .iter()
+            .filter(|(_, group)| !group.replica_ref().frozen())
+            .map(|(id, group)| Probe {
+                group: *id,
+                view: group.view(),
+                applied: group.applied(),
+                digest: group.machine.digest(),
+            })
+            .collect()
+    }
+
+    /// The leader of the metadata group, as far as this node can tell. The first worker has the
+    /// replica; the others assume that it keeps leading while the node reaches a majority.
+    pub fn metadata_leader(&self) -> Option<NodeId> {
+        let env = &self.env;
+        match env.routing.group_leader(GroupId::METADATA) {
+            Some((_, leader)) if leader == env.me && !env.layout.is_first() => {
+                env.reaches_majority().then_some(leader)
+            }
+            _ => self.known_leader(GroupId::METADATA),
+        }
+    }
+
+    /// The node that Sentinel names: that leader, unless it is in another region. Then it is the
+    /// first reachable node of this one, on which the region's nodes agree. A site without votes
+    /// has one even while it is offline, because its clients have no other.
+    pub fn sentinel_master(&self) -> Option<NodeId> {
+        let env = &self.env;
+        let (leader, geography) = (self.metadata_leader(), env.routing.geography());
+        let is_near = |node: &NodeId| geography.share_region(env.me, *node);
+        let is_usable = |node: &NodeId| env.answers(*node) && !env.metadata.membership.removed.contains(node);
+        let near = || env.metadata.members.keys().copied().filter(is_near);
+        let is_site =
+            || !geography.may_vote(env.me) && 2 * near().filter(is_usable).count() >= near().count();
+        leader.filter(is_near).or_else(|| near().find(is_usable).filter(|_| leader.is_some() || is_site()))
+    }
+
+    /// The leader of a group according to its local replica, so that a partitioned node shows no
+    /// leader. Without a local replica it is the last announced leader, unless that node is silent.
+    pub(super) fn known_leader(&self, id: GroupId) -> Option<NodeId> {
+        match self.env.groups.get(&id) {
+            Some(group) => Some(group.view().leader).filter(|leader| leader.0 != 0).map(ReplicaId::node),
+            None => self
+                .env
+                .routing
+                .group_leader(id)
+                .map(|(_, leader)| leader)
+                .filter(|leader| self.env.announcement_of(*leader).is_some()),
+        }
+    }
+
+    /// The location of a key, and its state in the local replica.
+    pub fn locate_key(&self, key: &[u8]) -> KeyLocation {
+        let slot = slot_of(key);
+        let shard = self.env.routing.shard_of(slot);
+        let local = self.env.groups.get(&shard.group()).and_then(|group| {
+            let machine = group.machine.as_shard()?;
+            let item = machine.state.get(key);
+            Some(LocalKey {
+                applied: group.view().applied,
+                present: item.is_some(),
+                version: machine.state.version_of(key).0,
+                version_text: machine.state.version_of(key).0.to_string(),
+                expires_at_ms: item.and_then(|item| item.expires_at_ms()),
+                value_bytes: item.and_then(|item| item.value.text()).map(|text| text.len()),
+            })
+        });
+        KeyLocation {
+            slot: slot.0,
+            shard: shard.0,
+            replicas: self
+                .env
+                .routing
+                .placement(shard)
+                .map(|placement| placement.replicas.clone())
+                .unwrap_or_default(),
+            leader: self.known_leader(shard.group()),
+            local,
+        }
+    }
+
+    /// The state of this worker's replica of a shard.
+    pub fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
+        self.env.shard_machine(group)
+    }
+
+    /// Whether a majority of the members in voter regions is reachable, including this node.
+    pub fn reaches_majority(&self) -> bool {
+        self.env.reaches_majority()
+    }
+
+    /// Whether all replicas of this worker run, have their votes, and know a leader that serves.
+    pub fn are_replicas_ready(&self) -> bool {
+        self.readiness.are_replicas_ready(&self.env)
+    }
+
+    /// The weight of the data of all local replicas, which stands in for the size of their
+    /// snapshots.
+    pub fn data_bytes(&self) -> u64 {
+        self.env.data_bytes()
+    }
+
+    /// Bytes of the log entries that the local replicas keep in memory.
+    pub fn tail_bytes(&self) -> usize {
+        self.env.tail_bytes()
+    }
+
+    /// Reloads each local shard (`shard::reload`), in time proportional to its data. This
+    /// is not an input, because it changes no replicated state and has no output.
+    ///
+    /// # Errors
+    /// Names the first shard that its snapshot would not preserve. That shard is unchanged.
+    pub fn reload_shards(&mut self) -> Result<(), String> {
+        self.env.groups.values_mut().try_for_each(|group| {
+            let Some(shard) = group.id().shard() else { return Ok(()) };
+            group.machine.reload().map_err(|why| format!("cannot reload shard {shard}: {why}"))
+        })
+    }
+
+    /// Checks the invariants of all components, for the simulator and tests.
+    ///
+    /// They hold between any two calls of the core, as long as its peers and its disk are correct.
+    /// A build without debug assertions has no checks. A core with a planted bug is not checked:
+    /// those bugs must reach the simulator's own checkers.
+    ///
+    /// # Panics
+    /// If one is violated.
+    pub fn check_invariants(&self) {
+        self.sample_invariants(0);
+    }
+
+    /// Checks the invariants that are due after this many flushes.
+    ///
+    /// # Panics
+    /// If one is violated.
+    pub fn sample_invariants(&self, flushes: u64) {
+        if self.shutdown.is_aborted() || self.env.config.planted != Planted::Nothing {
+            return;
+        }
+        if flushes.is_multiple_of(CONTROL_CHECK_INTERVAL) {
+            #[cfg(debug_assertions)]
+            self.check_control_state();
+        }
+        if flushes.is_multiple_of(DATA_CHECK_INTERVAL) {
+            #[cfg(debug_assertions)]
+            self.check_data();
+        }
+    }
+
+    /// Turns direct reads on or off while the core runs, so that a test can read one state on both
+    /// paths. It is for cores that have started with all fast paths.
+    #[cfg(feature = "marks")]
+    pub fn allow_direct_reads(&mut self, is_allowed: bool) {
+        let all = instruments::fast_paths::FastPaths::default();
+        self.env.config.fast_paths = if is_allowed { all } else { all.without(FastPath::DirectReads) };
+    }
+
+    /// A time slightly in the future, for which all nodes can still take a snapshot.
+    pub fn next_point_in_time(&self, lead: Duration) -> Timestamp {
+        let lead_ms = u64::try_from(lead.as_millis()).unwrap_or(u64::MAX);
+        Timestamp::from_wall_ms(
+            self.env.now.wall_ms.max(self.env.clock.newest().wall_ms()).saturating_add(lead_ms),
+        )
+    }
+
+    /// The number of a shard's tentative writes that were accepted by the time of a retained
+    /// snapshot but are not in it.
+    pub fn writes_missing_at(&self, shard: ShardId, at: Timestamp) -> u64 {
+        let Some(PointInTimeSnapshot::Kept(kept)) = self.point_in_time_of(shard, at) else { return 0 };
+        let held = self.tentative.shard(shard.group()).map_or(0, |held| held.holdings.taken_by(kept.at));
+        kept.resolved_later + held as u64
+    }
+
+    /// The number of hints that this node accepted by this time and still holds.
+    pub fn hints_missing_at(&self, at: Timestamp) -> u64 {
+        self.tentative.hints_taken_by(at) as u64
+    }
+
+    /// The point-in-time snapshot of a local shard at this time.
+    pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
+        self.env
+            .groups
+            .get(&shard.group())?
+            .point_in_time_snapshots
+            .iter()
+            .find(|snapshot| snapshot.at() == at)
+    }
+
+    /// Whether the node has caught up since its start. Ask the first worker.
+    pub fn has_caught_up(&self) -> bool {
+        self.readiness.is_caught_up()
+            && self.siblings.reports()[1..].iter().all(|report| report.has_caught_up)
+    }
+
+    /// The number of groups in which the node has yet to catch up. Ask the first worker.
+    pub fn catching_up(&self) -> usize {
+        let siblings: usize = self.siblings.reports()[1..].iter().map(|report| report.catching_up).sum();
+        self.readiness.groups_behind() + siblings
+    }
+
+    /// Whether enough nodes are reachable to change the metadata: a quorum of the group's voters,
+    /// and half of the voting members. Every majority that [`Core::is_metadata_current`] counts
+    /// then includes one of them.
+    pub fn can_change_metadata(&self) -> bool {
+        let env = &self.env;
+        let geography = env.routing.geography();
+        let members = geography.voting_members().filter(|node| env.answers(*node)).count();
+        let has_quorum = env.metadata.membership.groups.get(&GroupId::METADATA).is_some_and(|group| {
+            group.now.voters.iter().filter(|voter| env.answers(voter.node())).count() >= group.now.quorum()
+        });
+        has_quorum && 2 * members >= geography.active_voting_members()
+    }
+
+    /// Whether the metadata can be changed, and every reachable node has a copy at least as new as
+    /// this node's.
+    pub fn is_metadata_everywhere(&self) -> bool {
+        let mut heard = self.env.metadata.members.keys().filter_map(|node| self.env.announcement_of(*node));
+        heard.all(|announce| announce.metadata >= self.env.metadata.index()) && self.can_change_metadata()
+    }
+
+    /// Why a group cannot be force-recovered. `None` if it can: it has no leader, and most of its
+    /// voters are on unreachable nodes.
+    pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
+        let name =
+            id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
+        let Some(placement) = self.env.metadata.membership.groups.get(&id) else {
+            return Some(format!("{name} does not exist"));
+        };
+        let voters = &placement.now.voters;
+        let answering = voters.iter().filter(|voter| self.env.answers(voter.node())).count();
+        (2 * answering > voters.len()).then(|| {
+            format!("{name} is not lost: {answering} of its {} replicas are on reachable nodes", voters.len())
+        })
+    }
+
+    /// Whether the cluster's version, as this node knows it, is older than this build supports.
+    pub fn awaits_protocol(&self) -> bool {
+        self.env.routing.awaits_protocol()
+    }
+
+    /// The number of groups in which this node must vote before it is ready. Only the first worker
+    /// knows the number for the whole node.
+    pub fn taking_over(&self) -> usize {
+        let siblings: usize = self.siblings.reports()[1..].iter().map(|report| report.taking_over).sum();
+        self.readiness.missing_votes() + siblings
+    }
+
+    /// The reachable member that has the same peer address as this silent one.
+    pub fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
+        self.env
+            .metadata
+            .sharing_address(node)
+            .find(|other| !self.env.answers(node) && self.env.answers(*other))
+    }
+
+    /// This node's memory limit: the lower of its own and the cluster's.
+    pub fn memory_limit_bytes(&self) -> Option<u64> {
+        self.env.memory.limit_bytes()
+    }
+
+    /// The cluster's stage of migration, as far as this worker knows.
+    #[inline]
+    pub fn migration(&self) -> Stage {
+        self.env.metadata.stage()
+    }
+
+    /// The workers of this node, and which one this is.
+    pub fn layout(&self) -> Layout {
+        self.env.layout
+    }
+
+    /// Whether this worker's replica of a group sleeps.
+    pub fn is_asleep(&self, id: GroupId) -> bool {
+        self.timers.sleep().asleep().contains(id)
+    }
+
+    /// Whether a key may have changed after this time, based on the changes received so far. Later
+    /// ones arrive as `Output::Changed`.
+    pub fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool {
+        self.tracking.has_changed_since(&self.env, key, since)
+    }
+
+    /// Whether `Output::Changed` has reported all changes of a shard up to this commit timestamp.
+    pub fn knows_changes(&self, id: GroupId, up_to: Timestamp) -> bool {
+        self.tracking.knows_changes(id, up_to)
+    }
+
+    /// Moves about `bytes` of data to new allocations. Returns where the pass continues, or `None`
+    /// at its end.
+    pub fn compact_memory(&mut self, cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
+        compact_memory(&mut self.env, &self.snapshots, cursor, bytes)
+    }
+
+    /// A captured state that is still in memory, with its group.
+    pub fn point_in_time_in_memory(&self) -> Option<(GroupId, &CapturedState)> {
+        self.backups.point_in_time_in_memory(&self.env)
+    }
+
+    /// Frees a captured state that the driver has written to this file.
+    pub fn store_point_in_time(&mut self, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
+        store_point_in_time(&mut self.env, group, at, file)
+    }
+
+    /// A key, by its stored name. `None` if this worker has no replica of its shard.
+    pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
+        replica_key(&self.env, &self.tentative, key)
+    }
+
+    /// Whether the copy is known to be the newest: the replica here serves as the leader, or a
+    /// majority is reachable and no node has a newer one.
+    pub fn is_metadata_current(&self) -> bool {
+        self.env.is_metadata_current()
+    }
+
+    /// Whether `node` is this node or a peer that is not silent.
+    pub fn answers(&self, node: NodeId) -> bool {
+        self.env.answers(node)
+    }
+
+    /// The next replica moves, based on this node's view of the cluster.
+    pub fn plan(&self) -> Vec<Planned> {
+        self.planner.plan(&self.env)
+    }
+
+    /// The time after which a silent node counts as lost.
+    pub fn replace_after(&self) -> Duration {
+        self.env.replace_after()
+    }
+
+    /// The state of the nodes, as the first worker sees it.
+    pub fn situation(&self) -> Situation {
+        self.planner.situation(&self.env)
+    }
+
+    /// Whether every member offers the next protocol version or its version is unknown.
+    pub fn may_raise_version(&self) -> bool {
+        may_raise_version(&self.env)
+    }
+
+    /// The nodes whose voter of this worker's group waits for a rebuild that no leader can serve.
+    pub fn rebuilding_voters(&self, id: GroupId) -> Vec<NodeId> {
+        self.replicas.rebuilding_voters(&self.env, id)
+    }
+
+    /// Whether the latest revocation reached this node late.
+    pub fn has_missed_revocation(&self) -> bool {
+        self.revocations.has_missed_revocation()
+    }
+
+    /// The numbers of subscribers on all nodes, as last reported.
+    pub fn subscriber_counts(&self) -> &SubscriberCounts {
+        self.pubsub.subscriber_counts()
+    }
+
+    #[cfg(debug_assertions)]
+    fn check_control_state(&self) {
+        let env = &self.env;
+        self.coordinator.check_invariants();
+        self.reads.check_invariants();
+        self.sequencer.check_invariants();
+        self.participant.check_invariants();
+        self.tentative.check_invariants();
+        self.stable.check_invariants(&env.groups);
+        self.watch_sources.check_invariants();
+        self.eviction.check_invariants();
+        self.pubsub.check_invariants();
+        self.tracking.check_invariants();
+        env.outbox.check_invariants();
+        self.transfers.check_invariants();
+        self.timers.check_invariants();
+        self.mesh.check_invariants();
+        self.leaders.check_invariants();
+        self.wal.check_invariants(env);
+        self.agenda.check_invariants(env);
+        self.replicas.check_invariants(env);
+        env.memory.check_invariants(&mut env.groups.values().map(|group| group.growth()));
+        for (id, group) in env.groups.iter() {
+            assert!(group.id() == *id && env.layout.has(*id), "group {id} is in the wrong place");
+            assert!(!env.rebuilding.contains(*id), "group {id} runs while it is being rebuilt");
+            group.check_invariants();
+        }
+    }
+
+    #[cfg(debug_assertions)]
+    fn check_data(&self) {
+        self.env.log.check_invariants();
+        self.tentative.check_held_writes();
+        for group in self.env.groups.values() {
+            group.replica_ref().check_log();
+            if let Some(shard) = group.machine.as_shard() {
+                shard.check_invariants();
+            }
+        }
+    }
+}

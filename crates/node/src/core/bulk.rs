@@ -1,0 +1,109 @@
+//! Shares the room in the send windows (`worker::send_window`) among the kinds of bulk data.
+//!
+//! This runs at the end of each flush, after everything urgent is queued. Tentative writes, entries
+//! for lagging followers and snapshots take turns at going first, and so do the groups of one
+//! follower. None of them can therefore starve another. A group at which the follower's requests
+//! wait gets every second turn, so that they need not wait for all groups to catch up.
+
+use crate::core::Core;
+use maps::SmallMap;
+use proto::ids::{GroupId, NodeId};
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+/// The groups in which one peer lacks entries that were not sent to it.
+#[derive(Debug, Default)]
+struct Lagging {
+    groups: BTreeSet<GroupId>,
+    /// The group that had the last regular turn.
+    last: Option<GroupId>,
+    /// The group for which the peer has last asked, and whether it has the current turn.
+    awaited: Option<GroupId>,
+    is_extra_turn: bool,
+}
+
+impl Lagging {
+    fn next_turn(&mut self) -> Option<GroupId> {
+        self.awaited.take_if(|group| !self.groups.contains(group));
+        self.is_extra_turn = self.awaited.is_some() && !self.is_extra_turn;
+        if self.is_extra_turn {
+            return self.awaited;
+        }
+        let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.last = self.groups.range((after, Bound::Unbounded)).next().or(self.groups.first()).copied();
+        self.last
+    }
+}
+
+/// Whose turn it is. It has at most one entry for each follower of a group that this worker leads.
+#[derive(Debug, Default)]
+pub(crate) struct BulkTurns {
+    lagging: SmallMap<NodeId, Lagging>,
+    /// The kind of data that goes first.
+    first_kind: usize,
+}
+
+impl BulkTurns {
+    /// Records that the follower on `node` lacks entries of a group.
+    pub(crate) fn add_lagging(&mut self, node: NodeId, group: GroupId) {
+        self.lagging.entry(node).or_default().groups.insert(group);
+    }
+
+    /// Records that requests at `node` wait for the entries of a group.
+    pub(crate) fn prefer(&mut self, node: NodeId, group: GroupId) {
+        if let Some(lagging) = self.lagging.get_mut(&node).filter(|it| it.groups.contains(&group)) {
+            lagging.awaited = Some(group);
+        }
+    }
+}
+
+impl Core {
+    /// Sends as much bulk data as the windows allow.
+    pub(super) fn send_bulk(&mut self) {
+        const KINDS: [fn(&mut Core); 3] =
+            [Core::send_tentative, Core::send_missing_entries, Core::send_snapshots];
+        if !self.tentative.has_unsent()
+            && self.bulk.lagging.is_empty()
+            && !self.transfers.streams().is_sending()
+        {
+            return;
+        }
+        let first_kind = self.bulk.first_kind;
+        for kind in (first_kind..first_kind + KINDS.len()).map(|kind| kind % KINDS.len()) {
+            let before = self.env.outbox.bulk_bytes();
+            KINDS[kind](self);
+            if self.env.outbox.bulk_bytes() > before && self.bulk.first_kind == first_kind {
+                self.bulk.first_kind = kind + 1;
+            }
+        }
+    }
+
+    fn send_tentative(&mut self) {
+        if self.tentative.has_unsent() {
+            self.with_tentative(|tentative, ctx| tentative.send_unsent(ctx));
+        }
+    }
+
+    fn send_snapshots(&mut self) {
+        self.transfers.send(&mut self.env.outbox);
+    }
+
+    fn send_missing_entries(&mut self) {
+        let mut lagging = std::mem::take(&mut self.bulk.lagging);
+        lagging.retain(|node, lagging| {
+            let turns_per_group = 1 + usize::from(lagging.awaited.is_some());
+            for _ in 0..turns_per_group * lagging.groups.len() {
+                if self.env.outbox.bulk_room(*node) == 0 {
+                    break;
+                }
+                let Some(id) = lagging.next_turn() else { break };
+                if self.with_group(id, |group, ctx| group.catch_up(*node, ctx)) != Some(true) {
+                    lagging.groups.remove(&id);
+                }
+            }
+            // The leader probes a follower again once it is reachable.
+            self.env.outbox.reaches(*node) && !lagging.groups.is_empty()
+        });
+        self.bulk.lagging = lagging;
+    }
+}

@@ -1,0 +1,195 @@
+//! Handles completed disk jobs.
+//!
+//! When a received snapshot's file is complete, the core offers it to the Raft library. Once the
+//! library has restored the group at that point and that is durable, the state machine is replaced.
+
+use crate::core::Core;
+use crate::disk::jobs::Purpose;
+use crate::disk::sealing::{Completion, batch_durable};
+use crate::disk::snapshot_files::own_piece_written;
+use crate::transfers::send_finished;
+use group::rebuild::RebuiltReplica;
+use proto::ids::{GroupId, NodeId};
+use proto::peer::{ConsensusKind, ConsensusMessage};
+use storage::disk::{JobId, JobResult};
+use worker::disk_health::fatal_disk_message;
+use worker::event::Event;
+use worker::io::{Input, Output};
+
+impl Core {
+    pub(super) fn disk_done(&mut self, job: JobId, result: JobResult) {
+        self.siblings.outdate_view();
+        let is_batch = matches!(self.env.jobs.in_flight().get(&job), Some(Purpose::Batch(_)));
+        if let Err(error) = &result
+            && error.full
+            && !is_batch
+            && self.env.layout.is_first()
+        {
+            self.env.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
+            self.siblings.broadcast_view(&mut self.env, &self.leaders);
+        }
+        let owner = self.env.layout.core_of_number(job.0);
+        if owner != self.env.layout.me {
+            return self.env.pass_on(owner, Input::DiskDone { job, result });
+        }
+        let Some(purpose) = self.env.jobs.end(job) else { return };
+        if let Err(error) = result {
+            // Other files can be rewritten. Only a failed WAL batch leaves durability in doubt.
+            if error.full && !is_batch {
+                return self.space_ran_out(&purpose);
+            }
+            // An operator may have moved the damaged file away already.
+            if matches!(purpose, Purpose::SetAside) && !error.sync {
+                return;
+            }
+            // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
+            // unknown, so the process must stop.
+            self.shutdown.abort(&mut self.env, Output::Fatal { message: fatal_disk_message(&error) });
+            return;
+        }
+        match purpose {
+            Purpose::Batch(batch) => {
+                let part = batch_durable(&mut self.env, batch);
+                self.part_durable(part);
+            }
+            Purpose::LogMaintenance => {
+                self.env.log.owned_mut().maintenance_done(true);
+            }
+            Purpose::OwnSnapshot => {
+                own_piece_written(&mut self.env, &self.stable, &mut self.snapshots, &self.transfers)
+            }
+            Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
+            Purpose::PartialSnapshot => self.transfers.partial_written(),
+            Purpose::SetAside | Purpose::Housekeeping => {}
+        }
+    }
+
+    /// Abandons a job other than a WAL batch that ran out of space. The work is retried when space
+    /// is available.
+    fn space_ran_out(&mut self, purpose: &Purpose) {
+        let ops = match purpose {
+            Purpose::LogMaintenance => {
+                self.env.log.owned_mut().maintenance_done(false);
+                self.env.log.owned_mut().remove_unprepared()
+            }
+            Purpose::OwnSnapshot => self.snapshots.abandon(),
+            Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
+            Purpose::PartialSnapshot => self.transfers.abandon_partial(),
+            Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
+        };
+        self.env.housekeeping(ops);
+    }
+
+    /// Handles the notice that this many more of this worker's record messages are durable.
+    pub(super) fn records_durable(&mut self, messages: usize) {
+        for _ in 0..messages {
+            let part = self.wal.take_oldest_part();
+            self.part_durable(part);
+        }
+    }
+
+    fn part_durable(&mut self, Completion { works, journal, finish_rebuild, retire }: Completion) {
+        for (id, work) in works {
+            self.with_group(id, |group, ctx| group.persisted(work, ctx));
+            self.install_restored(id);
+            self.env.dirty.insert(id);
+        }
+        finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
+        self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
+        if self.stable.is_on() {
+            self.with_stable(|stable, ctx| stable.journal_synced(ctx, journal));
+        }
+        self.env.housekeeping(retire);
+    }
+
+    /// Begins to write the snapshots and pieces that have arrived.
+    pub(super) fn begin_received_snapshots(&mut self) {
+        if !self.transfers.streams().has_received() || self.env.disk_health.is_out() {
+            return;
+        }
+        for group in self.transfers.begin_writing(&mut self.env, &self.snapshots) {
+            self.replicas.set_aside_damaged(&mut self.env, group);
+            self.received_snapshot_piece(group);
+        }
+    }
+
+    /// Writes the next piece of a received snapshot. Once the file is complete, offers the snapshot
+    /// to the Raft library.
+    fn received_snapshot_piece(&mut self, id: GroupId) {
+        let Some(complete) = self.transfers.write_piece(&mut self.env, id) else { return };
+        if self.env.rebuilding.contains(id) {
+            return self.with_rebuilding(|rebuilding, ctx| rebuilding.persist(ctx, id, complete));
+        }
+        let (from, term, point) = (complete.leader(), complete.term, complete.point.clone());
+        let Some(group) = self.env.groups.get_mut(&id) else { return };
+        group.replica().offer_snapshot(from, term, &point);
+        group.received = Some(complete);
+        // Either the library accepts the snapshot, and its next work restores it, or it no longer
+        // needs one.
+        self.pump(id);
+        let group = self.env.groups.get_mut(&id).expect("just pumped");
+        if !group.replica_ref().frozen() {
+            let committed = group.view().committed;
+            if let Some(unused) = group.received.take() {
+                self.transfers.discard(&mut self.env, &self.snapshots, id, unused, committed);
+            }
+        } else {
+            self.snapshots.supersede(id, point.index);
+        }
+    }
+
+    /// Installs a received snapshot in the state machine, once it is durable and the Raft library
+    /// has restored it.
+    fn install_restored(&mut self, id: GroupId) {
+        if self.env.groups.get(&id).is_some_and(|group| group.restored.is_some()) {
+            self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
+        }
+        let Some(group) = self.env.groups.get_mut(&id) else { return };
+        let Some(point) = group.restored.take() else { return };
+        let complete = group.received.take().expect("a restoration follows a received snapshot");
+        assert_eq!(
+            complete.point.index, point.index,
+            "the Raft library restored a different snapshot than the received one"
+        );
+        let restored = group.machine.restore_loaded(complete.state.map(|state| *state), &complete.tables);
+        assert!(restored, "the tables of an offered snapshot are invalid");
+        group.miss_point_in_time();
+        self.env.clock.merge_committed(group.machine.last());
+        self.tracking.state_replaced(&self.env, id);
+        self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
+        self.env.events.push(Event::SnapshotInstalled {
+            group: id,
+            index: point.index,
+            fetched_slots: complete.fetched,
+            kept_slots: complete.reused,
+        });
+        self.snapshot_installed(complete.from, id, complete.transfer);
+    }
+
+    /// Reinstates a local replica whose rebuild is durable.
+    fn finish_rebuild(&mut self, id: GroupId) {
+        let Some(rebuilt) = self.env.rebuilding.finish(id, &self.env.config) else { return };
+        let RebuiltReplica { group, from, transfer, fetched_slots, kept_slots } = rebuilt;
+        let index = group.applied();
+        // As after any snapshot, the leader must learn where the log continues. It would otherwise
+        // look for the entries after the replica's lost log, and send another snapshot.
+        let response = ConsensusMessage::new(ConsensusKind::AppendResponse, group.view().term, index, index);
+        self.env.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
+        self.env.clock.merge_committed(group.machine.last());
+        self.env.groups.insert(id, group);
+        self.env.dirty.insert(id);
+        self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));
+        self.env.events.push(Event::ReplicaRebuilt { group: id, index, fetched_slots, kept_slots });
+        self.snapshot_installed(from.node(), id, transfer);
+    }
+
+    /// Reports an installed snapshot to the leader that sent it, and removes the partial files of
+    /// earlier transfers.
+    fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
+        if let Some(group) = self.env.groups.get(&id) {
+            self.snapshots.installed(group);
+        }
+        send_finished(&mut self.env, from, id, transfer, true);
+        self.transfers.installed(&mut self.env, &self.planner, id);
+    }
+}

@@ -1,0 +1,127 @@
+//! Drives the mesh: sends link states, reacts to route changes, and relays other nodes' frames.
+//!
+//! Link states are sent only to direct peers: all fresh ones with each announcement, and changes
+//! immediately. Every other message has a destination and is sent to the first hop that the mesh
+//! selects. When a node has no route, the core treats that as a broken link and restarts everything
+//! that waits for the node.
+//!
+//! `mesh` computes the routes.
+
+use crate::core::Core;
+use bytes::Bytes;
+use proto::frame::{Addresses, Frame};
+use proto::ids::NodeId;
+use proto::peer::{LinkState, Message};
+use worker::event::Event;
+use worker::siblings::messages::{RouteChange, WorkerMessage};
+
+impl Core {
+    /// The driver has a link to this peer.
+    pub(super) fn link_up(&mut self, node: NodeId) {
+        self.mesh.set_linked(node, true, self.env.now.mono);
+        self.update_links();
+        self.budgets.repeat_memory_reports(&mut self.env);
+        self.timers.announce_soon();
+    }
+
+    /// Handles a broken link. The frames on it are lost, even if another route exists.
+    pub(super) fn link_down(&mut self, node: NodeId) {
+        self.mesh.set_linked(node, false, self.env.now.mono);
+        self.route_changed(node, RouteChange::Broken);
+        self.update_links();
+    }
+
+    /// Updates which peers are reachable, and the routes to them.
+    pub(super) fn update_links(&mut self) {
+        let (changes, peers_changed) = self.mesh.update(self.env.now.mono);
+        if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
+            self.env.outbox.set_hops(self.mesh.hops());
+            self.siblings.broadcast_view(&mut self.env, &self.leaders);
+        }
+        changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
+        changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));
+        for (node, via) in changes.rerouted {
+            self.env.events.push(Event::Rerouted { node, via });
+        }
+        if peers_changed {
+            self.send_link_states(&[]);
+        }
+    }
+
+    /// Handles a changed route to a node, on every worker.
+    pub(super) fn route_changed(&mut self, node: NodeId, change: RouteChange) {
+        if self.env.layout.is_first() {
+            self.env.outbox.post_to_all(|| WorkerMessage::Route(node, change));
+        }
+        match change {
+            RouteChange::Broken => {
+                self.coordinator.target_is_lost(node);
+                self.lost_frames(node);
+            }
+            RouteChange::Lost => {
+                self.coordinator.tentative.link_down(node, self.env.now.mono);
+                self.coordinator.stepped_down.link_down(node);
+                self.lost_frames(node);
+            }
+            RouteChange::Gained => {
+                self.coordinator.tentative.link_up(node);
+                self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
+                self.budgets.repeat_memory_reports(&mut self.env);
+                self.timers.announce_soon();
+            }
+        }
+    }
+
+    /// Restarts everything that was being sent to a node, because frames for it may be lost.
+    fn lost_frames(&mut self, node: NodeId) {
+        let env = &mut self.env;
+        env.outbox.link_broke(node, env.now.mono);
+        self.coordinator.link_broke(node);
+        self.tentative.link_broke(node, env.now.mono);
+        for (id, group) in env.groups.iter_mut() {
+            if let Some(replica) = group.replica_ref().replica_on(node) {
+                group.replica().report_unreachable(replica);
+            }
+            env.dirty.insert(*id);
+        }
+        self.transfers.link_broke(env, node);
+    }
+
+    /// Sends this node's link state to its direct peers, along with the states of those `nodes`
+    /// that a peer does not receive from directly.
+    pub(super) fn send_link_states(&mut self, nodes: &[NodeId]) {
+        let own = self.mesh.own_link_state(self.env.now.mono);
+        for (peer, mut states) in self.mesh.pass_on(nodes) {
+            states.push(own.clone());
+            self.env.outbox.send_direct(peer, Message::Links { states });
+        }
+    }
+
+    /// Handles link states from a direct peer.
+    pub(super) fn link_states_received(&mut self, states: Vec<LinkState>) {
+        let members = &self.env.metadata.members;
+        let news = self.mesh.learn(states, self.env.now.mono, |node| members.contains_key(&node));
+        if news.is_empty() {
+            return;
+        }
+        for (peer, states) in self.mesh.pass_on(&news) {
+            if !states.is_empty() {
+                self.env.outbox.send_direct(peer, Message::Links { states });
+            }
+        }
+        self.update_links();
+    }
+
+    /// Relays a frame between two other nodes. It is dropped if its hop limit is reached or there
+    /// is no route; the source retries.
+    pub(super) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
+        let env = &mut self.env;
+        let is_member = |node| env.metadata.members.contains_key(&node);
+        let makes_sense = addresses.source != env.me && is_member(addresses.source);
+        let hop = self.mesh.relay(addresses.destination, came_from).filter(|_| makes_sense);
+        if let Some((to, frame)) = hop.and_then(|hop| Some((hop, Frame::relayed(frame)?))) {
+            env.events.push(Event::Relayed { bytes: frame.len() as u64 });
+            env.out.push(worker::io::Output::Relay { to, frame });
+        }
+    }
+}

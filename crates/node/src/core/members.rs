@@ -1,0 +1,265 @@
+//! Passes new cluster metadata to the components, and adds, removes and rebuilds local replicas.
+//! `members::replica_changes` has the rules.
+
+use crate::core::Core;
+use crate::members::local_metadata::{LocalMetadata, outdated, propose_migration};
+use crate::members::replica_changes::is_unassigned;
+use crate::watches::{has_oversized_history, resize_histories};
+use group::rebuild::Admission;
+use instruments::marks::{Mark, reached};
+use instruments::{Planted, impossible};
+use metadata::state::MetadataState;
+use proto::eviction::EvictionSettings;
+use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
+use shard::rebuilds::Rebuild;
+use storage::log::Record;
+use storage::metadata_copy;
+use worker::event::Event;
+use worker::io::Output;
+use worker::siblings::messages::WorkerMessage;
+
+impl Core {
+    /// Advances the addition and removal of this worker's replicas.
+    pub(super) fn reconcile_replicas(&mut self) {
+        self.cancel_rebuilds();
+        self.replicas.begin_new_replicas(&mut self.env, &mut self.coordinator);
+        self.request_removals();
+        self.change_members();
+        self.readiness.count_missing_votes(&self.env);
+        self.readiness.check_catch_up(&mut self.env);
+    }
+
+    /// Force-recovers the cluster metadata from this node's copy, after the loss of these nodes has
+    /// cost the metadata group its quorum.
+    pub(super) fn recover_metadata(&mut self, lost: &[NodeId]) {
+        let env = &mut self.env;
+        let mut state = env.metadata.clone();
+        state.recover_metadata(env.me, lost);
+        let known = env.peers.newest_metadata().max(env.metadata.index());
+        self.adopt_metadata(LogIndex(known.0 + 1), state);
+    }
+
+    /// Cancels the rebuilds of replicas that are no longer assigned.
+    fn cancel_rebuilds(&mut self) {
+        let placements = &self.env.metadata.membership.groups;
+        let unwanted = self.env.rebuilding.awaiting_snapshot().filter(|(id, replica)| {
+            placements.get(id).is_some_and(|placement| placement.on(self.env.me) != Some(*replica))
+                && !self.transfers.streams().receives(*id)
+        });
+        for (id, replica) in unwanted.collect::<Vec<_>>() {
+            if self.env.log.replica(id) != Some(replica) {
+                self.env.rebuilding.remove(id);
+            } else if is_unassigned(&self.env, id, replica) {
+                // A damaged or diverged replica cannot vote, so it needs no permission to leave.
+                self.env.rebuilding.remove(id);
+                self.replicas.set_aside_damaged(&mut self.env, id);
+                self.record_removal(id, replica);
+            }
+        }
+    }
+
+    /// Requests permission to delete the local replicas that are no longer assigned.
+    fn request_removals(&mut self) {
+        let unwanted: Vec<(GroupId, ReplicaId)> = self
+            .env
+            .groups
+            .iter()
+            .map(|(id, group)| (*id, group.replica_ref().id()))
+            .filter(|(id, replica)| is_unassigned(&self.env, *id, *replica))
+            .collect();
+        for (id, replica) in unwanted {
+            if self.env.config.planted.is(Planted::DestroyedAtOnce) {
+                self.drop_replica(id, replica);
+            } else {
+                self.replicas.ask_to_leave(&mut self.env, id, replica);
+            }
+        }
+    }
+
+    /// Handles the leader's permission to delete the local replica.
+    pub(super) fn removal_permitted(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
+        let Some(group) = self.env.groups.get(&id) else { return };
+        let in_force = group.replica_ref().configuration();
+        let is_named_later = group.applied() > at && in_force.has(replica);
+        if group.replica_ref().id() == replica && !is_named_later {
+            self.drop_replica(id, replica);
+        }
+    }
+
+    /// Deletes a local replica, unless a disk operation in flight needs it. In that case the
+    /// request is repeated later.
+    fn drop_replica(&mut self, id: GroupId, replica: ReplicaId) {
+        if self.is_busy_with(id) {
+            return;
+        }
+        self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
+        if self.remove_group(id).is_none() {
+            return impossible();
+        }
+        reached(Mark::ReplicaGone);
+        self.record_removal(id, replica);
+    }
+
+    /// Releases the WAL records, snapshot and journal entries of a replica that has stopped.
+    fn record_removal(&mut self, id: GroupId, replica: ReplicaId) {
+        self.env.log.push(Record::ReplicaRemoved { group: id, replica });
+        self.snapshots.forget(id);
+        self.with_tentative(|tentative, ctx| tentative.replica_gone(ctx, id));
+        self.env.events.push(Event::ReplicaGone { group: id });
+        self.coordinator.leader_changed();
+        // This flush returns the waiting weak requests to their coordinators.
+        self.env.dirty.insert(id);
+    }
+
+    /// Advances membership changes on local leaders, and reports completed ones.
+    fn change_members(&mut self) {
+        let changing = |(id, group): (&GroupId, &group::Group)| {
+            let placement = self.env.metadata.membership.groups.get(id)?;
+            let is_settled = placement.next.is_none()
+                && placement.force_recovered().is_none()
+                && group.replica_ref().has(&placement.now);
+            (group.view().leads && !is_settled).then_some(*id)
+        };
+        let changing: Vec<GroupId> = self.env.groups.iter().filter_map(changing).collect();
+        for id in changing {
+            let wanted = self.env.metadata.membership.groups[&id].clone();
+            let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
+            self.env.dirty.insert(id);
+            if let Some(report) = report.flatten() {
+                self.replicas.report_configuration(&mut self.env, id, report);
+            }
+        }
+    }
+
+    /// Handles a request to readmit a replica that is being rebuilt. Once the leader has applied
+    /// the admission entry, it offers the replica a snapshot that contains it.
+    pub(super) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
+        self.replicas.note_rebuilding_peer(&self.env, id, replica);
+        match self.with_group(id, |group, ctx| group.admit(replica, rebuild, base, ctx)) {
+            None | Some(Admission::No) => {}
+            Some(Admission::Proposed) => self.env.dirty.insert(id),
+            Some(Admission::Applied) => self.transfers.offer_rebuild_snapshot(&mut self.env, replica, id),
+        }
+    }
+
+    /// Quarantines the replicas that differ from a majority. A replica stays while a disk operation
+    /// in flight needs it.
+    pub(super) fn quarantine_diverged(&mut self) {
+        for (id, index) in self.replicas.diverged() {
+            if self.is_busy_with(id) {
+                continue;
+            }
+            let Some(replica) = self.remove_group(id) else { continue };
+            self.env.events.push(Event::Quarantined { group: id, index });
+            self.replicas.begin_rebuild(&mut self.env, &mut self.coordinator, id, replica);
+            // This flush returns the waiting weak requests to their coordinators.
+            self.env.dirty.insert(id);
+        }
+    }
+
+    /// Whether a disk operation or transfer in flight needs the group's local replica.
+    fn is_busy_with(&self, id: GroupId) -> bool {
+        let is_busy = self.env.groups.get(&id).is_some_and(|group| {
+            group.replica_ref().frozen() || group.received.is_some() || group.restored.is_some()
+        });
+        is_busy || self.snapshots.group_being_written() == Some(id) || self.transfers.streams().receives(id)
+    }
+
+    /// Removes the local replica of a group, with its pending work. Returns its ID.
+    fn remove_group(&mut self, id: GroupId) -> Option<ReplicaId> {
+        let replica = self.replicas.remove(&mut self.env, id)?;
+        self.transfers.leadership_lost(id);
+        self.env.dirty.remove(&id);
+        self.wal.forget(id);
+        self.agenda.forget(id);
+        Some(replica)
+    }
+
+    /// Copies the state of the replica here.
+    pub(super) fn refresh_metadata(&mut self) {
+        let Some(group) = self.env.groups.get(&GroupId::METADATA) else { return };
+        let applied = group.view().applied;
+        if let Some(machine) = group.machine.as_metadata()
+            && applied > self.env.metadata.index()
+        {
+            let state = machine.state.clone();
+            self.adopt_metadata(applied, state);
+        }
+    }
+
+    /// Replaces the copy by a newer one.
+    fn adopt_metadata(&mut self, index: LogIndex, state: MetadataState) {
+        let is_late = self.revocations.check_contact(&self.env);
+        self.install_metadata(index, state, is_late);
+    }
+
+    /// The part of that which every worker does. `is_late`: see `revocations`.
+    pub(super) fn install_metadata(&mut self, index: LogIndex, state: MetadataState, is_late: bool) {
+        self.env.metadata.advance_to(index);
+        let (used, spoken) = (state.protocol(), self.env.config.speaks);
+        if used > spoken {
+            let message = outdated(used, spoken);
+            return self.shutdown.abort(&mut self.env, Output::Fatal { message });
+        }
+        self.env.outbox.set_version(used);
+        self.coordinator.follow_protocol(used);
+        if self.env.layout.is_first() {
+            self.env.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
+        }
+        if state != *self.env.metadata {
+            // A change of users completes only when all nodes have announced that they have it.
+            if state.users != self.env.metadata.users {
+                self.timers.announce_soon();
+            }
+            self.revocations.users_arrived(&self.env, &state.users, is_late);
+            self.env.routing.update(&state);
+            self.coordinator.leader_changed();
+            self.env.metadata = LocalMetadata::new(index, state);
+            propose_migration(&mut self.env);
+            self.configure_memory();
+            self.stable.configure(&self.env.metadata, self.env.config.expects_causal);
+            self.coordinator.await_protocol(
+                self.env.routing.awaits_protocol(),
+                self.env.now.mono,
+                &self.env.routing,
+            );
+            if self.env.layout.is_first() {
+                self.env.housekeeping(metadata_copy::store_ops(index, &self.env.metadata.encode()));
+                self.env.out.push(Output::MembersChanged);
+            }
+        }
+    }
+
+    /// Applies the metadata's memory limit, eviction policy and placement.
+    pub(super) fn configure_memory(&mut self) {
+        let (mut settings, own_limit) =
+            (EvictionSettings::of(&self.env.metadata.settings), self.env.config.memory_limit_bytes);
+        // The source of a migration decides which keys exist.
+        settings.policy.take_if(|_| self.env.metadata.stage().is_migrating());
+        let old_limit = self.env.memory.limit_bytes();
+        if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
+            self.env.memory.nodes.settings_changed(self.env.metadata.index());
+        }
+        let (members, groups) =
+            (self.env.metadata.members.keys(), self.env.metadata.membership.groups.iter());
+        self.env.memory.nodes.place(self.env.me, members.copied(), groups);
+        if self.env.memory.limit_bytes() != old_limit && has_oversized_history(&self.env) {
+            resize_histories(&mut self.env, &mut self.watch_sources);
+            self.eviction.postpone(self.env.now.mono);
+        }
+    }
+
+    /// Handles a copy of the metadata from a peer.
+    pub(super) fn metadata_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
+        if self.env.follows_metadata() || index <= self.env.metadata.index() {
+            return;
+        }
+        match MetadataState::decode(state) {
+            Ok(state) => {
+                reached(Mark::CopyOfMetadataTaken);
+                self.adopt_metadata(index, state);
+            }
+            Err(why) => self.env.reject(from, format!("invalid cluster metadata: {why}")),
+        }
+    }
+}

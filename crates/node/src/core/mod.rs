@@ -1,0 +1,492 @@
+//! The core: the deterministic state machine of one worker. `worker::io` has its contract with the
+//! driver.
+//!
+//! The core dispatches each input, sequences the flush, and passes results from one component to
+//! the next. Only this module sees all components. Logic that needs just one of them belongs to it.
+//!
+//! * `peer_messages`, `worker_messages`: dispatch of messages. `requests`: forwarded reads and
+//!   writes.
+//! * `links`, `bulk`, `busy`: routes, the turns of bulk data, and nodes that run a slow command.
+//! * `ticks`: periodic work and announcements. `members`: new metadata, and the replicas that it
+//!   adds or removes.
+//! * `disk`: completed disk jobs. `startup`: assembles the core.
+//! * `contexts`: the state that the components of other crates may use.
+//! * `accessors`, `status`: what the driver and the simulator call between turns.
+//!
+//! A flush takes these steps, in order:
+//!
+//! 1. `recheck_lease`: each leader checks the replies that it read under its lease against the new
+//!    clock reading. Then `serve_queued_requests` serves the reads that need not wait
+//!    (`direct_reads`).
+//! 2. `run_timers`: request deadlines, ticks and announcements that are due.
+//! 3. `settle`: rounds until there is no more progress. In each, the coordinator sends request
+//!    parts, and the core handles loopback messages, pumps the dirty groups and collects replies.
+//!    Bulk data comes last (`bulk`). Then the node's cut advances (`stable`).
+//! 4. `broadcast_commit`: leaders send the commit index to their followers, if nothing in flight
+//!    would carry it.
+//! 5. `seal`: the core closes one WAL batch for all groups, if none is in flight and the group
+//!    commit delay is over (`batching`). During the fsync, the core steps the next inputs.
+//! 6. `Outbox::flush`: the outbox builds one frame for each peer, or several if it is large.
+//! 7. `free_some`: the core frees part of the deleted data.
+//! 8. `send_worker_batches`: one batch of messages for each sibling.
+
+mod accessors;
+mod bulk;
+mod busy;
+mod contexts;
+mod disk;
+mod links;
+mod members;
+mod peer_messages;
+mod requests;
+mod startup;
+mod status;
+mod ticks;
+mod worker_messages;
+
+pub use status::CoreFigures;
+
+use crate::agenda::Agenda;
+use crate::budgets::{Budgets, name_full_nodes, report_sizes};
+use crate::core::bulk::BulkTurns;
+use crate::core::busy::BusyReports;
+use crate::direct_reads::DirectReads;
+use crate::disk::jobs::Purpose;
+use crate::disk::point_in_time::Backups;
+use crate::disk::sealing::WalBatches;
+use crate::env::Env;
+use crate::members::leaders::Leaders;
+use crate::members::planner::{Planner, request_change};
+use crate::members::readiness::Readiness;
+use crate::members::replica_changes::ReplicaChanges;
+use crate::members::revocations::Revocations;
+use crate::participant::Participant;
+use crate::prefetch::prefetch_committed;
+use crate::pubsub::PubSub;
+use crate::shutdown::Shutdown;
+use crate::siblings::Siblings;
+use crate::timers::Timers;
+use crate::tracking::Tracking;
+use crate::transfers::Transfers;
+use crate::watches::serve_pulls;
+use coordinator::Coordinator;
+use group::Group;
+use group::eviction::Eviction;
+use group::snapshots::Snapshots;
+use group::watch_source::Sources;
+use instruments::Planted;
+use proto::command::Request;
+use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
+use proto::level::Level;
+use proto::peer::Message;
+use proto::script::Interpreter;
+use proto::subscribers::ToSubscribers;
+use proto::time::{Mono, Now};
+use sequencer::Sequencer;
+use shard::StateMachine;
+use std::time::Duration;
+use storage::disk::Lane;
+use weak::stable::StableReads;
+use weak::tentative::Tentative;
+use worker::io::{Input, Output};
+use worker::mesh::Mesh;
+use worker::siblings::messages::WorkerMessage;
+
+/// The flush interval while deleted data remains to be freed.
+const FREE_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The deterministic state machine of one worker.
+pub struct Core {
+    env: Env,
+
+    // Requests.
+    coordinator: Coordinator,
+    reads: DirectReads,
+    tentative: Tentative,
+    stable: StableReads,
+    sequencer: Sequencer,
+    participant: Participant,
+    scripts: Option<Box<dyn Interpreter>>,
+
+    // Notifications.
+    pubsub: PubSub,
+    tracking: Tracking,
+    watch_sources: Sources,
+
+    // Memory and disk.
+    eviction: Eviction,
+    budgets: Budgets,
+    wal: WalBatches,
+    snapshots: Snapshots,
+    transfers: Transfers,
+    backups: Backups,
+
+    // Other nodes and workers.
+    mesh: Mesh,
+    bulk: BulkTurns,
+    busy: BusyReports,
+    siblings: Siblings,
+
+    // Membership.
+    planner: Planner,
+    replicas: ReplicaChanges,
+    leaders: Leaders,
+    readiness: Readiness,
+    revocations: Revocations,
+
+    // What the worker does next.
+    agenda: Agenda,
+    timers: Timers,
+    shutdown: Shutdown,
+}
+
+impl Core {
+    /// Handles one input. Runs to completion and never blocks.
+    pub fn step(&mut self, now: Now, input: Input) {
+        self.set_now(now);
+        self.env.stepped_at = now.mono;
+        let env = &mut self.env;
+        match input {
+            Input::Tick => {}
+            Input::Request { connection, request, body } => self.request(connection, request, body),
+            Input::ConnectionClosed { connection } => {
+                self.reads.forward_queued_requests(env, &mut self.coordinator);
+                self.reads.release_behind(env, &mut self.coordinator, connection);
+                self.coordinator.close(connection);
+                self.pubsub.unsubscribe_all(env, connection);
+            }
+            Input::Unblock { connection, with_error } => {
+                self.reads.forward_queued_requests(env, &mut self.coordinator);
+                self.coordinator.unblock(connection, with_error, now.mono);
+            }
+            Input::StopWaiting { connection } => {
+                self.reads.forward_queued_requests(env, &mut self.coordinator);
+                let is_held_back = self.reads.stop_waiting(connection);
+                self.coordinator.stop_waiting(connection, is_held_back, now.mono);
+            }
+            Input::Subscribe { connection, subscription, is_on } => {
+                self.pubsub.subscribe(env, connection, subscription, is_on);
+            }
+            Input::PublishHere(publication) => self.pubsub.deliver(env, &publication, true),
+            Input::Frame { from, bytes } => self.frame(from, &bytes),
+            Input::LinkUp { node } => self.link_up(node),
+            Input::LinkDown { node } => self.link_down(node),
+            Input::Busy(busy) => self.busy(busy),
+            Input::DiskDone { job, result } => self.disk_done(job, result),
+            Input::DiskSpace { free_bytes } => env.disk_health.report(free_bytes),
+            Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
+            Input::Change { .. } | Input::RecoverMetadata { .. } if !env.layout.is_first() => {
+                env.pass_on(CoreId::FIRST, input)
+            }
+            Input::Change { change } => request_change(env, &change),
+            Input::FollowChanges { is_on } => {
+                env.outbox.post_to_all(|| WorkerMessage::Follows(is_on));
+                self.coordinator.reports_commits = is_on;
+                self.tracking.follow_changes(env, env.layout.me, is_on);
+            }
+            Input::AwaitChanges { group, up_to } => self.tracking.await_changes(env, group, up_to),
+            Input::Admin { to, message } => self.send_admin(to, message),
+            Input::RecoverMetadata { lost } => self.recover_metadata(&lost),
+            Input::KeepPointInTime { at } => {
+                env.outbox.post_to_all(|| WorkerMessage::KeepPointInTime(at));
+                self.backups.keep(env, at);
+            }
+            Input::ReleasePointInTime { at } => {
+                env.outbox.post_to_all(|| WorkerMessage::ReleasePointInTime(at));
+                self.backups.release(env, at);
+            }
+            Input::Stop => {
+                if env.layout.is_first() {
+                    env.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Stop)));
+                }
+                self.shutdown.begin_stop(now.mono);
+                self.timers.announce_soon();
+            }
+        }
+    }
+
+    /// Sets the interpreter with which this node runs scripts.
+    pub fn run_scripts_with(&mut self, interpreter: Box<dyn Interpreter>) {
+        self.scripts = Some(interpreter);
+    }
+
+    /// Processes everything that follows from the inputs since the last flush, and returns the
+    /// outputs.
+    pub fn flush(&mut self, now: Now) -> Vec<Output> {
+        self.set_now(now);
+        if !self.shutdown.is_aborted() {
+            // This comes first, before anything else can end a lease that held at `now`.
+            for id in self.agenda.begin_flush(&mut self.env) {
+                self.with_group(id, |group, ctx| group.recheck_lease(ctx));
+                if self.env.groups.get(&id).is_some_and(|group| !group.leader_state.reads.is_empty()) {
+                    self.env.dirty.insert(id);
+                }
+            }
+            self.credit_busy_time();
+            self.revocations.enforce_users(&mut self.env, &mut self.coordinator);
+            self.pubsub.report_subscribers(&mut self.env);
+            self.reads.serve_queued_requests(
+                &mut self.env,
+                &mut self.coordinator,
+                &self.tentative,
+                &self.stable,
+            );
+            self.run_timers();
+            self.settle();
+            if self.eviction.is_on() && self.with_eviction(Eviction::advance) {
+                self.settle();
+            }
+            if self.stable.has_work() {
+                self.advance_cut();
+            }
+            if self.env.memory.nodes.is_active() {
+                self.follow_node_limits();
+            }
+            if !self.agenda.commit_unsent().is_empty() && self.is_idle() {
+                self.broadcast_commit();
+            }
+            self.tracking.report_changes(&mut self.env);
+            if self.wal.seal(&mut self.env, &mut self.tentative, &mut self.snapshots) {
+                self.timers.rouse();
+            }
+            self.env.outbox.flush(now, &mut self.env.out);
+            self.free_some();
+        }
+        self.env.jobs.emit_conflict_records(&mut self.env.out);
+        self.env.out.extend(self.env.events.drain(..).map(Output::Event));
+        if !self.env.layout.is_alone() {
+            self.siblings.send_worker_batches(&mut self.env, &mut self.coordinator, &mut self.tentative);
+        }
+        std::mem::take(&mut self.env.out)
+    }
+
+    /// The latest moment at which the core needs an `Input::Tick`.
+    pub fn next_deadline(&self) -> Mono {
+        let env = &self.env;
+        if self.needs_lease_recheck() || self.agenda.has_postponed() || self.reads.has_forwarded() {
+            return env.now.mono;
+        }
+        let next = self.timers.next_deadline();
+        let next = if env.remains.is_empty() { next } else { next.min(env.now.mono + FREE_INTERVAL) };
+        let others = [
+            self.coordinator.next_deadline(),
+            self.sequencer.next_deadline(),
+            self.participant.next_deadline(),
+            self.eviction.next_deadline(),
+            self.wal.next_deadline(env, &self.tentative),
+        ];
+        others.into_iter().flatten().fold(next, Mono::min)
+    }
+
+    /// Whether replies wait for a new clock reading. The driver then flushes again immediately.
+    pub fn needs_lease_recheck(&self) -> bool {
+        self.agenda.has_leased() && !self.shutdown.is_aborted()
+    }
+
+    fn set_now(&mut self, now: Now) {
+        let env = &mut self.env;
+        assert!(now.mono >= env.now.mono, "the monotonic clock went back");
+        let adjusted = env.time.adjust(now, env.clock.newest());
+        env.clock.set_wall_guessed(!env.time.is_known_for_logs());
+        env.now = if env.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
+        self.coordinator.now = env.now;
+    }
+
+    /// Repeats until no component makes progress.
+    fn settle(&mut self) {
+        loop {
+            self.coordinator.newest_stamp = self.env.clock.newest_stamp();
+            self.coordinator.send(self.env.now.mono, &self.env.routing, &mut self.env.outbox);
+            let mut moved = false;
+            while let Some(message) = self.env.outbox.next_loopback() {
+                moved = true;
+                self.message(self.coordinator.me, message);
+            }
+            if self.sequencer.is_active() {
+                moved |= self.with_sequencer(Sequencer::advance);
+            }
+            prefetch_committed(&self.env);
+            self.timers.mark_active(&self.env.dirty);
+            for id in std::mem::take(&mut self.env.dirty) {
+                moved = true;
+                self.pump(id);
+                if !self.watch_sources.is_empty() {
+                    serve_pulls(&mut self.env, &mut self.watch_sources, id);
+                }
+                if self.tentative.is_busy_with(id) {
+                    self.with_tentative(|tentative, ctx| {
+                        tentative.tentative_applied(ctx, id);
+                        tentative.serve_weak(ctx, id);
+                    });
+                }
+            }
+            self.begin_received_snapshots();
+            moved |= self.coordinator.accept_ready_reads();
+            moved |= self.coordinator.resume_connections(self.env.now.mono, &self.env.routing);
+            moved |= self.coordinator.resume_blocked(self.env.now.mono, &self.env.routing);
+            moved |= self.coordinator.follow_precedence(self.env.now.mono, &self.env.routing);
+            for (connection, request, order) in self.coordinator.take_orders() {
+                moved = true;
+                let requester = Some((self.env.layout.me, connection, request));
+                self.pubsub.broadcast(&mut self.env, &mut self.coordinator, order, requester);
+            }
+            let answers = self.coordinator.take_replies(self.env.now.mono, &self.env.routing);
+            self.env.out.reserve(answers.len());
+            for answer in answers {
+                moved = true;
+                self.env.out.push(Output::Answer {
+                    connection: answer.connection,
+                    request: answer.request,
+                    outcome: answer.outcome,
+                    achieved: answer.achieved,
+                });
+            }
+            if !moved && self.participant.has_early_messages() {
+                moved = self.handle_early_messages();
+            }
+            if !moved && self.coordinator.watching.is_active {
+                moved = self.coordinator.advance_watches(
+                    self.env.now.mono,
+                    &self.env.routing,
+                    &mut self.env.outbox,
+                ) || self.env.outbox.has_loopback();
+            }
+            if !moved && self.tentative.has_unannounced_progress() {
+                self.with_tentative(Tentative::announce_progress);
+            } else if !moved {
+                // A leader proposes its own tentative writes once they are sent.
+                self.send_bulk();
+                if self.env.dirty.is_empty() && !self.env.outbox.has_loopback() {
+                    break;
+                }
+            }
+        }
+        self.participant.answer_waiting(&mut self.env);
+        if self.env.layout.is_first()
+            && let Some(ops) = self.env.log.owned_mut().maintenance()
+        {
+            self.env.job(Lane::Bulk, ops, Purpose::LogMaintenance);
+        }
+    }
+
+    /// Advances the node's cut, and handles what that asks of the local leaders.
+    fn advance_cut(&mut self) {
+        if self.with_stable(StableReads::advance) {
+            self.wal.hurry();
+        }
+        if self.env.outbox.has_loopback() || !self.env.dirty.is_empty() {
+            self.settle();
+        }
+    }
+
+    /// Whether nothing is in flight that would soon carry the commit index to the followers.
+    fn is_idle(&self) -> bool {
+        self.coordinator.is_idle()
+            && !self.sequencer.is_active()
+            && !self.wal.is_syncing(&self.env)
+            && !self.env.log.has_queued()
+            && !self
+                .agenda
+                .commit_unsent()
+                .clone()
+                .filter_map(|id| self.env.groups.get(&id))
+                .any(Group::expects_outcome)
+    }
+
+    /// Leaders send their followers the commit index if no append has carried it
+    /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle flush and at
+    /// each tick.
+    fn broadcast_commit(&mut self) {
+        for id in self.agenda.take_commit_unsent() {
+            let Some(group) = self.env.groups.get_mut(&id) else { continue };
+            group.replica().broadcast_commit();
+            self.pump(id);
+        }
+    }
+
+    fn pump(&mut self, id: GroupId) {
+        let Some(group) = self.env.groups.get(&id) else { return };
+        // The replica's own view has already changed when the message was stepped.
+        let led = group.has_noticed_leadership();
+        let Some(logged) = self.with_group(id, Group::pump) else { return };
+        self.wal.note_logged(id, logged);
+        self.env.dirty.extend(self.env.memory.next_turn());
+        let group = self.env.groups.get_mut(&id).expect("just pumped");
+        if let StateMachine::Shard(shard) = &mut group.machine {
+            self.env.remains.absorb(shard.state.lazy_free());
+        }
+        let view = group.view();
+        let has_results = !(group.published.is_empty()
+            && group.steps.is_empty()
+            && group.snapshots_wanted.is_empty()
+            && group.hashed.is_empty());
+        group.replica().take_lagging(|node| self.bulk.add_lagging(node, id));
+        self.agenda.note_pumped(id, group);
+        if view.leader.0 != 0 {
+            self.learn_leader(id, view.term, view.leader.node());
+        }
+        if led != view.leads {
+            self.timers.announce_soon();
+            if !view.leads {
+                self.transfers.leadership_lost(id);
+            }
+        }
+        if has_results {
+            self.hand_over_results(id);
+        }
+        if id == GroupId::METADATA {
+            self.refresh_metadata();
+        }
+    }
+
+    /// Passes on what a group has produced for other parts of the node.
+    fn hand_over_results(&mut self, id: GroupId) {
+        let env = &mut self.env;
+        let group = env.groups.get_mut(&id).expect("just pumped");
+        let published = std::mem::take(&mut group.published);
+        let steps = std::mem::take(&mut group.steps);
+        let wanted = std::mem::take(&mut group.snapshots_wanted);
+        let hashed = std::mem::take(&mut group.hashed);
+        for (index, digest) in hashed {
+            self.replicas.with_digests(env, |digests, ctx| digests.hashed(ctx, id, index, digest));
+        }
+        for (group, step) in steps {
+            env.send_to_leader(group, Message::TwoPhase { group, step });
+        }
+        for publication in published {
+            self.pubsub.broadcast(env, &mut self.coordinator, ToSubscribers::Publish(publication), None);
+        }
+        wanted.into_iter().for_each(|wanted| self.transfers.offer_snapshot(env, id, wanted));
+    }
+
+    /// Frees a part of the deleted data.
+    fn free_some(&mut self) {
+        let env = &mut self.env;
+        env.remains.absorb(self.snapshots.lazy_free());
+        env.remains.absorb(self.transfers.lazy_free());
+        env.dirty.extend(env.memory.free_some(&mut env.remains));
+    }
+
+    /// Handles a client's request.
+    fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        if self.eviction.is_on() && body.touches {
+            self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
+        }
+        if body.ladder.has(Level::Causal) {
+            self.stable.note_request(self.env.now.mono, &mut self.env.outbox);
+            self.coordinator.note_causal(connection, &body.session);
+        }
+        self.reads.accept(&self.env, &mut self.coordinator, connection, request, body);
+    }
+
+    /// Ends a flush in a cluster of unequal nodes: reports the sizes that have changed much, and
+    /// adds the full nodes to each `OOM`. The error from the log names none.
+    #[inline(never)]
+    fn follow_node_limits(&mut self) {
+        while self.env.memory.nodes.is_report_due() {
+            report_sizes(&mut self.env, false);
+            self.settle();
+        }
+        name_full_nodes(&mut self.env);
+    }
+}

@@ -1,0 +1,422 @@
+//! Dispatches peer messages to the core's components.
+//!
+//! The core rejects a corrupt frame with an event, and relays a frame addressed to another node
+//! (`links`). It trusts a message only where that can do no harm: `consensus::admit` validates Raft
+//! messages, the order of the write channel protects forwarded writes, and digests protect
+//! snapshots.
+
+use crate::budgets::memory_reported;
+use crate::core::Core;
+use crate::key_ownership::owns_keys;
+use crate::members::local_metadata::metadata_wanted;
+use crate::members::readiness::FIRST_READ_ID;
+use crate::members::replica_changes::removal_requested;
+use crate::watches::pull_arrived;
+use bytes::Bytes;
+use coordinator::reads::ReadReply;
+use coordinator::write_channel::Rejection;
+use group::leader_reads::PendingRead;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use maps::GroupSet;
+use proto::abridged;
+use proto::admin::AdminMessage;
+use proto::frame::{Addresses, Frame};
+use proto::ids::{CoordinatorId, GroupId, NodeId, ReplicaId};
+use proto::outcome::Outcome;
+use proto::peer::{Announce, ConsensusKind, ConsensusMessage, Message};
+use proto::session::Session;
+use proto::tentative::Dots;
+use proto::time::Mono;
+use shard::rebuilds::Rebuild;
+use std::time::Duration;
+use weak::tentative::{Tentative, WriteBatch};
+use worker::io::{Input, Output};
+use worker::siblings::messages::WorkerMessage;
+use worker::sleep::Offers;
+
+impl Core {
+    /// Handles a frame from the link to `from`, which created or relayed it.
+    pub(super) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
+        match Frame::addresses(bytes) {
+            Ok(addresses) if addresses.destination != self.env.me => {
+                self.mesh.frame_received(from, self.env.now.mono);
+                return self.relay(from, addresses, bytes);
+            }
+            Ok(Addresses { cores, .. })
+                if cores.destination != self.env.layout.me && cores.destination <= self.env.layout.last =>
+            {
+                self.mesh.frame_received(from, self.env.now.mono);
+                return self.env.pass_on(cores.destination, Input::Frame { from, bytes: bytes.clone() });
+            }
+            Ok(_) => {}
+            Err(why) => return self.env.reject(from, why.to_string()),
+        }
+        let (frame, mut payload) = match Frame::open(bytes) {
+            Ok(opened) => opened,
+            Err(why) => return self.env.reject(from, why.to_string()),
+        };
+        let source = frame.source;
+        if source != from && (source == self.env.me || !self.env.metadata.members.contains_key(&source)) {
+            return self
+                .env
+                .reject(from, format!("a relayed frame from node {source}, which is not a member"));
+        }
+        if self.env.layout.is_first() {
+            self.mesh.frame_received(from, self.env.now.mono);
+            self.env.outbox.set_last_core(source, frame.cores.last);
+            if self.env.peers.frame_received(source, self.env.now.mono, &mut self.env.events) {
+                self.env.outbox.set_silent(source, false);
+            }
+        }
+        let sender = CoordinatorId::of(source, frame.cores.source);
+        loop {
+            // Most messages are those of Raft. They are handled where they are, without a move.
+            let mut next = payload.next_message();
+            let Some(message) = &mut next else { break };
+            self.mesh.received += 1;
+            instruments::marks::heard(message);
+            if let Message::Consensus { group, from: replica, to, message } = message
+                && self.env.layout.has(*group)
+            {
+                self.consensus_message(source, *group, (*replica, *to), message);
+                continue;
+            }
+            let Some(message) = next else { break };
+            match message {
+                // Link states are accepted only from direct peers.
+                Message::Links { states } if source == from && self.env.layout.is_first() => {
+                    self.link_states_received(states)
+                }
+                Message::Links { .. } => {}
+                message if self.env.layout.is_alone() => self.message_of_peer(sender, message),
+                message => {
+                    match self.env.layout.recipient(&message).filter(|core| *core != self.env.layout.me) {
+                        Some(core) => self.env.outbox.post(core, WorkerMessage::Message(sender, message)),
+                        None => self.message_of_peer(sender, message),
+                    }
+                }
+            }
+        }
+        if let Err(why) = payload.finish() {
+            self.env.reject(from, why.to_string());
+        }
+    }
+
+    #[inline]
+    pub(super) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
+        match owns_keys(&self.env, &message) {
+            true => self.message(sender, message),
+            false => self.env.reject(sender.node(), "a request for keys of another shard".to_owned()),
+        }
+    }
+
+    /// Dispatches one message from a peer or from this node itself.
+    pub(super) fn message(&mut self, sender: CoordinatorId, message: Message) {
+        let env = &mut self.env;
+        let (from, now) = (sender.node(), env.now.mono);
+        match message {
+            Message::Announce(announce) => self.announced(from, announce),
+            Message::Ping { sent_ns } => env.outbox.answer(sender, Message::Pong { sent_ns }),
+            Message::Pong { sent_ns } => env.outbox.ponged(from, Mono(sent_ns), now),
+            Message::Idle { leads, follows } => {
+                let (leads, follows) = (GroupSet::from_bits(&leads), GroupSet::from_bits(&follows));
+                self.timers.offers_received(env, sender, Offers { leads, follows });
+            }
+            Message::Usage(usage) => self.planner.usage_reported(env, from, usage),
+            Message::Memory(report) => memory_reported(env, from, &report),
+            Message::ShardWeights { weights } => self.planner.weights_reported(weights),
+            Message::SlowPeers { nodes } => self.leaders.slow_peers_reported(from, nodes, now),
+            Message::Links { .. } => {} // only from other nodes, and handled with their frame
+            Message::Consensus { group, from: replica, to, mut message } => {
+                self.consensus_message(from, group, (replica, to), &mut message);
+            }
+            Message::ForwardWrite { group, forward } => self.forwarded_write(group, forward),
+            Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
+                if !self.can_serve_locally(from, group, number, &outcome) {
+                    let seen = (&dots, lookups);
+                    self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen, now);
+                }
+            }
+            Message::NotTaken { group, incarnation, what, why } => {
+                let rejection = Rejection { from, why, now, outbox: &env.outbox };
+                self.coordinator.not_taken(group, incarnation, what, &rejection, &env.routing);
+            }
+            Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read } => {
+                let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
+                self.read_arrived(group, read, demand);
+            }
+            reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
+                self.readiness.target_received(env, &reply)
+            }
+            Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
+                let joins = !env.config.planted.is(Planted::ReadDoesNotJoinDots);
+                let observed = Session::new(seen, if joins { dots } else { Dots::NONE });
+                let answered = ReadReply { outcome, observed, state, age_ms, lookups };
+                self.coordinator.handle_read_reply(incarnation, id, answered);
+            }
+            message @ (Message::ForwardTentative { .. } | Message::ForwardTentativeSteps { .. }) => {
+                self.forwarded_tentative(sender, message);
+            }
+            Message::CopiesWanted { group, dots, as_of } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.copies_wanted(ctx, from, group, (dots, as_of))
+                });
+            }
+            Message::Copies { group, copies } => {
+                self.with_tentative(|tentative, ctx| tentative.copies_received(ctx, from, group, copies));
+            }
+            Message::HintPromiseWanted { group } => {
+                self.with_tentative(|tentative, ctx| tentative.hint_promise_wanted(ctx, from, group));
+            }
+            Message::HintPromise { group, promise } => {
+                self.with_tentative(|tentative, ctx| tentative.hint_promised(ctx, from, group, promise));
+            }
+            Message::CausalUse { age_ms } => {
+                self.stable.note_use_elsewhere(now, Duration::from_millis(age_ms))
+            }
+            Message::Region(message) => self.with_stable(|stable, ctx| stable.mate_said(ctx, from, *message)),
+            Message::QuotaReport { budget_bytes, shards } => {
+                self.budgets.quotas_reported(env, from, budget_bytes, &shards)
+            }
+            Message::ChangeQuota { group: id, since, quota } => {
+                if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves)
+                    && group
+                        .machine
+                        .as_shard()
+                        .and_then(|shard| shard.quota())
+                        .is_some_and(|it| it.since == since)
+                {
+                    group.leader_state.propose_quota(since, quota, 0);
+                    env.dirty.insert(id);
+                }
+            }
+            Message::TentativeReply { incarnation, id, outcome, session, dot } => {
+                if let Some((group, dot)) = self.coordinator.note_step_down(incarnation, id, dot) {
+                    env.outbox.post_to_all(|| WorkerMessage::SteppedDown(group, dot));
+                }
+                self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
+            }
+            Message::ReplicateTentative { group, origin, after, operations, covered } => {
+                let stretch = WriteBatch { origin, after, operations, covered };
+                self.with_tentative(|tentative, ctx| tentative.replicated(ctx, from, group, stretch));
+            }
+            Message::TentativeWanted { group, covered } => {
+                self.with_tentative(|tentative, ctx| tentative.wanted(ctx, from, group, &covered));
+            }
+            Message::TentativeStored { group, origin, number } => {
+                self.with_tentative(|tentative, ctx| tentative.stored(ctx, from, group, origin, number));
+            }
+            Message::ProposeTentative { group, operations } => {
+                self.with_tentative(|tentative, ctx| tentative.submitted(ctx, from, group, operations));
+            }
+            Message::HandOffHints { group, operations } => {
+                self.with_tentative(|tentative, ctx| tentative.handle_hints(ctx, from, group, operations));
+            }
+            Message::HintsTaken { group, origin, number } => {
+                self.with_tentative(|tentative, ctx| tentative.hints_taken(ctx, from, group, origin, number));
+                self.share_resolved_hints(group);
+            }
+            Message::Heard { group, at, clock, wants_promise } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.hear(ctx, from, group, (at, clock), wants_promise)
+                });
+            }
+            Message::StateDigests { digests } => {
+                if env.layout.is_first() {
+                    env.outbox.post_to_all(|| {
+                        WorkerMessage::Message(sender, Message::StateDigests { digests: digests.clone() })
+                    });
+                }
+                self.replicas.with_digests(env, |known, ctx| known.receive(ctx, from, digests));
+            }
+            Message::RebuildWanted { group, replica, nonce, data_dir, base } => {
+                if replica.node() != from {
+                    return env.reject(from, "a request to rebuild another node's replica".to_owned());
+                }
+                self.rebuild_wanted(group, replica, Rebuild { nonce, data_dir }, base);
+            }
+            Message::MayGo { group, replica } => removal_requested(env, from, group, replica),
+            Message::Go { group, replica, at } => self.removal_permitted(group, replica, at),
+            Message::OriginLeaving { group, origin, since } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.origin_leaving(ctx, from, group, origin, since)
+                });
+            }
+            Message::OriginState { group, origin, resolved, at, since } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.left_behind(ctx, group, (origin, since), &resolved, at);
+                });
+            }
+            Message::SummariesWanted { group, keys } => {
+                self.with_tentative(|_, ctx| Tentative::summaries_wanted(ctx, from, group, keys));
+            }
+            Message::Summaries { group, report } => {
+                self.with_tentative(|tentative, ctx| tentative.values_reported(ctx, group, &report));
+            }
+            Message::LeftoversWanted { group, origin } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.handle_leftovers_query(ctx, from, group, origin)
+                });
+            }
+            Message::NoLeftovers { group, origin } => self.tentative.no_leftovers(from, group, origin),
+            Message::Watermark { watermarks } => {
+                self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, watermarks));
+            }
+            Message::PendingWatermark(pending) => {
+                self.with_tentative(|tentative, ctx| tentative.pending_watermark(ctx, from, pending));
+            }
+            Message::ResolvedWanted { group, origin } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.handle_resolved_query(ctx, sender, group, origin)
+                });
+            }
+            Message::Resolved { group, origin, number, at } => {
+                self.tentative.resolved_elsewhere(group, origin, number, at);
+            }
+            Message::ChangedKeys { group, step } => self.tracking.step(env, from, group, step),
+            Message::GcFloorWanted { group } => {
+                self.with_tentative(|tentative, ctx| tentative.handle_promise_request(ctx, from, group));
+            }
+            Message::GcFloorPromise { group, origin, gc_floor } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.handle_promise(ctx, from, group, origin, gc_floor);
+                });
+            }
+            Message::Evict { group: id, victims } => {
+                if let Some(group) = env.groups.get_mut(&id) {
+                    self.eviction.propose(group, victims);
+                    env.dirty.insert(id);
+                }
+            }
+            Message::Accessed { group, hashes } => {
+                self.with_group(group, |group, ctx| group.record_accesses(&hashes, ctx.now.wall_ms));
+            }
+            Message::Pull { group, id, pull } => {
+                pull_arrived(env, &mut self.watch_sources, group, (sender, id), &pull)
+            }
+            Message::Pulled { group, id, pulled } => self.coordinator.pulled(group, id, pulled),
+            Message::TimeWanted { group, at } => self.time_wanted(from, group, at),
+            Message::Snapshot { group, step } => self.transfers.step(env, &self.planner, from, group, step),
+            Message::ProposeMetadata { .. } if self.revocations.is_change_outdated(env, from) => {}
+            Message::ProposeMetadata { change } => self.planner.change_arrived(env, change),
+            Message::Admin(message) => self.admin_arrived(from, message),
+            Message::MetadataWanted { have } => metadata_wanted(env, from, have),
+            Message::MetadataCopy { index, state } => self.metadata_copied(from, index, &state),
+            Message::Waiting { group, step } => self.waiting_step(sender, group, step),
+            Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
+            Message::Batch { group, message } => self.batch_message(from, group, message),
+            Message::Unlocked { group } => self.coordinator.keys_unlocked(from, group),
+            Message::Resent { group: id } => {
+                env.groups.get_mut(&id).into_iter().for_each(|group| group.writes_resent(sender));
+                env.dirty.insert(id);
+            }
+            Message::SequencerReplies { incarnation, replies } => {
+                self.coordinator.handle_sequencer_replies(incarnation, replies, now);
+            }
+            Message::Subscribers { incarnation, number, step } => {
+                self.pubsub.step(env, &mut self.coordinator, from, incarnation, number, step);
+            }
+        }
+    }
+
+    fn consensus_message(
+        &mut self,
+        from: NodeId,
+        id: GroupId,
+        (replica, to): (ReplicaId, ReplicaId),
+        message: &mut ConsensusMessage,
+    ) {
+        let is_here = match self.env.groups.get(&id) {
+            Some(group) => to == group.replica_ref().id(),
+            None => to.node() == self.env.me,
+        };
+        if replica.node() == from && to.node() == self.env.me && !is_here {
+            return; // for a replica that was deleted or does not exist yet
+        }
+        if replica.node() != from || !is_here {
+            return self.env.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
+        }
+        if message.kind == ConsensusKind::Append && !message.context.is_empty() {
+            match abridged::restore(message, |omission| self.coordinator.omitted_write(id, omission)) {
+                Some(()) => reached(Mark::AppendRestored),
+                None => return reached(Mark::AppendNotRestored),
+            }
+        }
+        self.timers.stepped(id);
+        let is_response = message.kind == ConsensusKind::AppendResponse;
+        let stepped = self.with_group(id, |group, ctx| {
+            let before = group.view();
+            let has_forgotten = group.step(replica, message, ctx);
+            // A response that commits nothing leaves nothing to do.
+            (has_forgotten, is_response && group.view() == before && !group.replica_ref().has_work())
+        });
+        let Some((has_forgotten, is_done)) = stepped else { return };
+        if !is_done {
+            self.env.dirty.insert(id);
+        }
+        if has_forgotten {
+            self.replicas.has_forgotten(&mut self.env, &mut self.shutdown, id);
+        }
+    }
+
+    /// Whether to ignore another node's failure to serve a read in the log. The local replica will
+    /// still reach that entry and serve the read, even if the others have passed it.
+    fn can_serve_locally(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
+        let env = &self.env;
+        from != env.me
+            && matches!(outcome, Outcome::Failed(_))
+            && outcome.as_return().is_none()
+            && (env.groups.contains_key(&id)
+                || !env.layout.has(id) && env.routing.replicas(id).contains(&env.me))
+            && self.coordinator.reads_at(id, number)
+    }
+
+    fn announced(&mut self, from: NodeId, announce: Announce) {
+        self.revocations.require_revocation(&self.env, false);
+        if let Some((echoed, round_trip)) = self.env.time.record_reading(from, &announce, self.env.now.mono) {
+            self.env.outbox.round_trips_mut().record(from, round_trip, echoed, self.env.now.mono);
+        }
+        self.check_link_to(from, &announce);
+        self.env.clock.merge_reported(announce.clock, self.env.now.wall_ms);
+        self.env.clock.merge_witnessed(self.env.time.witnessed());
+        for (group, term) in &announce.leads {
+            self.learn_leader(*group, *term, from);
+        }
+        if announce.metadata > self.env.metadata.index() && !self.env.follows_metadata() {
+            self.env.outbox.send(from, Message::MetadataWanted { have: self.env.metadata.index() });
+        }
+        if let Some(watermark) = announce.watermark {
+            self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, vec![watermark]));
+        }
+        self.env.outbox.set_stopping(from, announce.stopping);
+        self.env.peers.announced(from, announce);
+        // At rest, the view that follows this node's own announcement is soon enough.
+        if !self.timers.sleep().rests() {
+            self.siblings.outdate_view();
+        }
+    }
+
+    /// Sends a message to another member's driver. It travels in an ordinary frame, so it is
+    /// authenticated like all peer traffic, and is relayed around a broken link.
+    pub(super) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
+        if self.env.metadata.members.contains_key(&to) {
+            self.env.outbox.send(to, Message::Admin(message));
+        }
+    }
+
+    fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
+        if self.env.metadata.members.contains_key(&from) {
+            self.env.out.push(Output::Admin { from, message });
+        }
+    }
+
+    /// Tells all workers how far this node's hints for a shard are resolved.
+    fn share_resolved_hints(&mut self, group: GroupId) {
+        let dot = self.tentative.resolved_hint(group);
+        if dot.number > 0 {
+            self.coordinator.hints_resolved(group, dot);
+            self.env.outbox.post_to_all(|| WorkerMessage::HintsResolved(group, dot));
+        }
+    }
+}

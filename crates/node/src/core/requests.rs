@@ -1,0 +1,409 @@
+//! Passes what coordinators and the sequencer forward to the component that serves it: strong
+//! writes, reads of all levels, weak writes, and the parts of batches.
+//!
+//! A write that was already applied gets its reply from the dedup table.
+
+use crate::core::Core;
+use crate::direct_reads::{forwarded_read, read_not_taken};
+use datatypes::grows;
+use group::batch::vote_message;
+use group::channel_order::Acceptance;
+use group::leader_reads::PendingRead;
+use group::notify::served_by;
+use group::registration_round;
+use instruments::marks::{Mark, reached};
+use instruments::{Planted, impossible};
+use proto::batch::{BatchId, BatchPart, PartRejection};
+use proto::blocking::WaitingStep;
+use proto::error::Failure;
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::limits::MAX_DEADLINE_MS;
+use proto::log_entry::{ChannelPosition, EntryAction};
+use proto::ops::Read;
+use proto::outcome::{Lookups, Outcome};
+use proto::peer::{ForwardedWrite, Message, ReadRequirement, RejectReason, RejectedRequest};
+use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
+use proto::session::Session;
+use proto::time::Mono;
+use proto::two_phase::TwoPhaseStep;
+use shard::ShardMachine;
+use shard::dedup::ChannelOrder;
+use shard::split::counted_writes;
+use std::time::Duration;
+use weak::tentative::{Weak, WeakRequest};
+use worker::deadline::Deadline;
+use worker::disk_health::growth_rejection;
+use worker::weak_action::WeakAction;
+
+impl Core {
+    /// Handles a write that a coordinator has forwarded to the group's leader.
+    pub(super) fn forwarded_write(&mut self, id: GroupId, forward: ForwardedWrite) {
+        let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
+        let group = channel_of(id, &forward.position);
+        if let Err(why) = self.take_write(id, forward) {
+            let what = RejectedRequest::Write(number);
+            self.env.outbox.answer(coordinator, Message::NotTaken { group, incarnation, what, why });
+        }
+    }
+
+    /// Queues a write for proposal, if this node is the serving leader.
+    fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
+        let (position, is_outdated) = (
+            forward.position,
+            self.revocations.is_write_outdated(
+                &self.env,
+                forward.position.coordinator.node(),
+                forward.users_revision,
+            ),
+        );
+        let group = self.env.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
+        let view = group.view();
+        if !view.leads {
+            reached(Mark::WriteAtFollower);
+            return Err(RejectReason::NotLeader { leader: view.leader.node() });
+        }
+        // A rejection needs WAL space too, because only a logged rejection is final.
+        if !view.serves || self.env.disk_health.is_out() {
+            reached(Mark::WriteAtNewLeader);
+            return Err(RejectReason::Busy);
+        }
+        let is_merged = !self.env.config.planted.is(Planted::SessionNotMerged);
+        let session = if is_merged { forward.session } else { Timestamp::ZERO };
+        if !self.env.clock.merge_session(session, self.env.now.wall_ms) {
+            reached(Mark::SessionAheadOfClock);
+            return Err(RejectReason::Busy);
+        }
+        let Some(shard) = group.machine.as_shard() else { return Ok(()) };
+        if shard.dedup.is_stale(position.coordinator, position.incarnation) {
+            reached(Mark::WriteOfEarlierStart);
+            return Ok(());
+        }
+        let mark = shard.dedup.mark(position.coordinator, position.incarnation);
+        if position.number <= mark {
+            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, self.env.me)
+            {
+                self.env.outbox.answer(position.coordinator, answer);
+            }
+            return Ok(());
+        }
+        if is_outdated {
+            return Err(RejectReason::Busy);
+        }
+        if channel_of(id, &position) == SEQUENCER_CHANNEL {
+            return as_result(self.with_sequencer(|sequencer, ctx| sequencer.accept(forward, mark, ctx)));
+        }
+        // A rejection goes through the log and consumes the sequence number. An earlier attempt may
+        // still be in flight, and only one of the two may take effect. A known request ID still
+        // gets its reply from the dedup table. The memory limit is checked when the leader proposes
+        // the write (`memory`).
+        let grows = match &forward.action {
+            EntryAction::Apply(write) => grows(write),
+            EntryAction::Together(transaction) => transaction.writes().any(grows),
+            EntryAction::Run(program) => program.may_write(),
+            EntryAction::Prepare(part) => part.transaction.writes().any(grows),
+            EntryAction::Commit(part) => part.transaction.writes().any(grows),
+            EntryAction::Nothing
+            | EntryAction::Read(_)
+            | EntryAction::RejectOutOfMemory
+            | EntryAction::RejectDiskFull
+            | EntryAction::RejectLocked
+            | EntryAction::Return(_)
+            | EntryAction::Sequence { .. } => false,
+        };
+        let refused = growth_rejection(false, &self.env.disk_health).filter(|_| grows);
+        if refused.is_some() {
+            reached(Mark::WriteRefusedForMemory);
+        }
+        self.env.dirty.insert(id);
+        as_result(group.leader_state.accept(
+            forward,
+            refused,
+            mark,
+            self.env.now.mono,
+            self.env.outbox.excused(),
+        ))
+    }
+
+    /// Handles a message for the sequencer or for a shard's leader. A node that is not the leader
+    /// drops it, and the sender repeats it.
+    pub(super) fn batch_message(&mut self, from: NodeId, id: GroupId, message: BatchMessage) {
+        match message {
+            BatchMessage::Vote { .. }
+            | BatchMessage::Items { .. }
+            | BatchMessage::Page { .. }
+            | BatchMessage::Answers(_)
+            | BatchMessage::Chunk { .. } => {
+                return self.sequencer.receive(message, &mut self.env.batch_stats);
+            }
+            BatchMessage::Transferring => return self.sequencer_is_busy(),
+            _ => {}
+        }
+        let Some(group) = self.env.groups.get(&id).filter(|group| group.view().leads) else { return };
+        if !group.view().serves {
+            return self.participant.keep_early(id, from, message);
+        }
+        match message {
+            BatchMessage::Prepare(part) => self.part_received(id, part),
+            BatchMessage::PrepareAtLimit(mut part) => {
+                part.may_pass_memory_limit = true;
+                self.part_received(id, part)
+            }
+            BatchMessage::Outcome { id: batch, committed } => self.outcome_received(id, batch, committed),
+            BatchMessage::OutcomeWanted { shard, id: batch } if id == HOME => {
+                self.outcome_wanted(from, shard, batch)
+            }
+            message => self.participant.serve(&mut self.env, from, id, message),
+        }
+    }
+
+    /// Handles the messages for leaders that have begun to serve. Returns whether there were any.
+    #[cold]
+    pub(super) fn handle_early_messages(&mut self) -> bool {
+        let due = self.participant.take_early(&self.env.groups);
+        let has_any = !due.is_empty();
+        due.into_iter().for_each(|(from, id, message)| self.batch_message(from, id, message));
+        has_any
+    }
+
+    fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {
+        // The outcome would bring this shard's log to the sequencer's time.
+        if self.env.disk_health.is_out() || !self.env.clock.accepts(part.id.time, self.env.now.wall_ms) {
+            return;
+        }
+        let needs_room = || part.chunk.is_some() || counted_writes(&part).any(grows);
+        if growth_rejection(false, &self.env.disk_health).is_some() && needs_room() {
+            let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
+            return self.env.outbox.send(to, message);
+        }
+        self.with_group(id, |group, ctx| group.part_received(part, ctx));
+        self.env.dirty.insert(id);
+        // The delayed outcomes of other shards share the part's frames and fsyncs.
+        self.participant.end_outcome_delays(&mut self.env);
+    }
+
+    fn outcome_received(&mut self, id: GroupId, batch: BatchId, committed: Option<Timestamp>) {
+        self.with_group(id, |group, ctx| group.outcome_received(batch, committed, ctx));
+        self.participant.schedule_outcome(&mut self.env, id);
+    }
+
+    fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, batch: BatchId) {
+        match self.sequencer.is_running(batch) {
+            Some(true) => self
+                .env
+                .outbox
+                .send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) }),
+            // The commit is in flight.
+            Some(false) => {}
+            None => {
+                self.with_group(HOME, |home, ctx| home.outcome_wanted(from, shard, batch, ctx));
+                self.env.dirty.insert(HOME);
+            }
+        }
+    }
+
+    /// Handles a message about a blocked client, at the leader or at the client's node.
+    pub(super) fn waiting_step(&mut self, from: CoordinatorId, id: GroupId, step: WaitingStep) {
+        if let Some(term) = registration_round::requested_in(&step) {
+            self.learn_leader(id, term, from.node());
+        }
+        if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
+            return self.coordinator.waiting_step(
+                from.node(),
+                id,
+                &step,
+                self.env.now.mono,
+                &self.env.routing,
+            );
+        }
+        // The client's node retries once it has learned the leader.
+        let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.still_leads()) else { return };
+        if let Some(step) = group.waiting_pops.step(from, step) {
+            self.env.outbox.answer(from, Message::Waiting { group: id, step });
+        }
+        self.env.dirty.insert(id);
+    }
+
+    /// A step of a cross-shard transaction that an earlier release began.
+    pub(super) fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
+        // The sender retries if it needs a reply.
+        let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
+        if let Some((to, answer)) = group.two_phase_step(from, step) {
+            self.env.outbox.send(to, answer);
+        }
+        self.env.dirty.insert(id);
+    }
+
+    /// The deadline of a request with this timeout.
+    pub(super) fn until(&self, deadline_ms: u64) -> Mono {
+        self.env.now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS))
+    }
+
+    /// Routes a read to the component that can meet its `demand`.
+    pub(super) fn read_arrived(&mut self, id: GroupId, read: PendingRead, demand: ReadRequirement) {
+        let env = &mut self.env;
+        match demand {
+            // The fast path has just rejected this worker's own reads, or will not run again in
+            // this flush.
+            ReadRequirement::Everything { after_write, dots } if read.coordinator == self.coordinator.me => {
+                forwarded_read(env, id, PendingRead { after_write, dots, ..read });
+            }
+            ReadRequirement::Everything { after_write, dots } => {
+                self.reads.queue_forwarded(id, PendingRead { after_write, dots, ..read });
+            }
+            ReadRequirement::EverythingAt { after_write, dots, at } => {
+                env.clock.merge_session(at, env.now.wall_ms);
+                let min_expiry_time_ms = at.wall_ms();
+                forwarded_read(env, id, PendingRead { after_write, dots, min_expiry_time_ms, ..read });
+            }
+            ReadRequirement::Session { session, max_staleness_ms } => {
+                self.weak_read(id, (read, Weak::Read), Some(session), max_staleness_ms);
+            }
+            ReadRequirement::AtCut { session, max_staleness_ms } => {
+                self.weak_read(id, (read, Weak::SequentialRead), Some(session), max_staleness_ms);
+            }
+            ReadRequirement::Nothing { max_staleness_ms } => {
+                self.weak_read(id, (read, Weak::Read), None, max_staleness_ms)
+            }
+            ReadRequirement::UpTo { at, dots, max_staleness_ms } => {
+                self.safe_read(id, PendingRead { dots, ..read }, at, max_staleness_ms);
+            }
+        }
+    }
+
+    /// The time that a state must have reached to meet a staleness bound.
+    fn oldest(&self, max_staleness_ms: Option<u64>) -> Option<Timestamp> {
+        max_staleness_ms.map(|ms| Timestamp::from_wall_ms(self.env.now.wall_ms.saturating_sub(ms)))
+    }
+
+    /// A read that is served beside the tentative writes. `kind` wraps it.
+    fn weak_read(
+        &mut self,
+        id: GroupId,
+        (read, kind): (PendingRead, fn(Read) -> Weak),
+        session: Option<Session>,
+        max_staleness_ms: Option<u64>,
+    ) {
+        let request = WeakRequest {
+            coordinator: read.coordinator,
+            incarnation: read.incarnation,
+            id: read.id,
+            deadline: Deadline::fixed(read.deadline),
+            session,
+            bound: self.oldest(max_staleness_ms).unwrap_or_default(),
+            what: kind(read.read),
+        };
+        self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, id, request));
+    }
+
+    /// Handles a causal or eventual write. A duplicate message has no effect.
+    pub(super) fn forwarded_tentative(&mut self, from: CoordinatorId, message: Message) {
+        let (Message::ForwardTentative { group, id, incarnation, deadline_ms, allowance_ms, acks, .. }
+        | Message::ForwardTentativeSteps {
+            group, id, incarnation, deadline_ms, allowance_ms, acks, ..
+        }) = message
+        else {
+            return impossible();
+        };
+        let (session, client, action) = match message {
+            Message::ForwardTentative { session, client, write, .. } => {
+                (session, client, WeakAction::Command(write))
+            }
+            Message::ForwardTentativeSteps { session, client, steps, .. } => {
+                (session, client, WeakAction::Transaction(steps))
+            }
+            _ => return impossible(),
+        };
+        if self.tentative.once.is_first(from, incarnation, id) {
+            let what = Weak::Write { action, client, required_replicas: usize::from(acks) };
+            let allowance = Duration::from_millis(allowance_ms.into());
+            let deadline = Deadline::excusing(allowance, self.until(deadline_ms), self.env.outbox.excused());
+            let bound = Timestamp::ZERO;
+            let request = WeakRequest { coordinator: from, incarnation, id, deadline, session, bound, what };
+            self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, group, request));
+        }
+    }
+
+    /// Handles a sequential read. Any replica may serve it once its safe time has reached `at` and
+    /// the staleness bound.
+    fn safe_read(&mut self, id: GroupId, read: PendingRead, at: Timestamp, max_staleness_ms: Option<u64>) {
+        let requester = (read.coordinator, read.incarnation, read.id);
+        // The bound counts from this moment. A replica that lacks the time asks the leader for the
+        // present, so that the next reader need not ask again.
+        let bound = self.oldest(max_staleness_ms);
+        let waits = !self.env.config.planted.is(Planted::SessionNotAwaited);
+        let at = if waits { at } else { Timestamp::ZERO };
+        let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.env.now.wall_ms));
+        let at = at.max(bound.unwrap_or_default());
+        let Some(group) = self.env.groups.get_mut(&id) else {
+            return read_not_taken(
+                &mut self.env,
+                id,
+                requester,
+                RejectReason::NotLeader { leader: NodeId(0) },
+            );
+        };
+        let safe =
+            group.machine.as_shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
+        if group.safe_reads.add(read, at, ask_for, safe) {
+            self.env.dirty.insert(id);
+        } else {
+            read_not_taken(&mut self.env, id, requester, RejectReason::Busy);
+        }
+    }
+
+    /// Readers of another replica need the group's safe time to reach `at`.
+    pub(super) fn time_wanted(&mut self, from: NodeId, id: GroupId, at: Timestamp) {
+        self.bulk.prefer(from, id);
+        let is_wanted = self
+            .with_group(id, |group, ctx| ctx.knows_time && group.want_time(at, ctx.now.wall_ms, ctx.clock));
+        if is_wanted == Some(true) {
+            self.env.dirty.insert(id);
+        }
+    }
+}
+
+/// The rejection that the coordinator gets, if any.
+fn as_result(acceptance: Acceptance) -> Result<(), RejectReason> {
+    match acceptance {
+        Acceptance::Accepted => {}
+        Acceptance::Stale => reached(Mark::WriteOfEarlierStart),
+        Acceptance::Gap { after } => {
+            reached(Mark::WriteAfterGap);
+            return Err(RejectReason::Gap { after });
+        }
+        Acceptance::Busy => return Err(RejectReason::Busy),
+    }
+    Ok(())
+}
+
+/// The group by which a coordinator knows the write channel of this position.
+fn channel_of(id: GroupId, position: &ChannelPosition) -> GroupId {
+    if id == HOME && position.coordinator.is_to_sequencer() { SEQUENCER_CHANNEL } else { id }
+}
+
+/// The reply to a write that was already applied. Any replica can give it, because the dedup table
+/// is committed state.
+fn answer_from_table(
+    group: GroupId,
+    shard: &ShardMachine,
+    position: &ChannelPosition,
+    me: NodeId,
+) -> Option<Message> {
+    let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
+    reached(Mark::WriteAnsweredFromTable);
+    let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
+    let dots = if group == SEQUENCER_CHANNEL {
+        shard.arbitration.all_dots()
+    } else {
+        shard.dots_of_stored(&outcome)
+    };
+    Some(Message::WriteReply {
+        group,
+        incarnation: position.incarnation,
+        number: position.number,
+        outcome: served_by(outcome, me),
+        dots,
+        lookups: Lookups::default(),
+    })
+}

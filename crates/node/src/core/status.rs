@@ -1,0 +1,434 @@
+//! Collects a node's status and statistics.
+//!
+//! Each worker takes its own figures, so the parts are from different moments. The first worker's
+//! are a whole status, to which the others add their replicas. Taking them visits no key.
+
+use crate::core::Core;
+use crate::inspect::info_stats::{InfoStats, WatchStats, mean};
+use crate::members::protocol_version::offered_version;
+use group::Group;
+use group::quotas::budget_bytes;
+use metadata::placement::Placement;
+use proto::database::Database;
+use proto::ids::{GroupId, NodeId, ReplicaId};
+use proto::time::Now;
+use std::time::Duration;
+use storage::log::Log;
+use worker::batch_stats::BatchStats;
+use worker::status::{
+    BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
+    RoundTripStatus, ShardStatus, Status, TransferStatus,
+};
+
+/// A copy of one worker's part of the status and statistics, which any thread can combine.
+#[derive(Debug)]
+pub struct CoreFigures {
+    part: Part,
+    stats: InfoStats,
+}
+
+#[derive(Debug)]
+enum Part {
+    First(Box<Status>),
+    Further(Box<Addition>),
+}
+
+/// What a further worker adds to the fields of [`Status`] with the same names.
+#[derive(Debug)]
+struct Addition {
+    ready: bool,
+    rebuilding: usize,
+    taking_over: usize,
+    catching_up: usize,
+    data_bytes: u64,
+    weight_bytes: u64,
+    unresolved_bytes: u64,
+    keys: u64,
+    requests_under_way: usize,
+    undecided: usize,
+    hints: usize,
+    bookkeeping: BookkeepingStatus,
+    transfers: Vec<TransferStatus>,
+    shards: Vec<ShardStatus>,
+    /// The size of the send window to each member, and the bytes in flight.
+    windows: Vec<(NodeId, (usize, usize))>,
+}
+
+impl CoreFigures {
+    /// The status and statistics of a node.
+    ///
+    /// # Panics
+    /// Unless these are the figures of its workers, in their order.
+    pub fn combine<'a>(workers: impl IntoIterator<Item = &'a CoreFigures>) -> (Status, InfoStats) {
+        let add = |all, worker: &CoreFigures| match (all, &worker.part) {
+            (None, Part::First(status)) => Some((Status::clone(status), worker.stats)),
+            (Some((status, stats)), Part::Further(addition)) => {
+                Some((addition.added_to(status), InfoStats::with(stats, worker.stats)))
+            }
+            _ => None,
+        };
+        let (mut status, stats) = workers.into_iter().fold(None, add).expect("the workers are in order");
+        for node in &mut status.nodes {
+            node.leads = status.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
+        }
+        (status, stats)
+    }
+}
+
+impl Addition {
+    fn added_to(&self, mut all: Status) -> Status {
+        all.ready &= self.ready;
+        all.rebuilding += self.rebuilding;
+        all.taking_over += self.taking_over;
+        all.catching_up += self.catching_up;
+        all.data_bytes += self.data_bytes;
+        all.weight_bytes += self.weight_bytes;
+        all.unresolved_bytes += self.unresolved_bytes;
+        all.keys += self.keys;
+        all.requests_under_way += self.requests_under_way;
+        all.undecided += self.undecided;
+        all.hints += self.hints;
+        all.bookkeeping = all.bookkeeping.join(self.bookkeeping);
+        all.transfers.extend_from_slice(&self.transfers);
+        for (id, (window_bytes, in_flight_bytes)) in &self.windows {
+            let at = all.nodes.binary_search_by_key(id, |node| node.id).ok();
+            if let Some(link) = at.and_then(|at| all.nodes[at].round_trip.as_mut()) {
+                link.window_bytes += *window_bytes as u64;
+                link.in_flight_bytes += *in_flight_bytes as u64;
+            }
+        }
+        for shard in &self.shards {
+            all.shards[shard.shard as usize].clone_from(shard);
+        }
+        all
+    }
+}
+
+impl Core {
+    /// This worker's current figures.
+    pub fn figures(&self, now: Now) -> CoreFigures {
+        let env = &self.env;
+        let taking_over = self.readiness.missing_votes();
+        let catching_up = self.readiness.groups_behind();
+        let own = env.routing.map().shards.iter().filter(|it| env.layout.has(it.shard.group()));
+        let members = env.metadata.members.keys();
+        let part = match env.layout.is_first() {
+            true => Part::First(Box::new(Status { taking_over, catching_up, ..self.status(now) })),
+            false => Part::Further(Box::new(Addition {
+                ready: self.readiness.are_replicas_ready(env),
+                rebuilding: env.rebuilding.len(),
+                taking_over,
+                catching_up,
+                data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
+                weight_bytes: env.data_bytes(),
+                unresolved_bytes: self.unresolved_bytes(),
+                keys: self.keys(),
+                requests_under_way: self.coordinator.in_progress(),
+                undecided: self.held_operations(),
+                hints: self.held_hints(),
+                bookkeeping: self.bookkeeping(),
+                transfers: self.transfers.streams().in_progress(now.mono),
+                shards: own.map(|placement| self.shard_status(placement)).collect(),
+                windows: members.map(|node| (*node, env.outbox.window_usage(*node))).collect(),
+            })),
+        };
+        CoreFigures { part, stats: self.info_stats(now) }
+    }
+
+    /// This worker's part of the statistics.
+    pub(crate) fn info_stats(&self, now: Now) -> InfoStats {
+        let env = &self.env;
+        let (groups, coordinator) = (|| env.groups.values(), &self.coordinator);
+        let shards = || groups().filter_map(|group| group.machine.as_shard());
+        let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
+        for shard in shards() {
+            let (count, sum) = shard.state.expiries();
+            expiring_keys += count as u64;
+            sum_ms += sum;
+            for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
+                *keys += shard.state.len_in(database);
+                *expiring += shard.state.expiring_in(database);
+            }
+        }
+        InfoStats {
+            superseded_writes: self.replicas.superseded_writes(env),
+            step_downs: coordinator.step_downs,
+            oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
+            delayed_replies: self.tentative.delayed_replies() as u64,
+            ordered_keys: coordinator.precedence.ordered_keys() as u64,
+            passed_weak_writes: coordinator.precedence.passed(),
+            log_memory_bytes: env.tail_bytes() as u64,
+            lazy_free_bytes: env.remains.bytes(),
+            replay_work: self.snapshots.replay_work(&env.groups),
+            outgoing_snapshots: self.transfers.streams().outgoing_count() as u64,
+            waiting_snapshots: self.transfers.waiting() as u64,
+            independent_reply_spans: shards()
+                .map(|shard| shard.independent_replies.len() as u64)
+                .max()
+                .unwrap_or(0),
+            lookups: coordinator.lookups,
+            batches: self.batch_stats(),
+            watches: self.watch_stats(),
+            expired_keys: self.replicas.expired_keys(env),
+            evicted_keys: env.memory.evicted_keys,
+            dropped_replies: env.memory.dropped_replies,
+            expiring_keys,
+            mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
+            waiting_clients: coordinator.waits.count()
+                + coordinator.blocked.count()
+                + coordinator.watching.count(),
+            subscriptions: self.pubsub.channels_and_patterns(),
+            numbered_keys,
+            linked_nodes: self.mesh.linked().len(),
+            messages_sent: env.outbox.sent,
+            messages_received: self.mesh.received,
+            snapshot_bytes_received: self.snapshot_bytes_received(),
+        }
+    }
+
+    /// The bookkeeping of all local replicas.
+    fn bookkeeping(&self) -> BookkeepingStatus {
+        self.env
+            .groups
+            .values()
+            .filter_map(group_bookkeeping)
+            .fold(BookkeepingStatus::default(), BookkeepingStatus::join)
+    }
+
+    /// Keys of all local replicas.
+    pub fn keys(&self) -> u64 {
+        self.env.groups.values().map(group_keys).sum()
+    }
+
+    /// Everything that `quartet status` shows.
+    pub fn status(&self, now: Now) -> Status {
+        let env = &self.env;
+        let statistics = env.log.as_owned().map(Log::statistics).unwrap_or_default();
+        Status {
+            cluster: env.config.identity.cluster,
+            node: env.me,
+            incarnation: env.config.identity.incarnation.0,
+            version: env!("CARGO_PKG_VERSION"),
+            protocol: env.metadata.protocol(),
+            supported_protocol: env.config.speaks,
+            holds_upgrade: env.config.holds_upgrade,
+            cores: env.layout.count(),
+            ready: self.is_ready(),
+            stopping: self.shutdown.is_stopping(),
+            nodes: env.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
+            shards: env.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
+            metadata: env.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
+            metadata_placement: self.metadata_placement(),
+            rebuilding: env.rebuilding.len(),
+            taking_over: self.taking_over(),
+            catching_up: self.catching_up(),
+            outdated_users_on: self.revocations.members_with_outdated_users(env),
+            data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
+            weight_bytes: env.data_bytes(),
+            unresolved_bytes: self.unresolved_bytes(),
+            bookkeeping_budget_bytes: budget_bytes(&env.config, env.memory.limit_bytes()),
+            bookkeeping: self.bookkeeping(),
+            stable_reads: self.stable_reads(),
+            migration: env.metadata.stage(),
+            memory_limit_bytes: env.memory.limit_bytes(),
+            can_evict: env.memory.can_evict(),
+            needed_bytes: env.memory.nodes.needed_bytes(),
+            paused_learners: env.memory.nodes.paused_count() as u64,
+            keys: self.keys(),
+            requests_under_way: self.coordinator.in_progress(),
+            undecided: self.held_operations(),
+            hints: self.held_hints(),
+            disk_free_bytes: env.disk_health.free_bytes(),
+            disk: match &env.disk_health {
+                disk_health if disk_health.is_out() => "out",
+                disk_health if disk_health.is_low() => "low",
+                disk_health if disk_health.is_stalled() => "stalled",
+                _ => "ok",
+            },
+            clock: match &env.time {
+                time if time.is_own_wrong() => "wrong",
+                time if time.is_disputed() => "disputed",
+                _ => "ok",
+            },
+            log: LogStatus {
+                batches: statistics.batches,
+                syncs: statistics.syncs,
+                written_bytes: statistics.bytes,
+                disk_bytes: env.log.disk_bytes(),
+                segments: statistics.segments,
+            },
+            transfers: self.transfers.streams().in_progress(now.mono),
+            moves_paused: metadata::moves::is_paused(&env.metadata),
+            replication_factor: env.metadata.map.replication_factor,
+            leader_regions: env.routing.geography().leader_regions().to_vec(),
+            replace_after_ms: u64::try_from(env.replace_after().as_millis()).unwrap_or(u64::MAX),
+        }
+    }
+
+    fn node_status(&self, id: NodeId, now: Now) -> NodeStatus {
+        let env = &self.env;
+        let member = &env.metadata.members[&id];
+        let heard = env.peers.get(id, now.mono);
+        let (state, heard_ms_ago, hears) = if id == env.me {
+            let state = if self.shutdown.is_stopping() { "stopping" } else { "up" };
+            (state, Some(0), self.mesh.receives_from(now.mono))
+        } else {
+            let hears = self.mesh.heard_by(id);
+            match heard {
+                None => ("never heard", None, hears),
+                Some((ms, true, _)) => ("silent", Some(ms), hears),
+                Some((ms, false, announce)) if announce.stopping => ("stopping", Some(ms), hears),
+                Some((ms, false, _)) => ("up", Some(ms), hears),
+            }
+        };
+        let via = self.mesh.hops().get(&id).copied().filter(|hop| *hop != id);
+        let leads = |placement: &&metadata::map::ShardPlacement| {
+            self.known_leader(placement.shard.group()) == Some(id)
+        };
+        let membership = &env.metadata.membership;
+        let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
+        NodeStatus {
+            id,
+            resp: member.resp.to_string(),
+            http: member.http.to_string(),
+            peer: member.peer.to_string(),
+            incarnation: member.incarnation.0,
+            newest_protocol: if id == env.me { Some(offered_version(env)) } else { env.peers.speaks(id) },
+            state,
+            heard_ms_ago,
+            round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
+            slow: self.leaders.slow_nodes().marked().contains(&id),
+            hears,
+            via,
+            leads: env.routing.map().shards.iter().filter(leads).count(),
+            replicas: membership.groups.values().filter(has).count(),
+            leaving: match id {
+                _ if membership.removed.contains(&id) => "removed",
+                _ if membership.draining.contains(&id) => "drains",
+                _ => "no",
+            },
+            replaced_by: self.replaced_by(id),
+            zone: membership.zones.get(&id).cloned(),
+            region: Some(env.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
+            may_vote: env.routing.geography().may_vote(id),
+            clock_ahead_ms: env.time.ahead_ms(id),
+        }
+    }
+
+    fn shard_status(&self, placement: &metadata::map::ShardPlacement) -> ShardStatus {
+        let replica_set = self.env.metadata.membership.groups.get(&placement.shard.group());
+        let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
+        ShardStatus {
+            followers: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
+            next: replica_set
+                .and_then(|replica_set| replica_set.next.as_ref())
+                .map(|next| nodes(&next.voters)),
+            shard: placement.shard.0,
+            first_slot: placement.first_slot.0,
+            last_slot: placement.last_slot.0,
+            replicas: placement.replicas.clone(),
+            leader: self.known_leader(placement.shard.group()),
+            rebuilding: self.env.rebuilding.contains(placement.shard.group()),
+            local: self.env.groups.get(&placement.shard.group()).map(|group| self.group_status(group)),
+        }
+    }
+
+    fn metadata_placement(&self) -> MetadataPlacement {
+        let replica_set =
+            self.env.metadata.membership.groups.get(&GroupId::METADATA).map(|placement| &placement.now);
+        MetadataPlacement {
+            replicas: replica_set
+                .iter()
+                .flat_map(|replica_set| replica_set.iter())
+                .map(ReplicaId::node)
+                .collect(),
+            followers: replica_set
+                .iter()
+                .flat_map(|replica_set| &replica_set.learners)
+                .map(|replica| replica.node())
+                .collect(),
+            leader: self.known_leader(GroupId::METADATA),
+        }
+    }
+
+    /// The round trip to a peer, with this worker's send window.
+    fn round_trip_status(&self, id: NodeId) -> Option<RoundTripStatus> {
+        let round_trip = self.env.outbox.round_trips().of(id)?;
+        let us = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
+        let (window_bytes, in_flight_bytes) = self.env.outbox.window_usage(id);
+        Some(RoundTripStatus {
+            min_us: us(round_trip.minimum()),
+            mean_us: us(round_trip.mean),
+            deviation_us: us(round_trip.deviation),
+            window_bytes: window_bytes as u64,
+            in_flight_bytes: in_flight_bytes as u64,
+        })
+    }
+
+    fn group_status(&self, group: &Group) -> GroupStatus {
+        let view = group.view();
+        let ids = group.machine.as_shard().map(|shard| &shard.dedup.ids);
+        GroupStatus {
+            group: group.id(),
+            term: view.term,
+            leader: (view.leader.0 != 0).then_some(view.leader.node()),
+            migration: group.machine.as_shard().map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
+            decided: view.committed,
+            applied: view.applied,
+            lag: view.committed.0.saturating_sub(view.applied.0),
+            last: view.last,
+            last_term: group.replica_ref().last_term(),
+            applied_at_ms: group.machine.last().wall_ms(),
+            snapshot: self.snapshots.durable(group.id()),
+            keys: group_keys(group),
+            data_bytes: group.machine.allocated_bytes(),
+            weight_bytes: group.machine.bytes(),
+            large_slot: group
+                .machine
+                .as_shard()
+                .and_then(|it| LargeSlot::of(&it.state, self.env.memory.limit_bytes())),
+            request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
+                bytes: ids.bytes(),
+                is_full: ids.is_full(),
+                early_drop_age_ms: ids.early_drop_age_ms(self.env.now.wall_ms),
+                has_missed_retry: ids.has_missed_retry(self.env.now.wall_ms),
+            }),
+            bookkeeping: group_bookkeeping(group),
+        }
+    }
+
+    /// This worker's counts.
+    fn batch_stats(&self) -> BatchStats {
+        BatchStats {
+            returns: self.coordinator.returns.counts(),
+            held: self.coordinator.held_requests() as u64,
+            ..self.sequencer.with_sizes(self.env.batch_stats)
+        }
+    }
+
+    fn watch_stats(&self) -> WatchStats {
+        let histories = || self.env.groups.values().filter_map(|group| group.machine.history());
+        let usage = self.coordinator.watching.usage();
+        WatchStats {
+            history_bytes: histories().map(|history| history.bytes()).sum(),
+            backlog_bytes: histories().map(|history| history.backlog_bytes()).sum(),
+            scopes: histories().map(|history| history.scope_count() as u64).sum(),
+            pulls: usage.pulls as u64,
+            buffer_bytes: usage.buffer_bytes as u64,
+            waiting: usage.waiting as u64,
+        }
+    }
+}
+
+fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {
+    let shard = group.machine.as_shard()?;
+    Some(BookkeepingStatus {
+        quota: shard.quota()?.quota,
+        used: shard.bookkeeping(),
+        false_match_rates: shard.false_match_rates(),
+    })
+}
+
+fn group_keys(group: &Group) -> u64 {
+    group.machine.as_shard().map_or(0, |shard| shard.state.len() as u64)
+}

@@ -1,0 +1,138 @@
+//! Dispatches messages from the node's other workers.
+
+use crate::core::Core;
+use crate::pubsub::reply_to_requester;
+use crate::siblings::learn_precedents;
+use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::time::Now;
+use worker::io::{Input, Output};
+use worker::siblings::messages::{NodeView, WorkerBatch, WorkerMessage};
+
+impl Core {
+    pub(super) fn receive_worker_batch(
+        &mut self,
+        now: Now,
+        WorkerBatch { from, clock, precedents, worker_messages }: WorkerBatch,
+    ) {
+        self.env.clock.merge_sibling(&clock);
+        if let Some(precedents) = precedents {
+            learn_precedents(&mut self.coordinator, &precedents);
+        }
+
+        for worker_message in worker_messages {
+            let env = &mut self.env;
+            match worker_message {
+                WorkerMessage::Message(sender, message) if sender.node() == env.me => {
+                    self.message(sender, message)
+                }
+                WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
+                WorkerMessage::Reads(reads) => self.reads.queue_from_sibling(from, reads),
+                WorkerMessage::ReadResults(found) => {
+                    self.reads.found_at_sibling(env, &mut self.coordinator, from, found)
+                }
+                WorkerMessage::Lending(message) => {
+                    self.participant.lending_message(&mut self.sequencer, from, message)
+                }
+                WorkerMessage::Input(input)
+                    if matches!(*input, Input::Change { .. })
+                        && self.revocations.is_change_of_sibling_outdated(&self.siblings, from) => {}
+                WorkerMessage::Input(input) => self.step(now, *input),
+                WorkerMessage::Leader(group, term, node) if env.layout.is_first() => {
+                    self.learn_leader(group, term, node)
+                }
+                WorkerMessage::Leader(group, term, node) => {
+                    env.routing.learn_leader(group, term, node);
+                    self.coordinator.leader_changed();
+                }
+                WorkerMessage::Watermark(watermark) => {
+                    self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
+                }
+                WorkerMessage::SteppedDown(group, dot) => self.coordinator.note_stepped_down(group, dot),
+                WorkerMessage::HintsResolved(group, dot) => self.coordinator.hints_resolved(group, dot),
+                WorkerMessage::Stable(message) => {
+                    self.with_stable(|stable, ctx| stable.receive(ctx, from, message))
+                }
+                WorkerMessage::Eviction(state) => env.memory.set_eviction_elsewhere(from, state),
+                WorkerMessage::Memory(bytes) => env.memory.set_elsewhere(from, bytes),
+                WorkerMessage::Usage(usage) => env.memory.workers.set_sibling(from, usage),
+                WorkerMessage::Ranks(ranks) => self.eviction.sibling_sampled(from, ranks, now.mono),
+                WorkerMessage::SnapshotTurn(message) => {
+                    self.transfers.turn_message(env, &self.planner, message)
+                }
+                WorkerMessage::KeepPointInTime(at) => self.backups.keep(env, at),
+                WorkerMessage::ReleasePointInTime(at) => self.backups.release(env, at),
+                WorkerMessage::Follows(is_on) => self.tracking.follow_changes(env, from, is_on),
+                WorkerMessage::FollowedSince(times) => self.tracking.followed_at_sibling(times),
+                WorkerMessage::ChangedUpTo(times) => self.tracking.reported(times),
+                WorkerMessage::Changed(changes) => self.tracking.changed_at_sibling(env, changes),
+                WorkerMessage::Output(Output::Stopped) => self.siblings.one_stopped(),
+                WorkerMessage::Output(last @ (Output::Fatal { .. } | Output::Forgotten { .. })) => {
+                    self.shutdown.abort(env, last)
+                }
+                WorkerMessage::Output(output) => env.out.push(output),
+                WorkerMessage::Records { records, awaited, answers, is_urgent } => {
+                    if is_urgent {
+                        self.wal.hurry();
+                    }
+                    self.wal.take_records(env, from, records, awaited, answers)
+                }
+                WorkerMessage::Report(report) => {
+                    if self.siblings.record_report(from, report) {
+                        self.timers.announce_soon();
+                    }
+                }
+                WorkerMessage::Prefix(prefix) => {
+                    self.with_tentative(|tentative, ctx| tentative.extend_prefix(ctx, prefix))
+                }
+                WorkerMessage::Origin(message) => {
+                    self.with_tentative(|tentative, ctx| tentative.origin_message(ctx, from, message))
+                }
+                WorkerMessage::Subscribe(connection, subscription, is_on) => {
+                    self.pubsub.set_subscription(env, (from, connection), subscription, is_on);
+                }
+                WorkerMessage::SubscriberCounts(counts) => self.pubsub.take_counts(env, counts),
+                WorkerMessage::CountsReceived(version) => self.pubsub.counts_received(env, from, version),
+                WorkerMessage::Broadcast(order, requester) => {
+                    self.pubsub.broadcast(env, &mut self.coordinator, order, requester)
+                }
+                WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
+                WorkerMessage::View(view) => self.take_view(now, *view),
+                WorkerMessage::Metadata(index, state, is_late) => {
+                    self.install_metadata(index, *state, is_late)
+                }
+                WorkerMessage::Route(node, change) => self.route_changed(node, change),
+                WorkerMessage::Publish { publication, is_local } => {
+                    self.pubsub.deliver(env, &publication, is_local)
+                }
+                WorkerMessage::BroadcastReply(requester, reply) => {
+                    reply_to_requester(env, &mut self.coordinator, requester, reply)
+                }
+            }
+        }
+    }
+
+    /// Records the leader of a group. The update goes through the first worker, so that no sibling
+    /// receives it before the cluster metadata that lists that node.
+    #[inline]
+    pub(super) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
+        let env = &mut self.env;
+        if env.routing.learn_leader(group, term, node) {
+            self.coordinator.leader_changed();
+            match env.layout.is_first() {
+                true => env.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node)),
+                false => env.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
+            }
+        }
+    }
+
+    fn take_view(&mut self, now: Now, view: NodeView) {
+        let env = &mut self.env;
+        let NodeView { is_urgent: _, time, peers, slow_nodes, routes, disk_health, log } = view;
+        (env.time, env.peers, env.disk_health) = (time, peers, disk_health);
+        self.leaders.adopt_slow_nodes(slow_nodes);
+        self.revocations.require_revocation(env, false);
+        env.outbox.set_routes(routes);
+        env.log.set_stats(log);
+        self.set_now(now);
+    }
+}

@@ -1,0 +1,250 @@
+//! The changes of the cluster metadata that this node proposes: its own addresses and region,
+//! replica moves, a newer protocol version, and its removal.
+//!
+//! Nodes report their memory limits, free disk space and shard sizes with each announcement. Every
+//! node keeps the latest reports, because any node may plan moves or validate an operator's
+//! command. They show whether a replica fits, and how full a node is.
+//!
+//! # Removal
+//!
+//! A drained node proposes its own removal once it holds no data.
+//!
+//! Only the node itself can tell whether it still has a replica, or the only copy of a tentative
+//! write. So the removal request is sent to it instead of the metadata group. A lost request can be
+//! repeated.
+//!
+//! Forced removal, and removal of an unreachable node, go to the metadata group directly.
+
+use crate::env::Env;
+use crate::members::local_metadata::propose_metadata;
+use crate::members::protocol_version::{VersionProposer, member_versions, propose_version};
+use crate::siblings::Siblings;
+use bytes::Bytes;
+use maps::SmallMap;
+use metadata::capacity::{Capacities, Capacity};
+use metadata::moves::{Planned, Situation, plan};
+use metadata::state::Change;
+use proto::ids::{GroupId, NodeId};
+use proto::peer::{Message, Usage};
+use proto::time::Mono;
+use proto::versions::Versions;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use worker::event::Event;
+
+/// How often the metadata leader plans moves.
+const PLAN_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What the proposals depend on, beside the metadata.
+#[derive(Default)]
+pub(crate) struct Planner {
+    /// When this node has last planned moves.
+    planned: Mono,
+    /// Since when each silent node has been silent.
+    silent_since: SmallMap<NodeId, Mono>,
+    /// The last reports of the nodes.
+    capacities: Capacities,
+    /// Whether this node was asked to leave the cluster.
+    is_to_leave: bool,
+    version_proposer: VersionProposer,
+}
+
+impl Planner {
+    /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
+    /// new one waits until its region is recorded, and takes no vote by mistake.
+    pub(crate) fn report_usage(&mut self, env: &mut Env, siblings: &Siblings) {
+        let awaits_region =
+            env.unrecorded_region().is_some() && !env.metadata.membership.has_replicas(env.me);
+        if !env.config.reports_usage || awaits_region {
+            return;
+        }
+        let above_reserve = |free: u64| free.saturating_sub(env.config.disk_reserve_bytes);
+        let reports = || siblings.reports().iter();
+        let memory = reports().flat_map(|report| &report.shard_bytes).copied();
+        let weights = reports().flat_map(|report| &report.shard_weights).copied();
+        let greater = weights.zip(memory.clone()).filter(|(weight, memory)| weight.1 > memory.1);
+        let weights: Vec<_> = greater.map(|(weight, _)| weight).collect();
+        let shard_bytes = memory.collect();
+        let usage = Usage {
+            memory_limit_bytes: env.memory.capacity_bytes(),
+            spare_disk_bytes: match env.disk_health.is_low() {
+                true => Some(0),
+                false => env.disk_health.free_bytes().map(above_reserve),
+            },
+            shard_bytes,
+        };
+        for node in env.outbox.reachable().collect::<Vec<_>>() {
+            env.outbox.send(node, Message::Usage(usage.clone()));
+            if !weights.is_empty() {
+                env.outbox.send(node, Message::ShardWeights { weights: weights.clone() });
+            }
+        }
+        self.usage_reported(env, env.me, usage);
+        self.weights_reported(weights);
+    }
+
+    /// Keeps a member's report.
+    pub(crate) fn usage_reported(&mut self, env: &Env, from: NodeId, usage: Usage) {
+        let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
+        let (known, metadata) = (&mut self.capacities, &env.metadata);
+        known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes, cache_limit_bytes: None });
+        known.nodes.retain(|node, _| metadata.members.contains_key(node));
+        let groups = &metadata.membership.groups;
+        for (id, bytes) in shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)) {
+            known.shard_bytes.insert(id, bytes);
+            known.shard_weights.remove(&id);
+        }
+    }
+
+    /// Keeps the weights that follow a report.
+    pub(crate) fn weights_reported(&mut self, weights: Vec<(GroupId, u64)>) {
+        let known = &mut self.capacities;
+        known.shard_weights.extend(weights.into_iter().filter(|(id, _)| known.shard_bytes.contains_key(id)));
+    }
+
+    /// The last reports.
+    fn capacities(&self, env: &Env) -> Capacities {
+        let mut known = self.capacities.clone();
+        known.needs_reports = env.config.reports_usage;
+        if env.metadata.protocol() >= Versions::BALANCED_PLACEMENT {
+            // A full cache has no limit in `Usage`. Only its other report distinguishes it from an
+            // unlimited node.
+            known.nodes.retain(|node, capacity| {
+                let is_hidden = capacity.memory_limit_bytes.is_none();
+                let limit = env.memory.nodes.limit_of(*node).filter(|limit| limit.evicts || is_hidden);
+                capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
+                !is_hidden || env.memory.nodes.has_reported(*node)
+            });
+        }
+        known
+    }
+
+    /// Handles a metadata change from a peer.
+    pub(crate) fn change_arrived(&mut self, env: &mut Env, change: Bytes) {
+        if change == own_removal(env).encode() {
+            self.is_to_leave = true;
+        } else {
+            propose_metadata(env, change);
+        }
+    }
+
+    fn leave_if_empty(&mut self, env: &mut Env, siblings: &Siblings) {
+        self.is_to_leave &= env.metadata.membership.draining.contains(&env.me);
+        if self.is_to_leave
+            && siblings.current_reports(env).all(|report| report.is_some_and(|report| report.is_empty))
+        {
+            env.propose_to_metadata(&own_removal(env));
+        }
+    }
+
+    /// Proposes the changes that are due, on the first worker.
+    pub(crate) fn propose_changes(&mut self, env: &mut Env, siblings: &Siblings) {
+        self.leave_if_empty(env, siblings);
+        self.raise_version(env);
+        self.plan_members(env);
+    }
+
+    /// Plans further changes, if this node leads the metadata group.
+    fn plan_members(&mut self, env: &mut Env) {
+        let now = env.now.mono;
+        let leads = env.leads_metadata();
+        self.note_silence(env);
+        if !leads || now - self.planned < PLAN_INTERVAL || !env.config.moves_replicas {
+            return;
+        }
+        self.planned = now;
+        for planned in self.plan(env) {
+            env.events.push(Event::MovePlanned { why: planned.why });
+            env.propose_to_metadata(&planned.change);
+        }
+    }
+
+    /// Records which nodes are silent, and since when. The time does not run while a node's whole
+    /// region is silent. Otherwise the first of them to return would get the replicas of the
+    /// others.
+    fn note_silence(&mut self, env: &Env) {
+        let now = env.now.mono;
+        for nodes in env.routing.geography().by_region().values() {
+            let is_region_silent = !nodes.iter().any(|node| env.answers(*node));
+            for node in nodes {
+                if env.answers(*node) {
+                    self.silent_since.remove(node);
+                } else if is_region_silent || !self.silent_since.contains_key(node) {
+                    self.silent_since.insert(*node, now);
+                }
+            }
+        }
+        self.silent_since.retain(|node, _| env.metadata.members.contains_key(node));
+    }
+
+    /// See `Core::plan`.
+    pub(crate) fn plan(&self, env: &Env) -> Vec<Planned> {
+        plan(&env.metadata, &self.situation(env))
+    }
+
+    /// See `Core::situation`.
+    pub(crate) fn situation(&self, env: &Env) -> Situation {
+        let (silent, replace_after) = (&self.silent_since, env.replace_after());
+        let is_lost = |since: &Mono| env.now.mono - *since >= replace_after;
+        Situation {
+            silent: silent.keys().copied().collect(),
+            lost: silent.iter().filter(|(_, since)| is_lost(since)).map(|(node, _)| *node).collect(),
+            capacities: self.capacities(env),
+        }
+    }
+
+    /// Proposes a newer version, if that is due.
+    fn raise_version(&mut self, env: &mut Env) {
+        let Some((_, leader)) = env.routing.group_leader(GroupId::METADATA) else { return };
+        if leader == env.me && !env.leads_metadata() {
+            return;
+        }
+        // `None` is less than every version, so one unknown version leaves the result unknown.
+        let common = member_versions(env).min().flatten();
+        let proposer = &mut self.version_proposer;
+        if let Some(version) = proposer.poll(env.me, leader, env.metadata.protocol(), common, env.now.mono) {
+            propose_version(env, version);
+        }
+    }
+
+    /// The memory of each shard, as its leader has last reported it.
+    pub(crate) fn shard_bytes(&self) -> &BTreeMap<GroupId, u64> {
+        &self.capacities.shard_bytes
+    }
+}
+
+/// Handles a metadata change requested on this node.
+pub(crate) fn request_change(env: &mut Env, change: &Change) {
+    match *change {
+        Change::Remove { node, force: false } if env.answers(node) => {
+            env.outbox.send(node, Message::ProposeMetadata { change: change.encode() });
+        }
+        // The effect of a setting depends on the version under which it is applied.
+        Change::Setting { .. } | Change::Settings(_) | Change::Users(_) if env.routing.awaits_protocol() => {
+            propose_version(env, Versions::OURS.oldest);
+            env.propose_to_metadata(change);
+        }
+        _ => env.propose_to_metadata(change),
+    }
+}
+
+fn own_removal(env: &Env) -> Change {
+    Change::Remove { node: env.me, force: false }
+}
+
+/// Proposes this node's region until the cluster metadata has it.
+pub(crate) fn register_region(env: &mut Env) {
+    if let Some(region) = env.unrecorded_region().filter(|_| !env.routing.awaits_protocol()) {
+        env.propose_to_metadata(&Change::Region { node: env.me, region: region.clone() });
+    }
+}
+
+/// Proposes this incarnation and its addresses until the cluster metadata has them.
+pub(crate) fn register(env: &mut Env) {
+    let member = &env.config.member;
+    let known = env.metadata.members.get(&env.me);
+    if known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
+        return;
+    }
+    env.propose_to_metadata(&Change::MemberStarted { member: member.clone() });
+}

@@ -1,0 +1,178 @@
+//! The part that this worker's leaders take in the sequencer's batches, outside their logs: they
+//! supply keys, answer calls, and delay outcomes so that those share an fsync with the next part.
+//!
+//! The sequencer learns of a leader when it is elected, one consensus round before it serves. An
+//! *early message* is kept, because the whole batch would otherwise wait for a resend.
+//!
+//! Invariant: a shard has at most one early message of each kind, and only while its replica leads.
+
+use crate::env::Env;
+use group::Group;
+use instruments::impossible;
+use maps::{GroupMap, GroupSet, SmallMap};
+use proto::hlc::Timestamp;
+use proto::ids::{CoreId, GroupId, NodeId};
+use proto::peer::Message;
+use proto::sequencer::{BatchMessage, HOME};
+use proto::time::Mono;
+use sequencer::Sequencer;
+use sequencer::answering::Answering;
+use sequencer::lending::Lender;
+use std::mem::discriminant;
+use worker::siblings::messages::LendingMessage;
+
+/// The groups whose leader here delays an outcome, and the earliest time at which one is due.
+#[derive(Debug, Default)]
+struct DelayedOutcomes {
+    groups: GroupSet,
+    due: Option<Mono>,
+}
+
+impl DelayedOutcomes {
+    fn add(&mut self, id: GroupId, due: Mono) {
+        self.groups.insert(id);
+        self.due = Some(self.due.map_or(due, |earliest| earliest.min(due)));
+    }
+}
+
+/// See the module documentation.
+#[derive(Default)]
+pub(crate) struct Participant {
+    lender: Lender,
+    answering: Answering,
+    delayed_outcomes: DelayedOutcomes,
+    /// For each shard, with their senders and in the order of arrival.
+    early_messages: SmallMap<GroupId, Vec<(NodeId, BatchMessage)>>,
+}
+
+impl Participant {
+    #[inline]
+    pub(crate) fn has_early_messages(&self) -> bool {
+        !self.early_messages.is_empty()
+    }
+
+    /// Keeps a message in place of an earlier one of its kind.
+    pub(crate) fn keep_early(&mut self, id: GroupId, from: NodeId, message: BatchMessage) {
+        let kept = self.early_messages.entry(id).or_default();
+        kept.retain(|(_, earlier)| discriminant(earlier) != discriminant(&message));
+        kept.push((from, message));
+    }
+
+    /// Takes the messages of the leaders that now serve, and drops those of former leaders.
+    pub(crate) fn take_early(&mut self, groups: &GroupMap<Group>) -> Vec<(NodeId, GroupId, BatchMessage)> {
+        let mut due = Vec::new();
+        self.early_messages.retain(|&id, kept| {
+            let Some(view) = groups.get(&id).map(Group::view) else { return false };
+            if view.serves {
+                due.extend(kept.drain(..).map(|(from, message)| (from, id, message)));
+            }
+            view.leads && !view.serves
+        });
+        due
+    }
+
+    /// Handles a message between the sequencer and another worker.
+    pub(crate) fn lending_message(
+        &mut self,
+        sequencer: &mut Sequencer,
+        from: CoreId,
+        message: LendingMessage,
+    ) {
+        match message {
+            LendingMessage::Wanted { group, since } => self.lender.want(from, group, since),
+            LendingMessage::Lent { group, image } => sequencer.image_lent(group, image),
+        }
+    }
+
+    /// Lets the leaders propose the delayed outcomes that are due.
+    pub(crate) fn release_outcomes(&mut self, env: &mut Env) {
+        for id in std::mem::take(&mut self.delayed_outcomes).groups {
+            match env.groups.get(&id).and_then(Group::outcome_due) {
+                Some(due) if due > env.now.mono => self.delayed_outcomes.add(id, due),
+                Some(_) => env.dirty.insert(id),
+                None => {}
+            }
+        }
+    }
+
+    /// Frees unused values, and asks for overdue outcomes. Called once per tick.
+    pub(crate) fn tick(&mut self, env: &mut Env) {
+        let tick = env.config.tick;
+        self.lender.unpin_unused(env.now.mono, &mut env.remains);
+        let Some((_, home_leader)) = env.routing.group_leader(HOME) else { return };
+        // The replies show the leader that the sequencer still works, so they must stay frequent.
+        let timeout = env.outbox.round_trips().minimum(home_leader).min(4 * tick);
+        for message in
+            env.groups.values_mut().filter_map(|group| group.overdue_outcome(env.now.mono, timeout))
+        {
+            env.outbox.send(home_leader, Message::Batch { group: HOME, message });
+        }
+    }
+
+    /// Handles a message for a serving leader that adds nothing to its log.
+    pub(crate) fn serve(&mut self, env: &mut Env, from: NodeId, id: GroupId, message: BatchMessage) {
+        let (now, chunk_bytes) = (env.now.mono, env.config.value_chunk_bytes);
+        let Some(group) = env.groups.get_mut(&id) else { return impossible() };
+        let at_least =
+            |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
+        let reply = match message {
+            BatchMessage::Running(batch) => {
+                return group.batch_is_running(batch, env.now.mono, env.outbox.excused());
+            }
+            BatchMessage::CommitIndexWanted => {
+                group.replica().broadcast_commit();
+                return env.dirty.insert(id);
+            }
+            BatchMessage::CallsWanted(wanted) => {
+                group.end_outcome_delay(now);
+                env.dirty.insert(id);
+                return self.answering.want(id, from, wanted);
+            }
+            BatchMessage::ItemsWanted { since, keys } => {
+                at_least(since).map(|shard| self.lender.supplier(id, chunk_bytes, now).items(shard, keys))
+            }
+            BatchMessage::PageWanted { since, cursor, all_databases } => at_least(since).and_then(|shard| {
+                self.lender.supplier(id, chunk_bytes, now).page(shard, cursor, all_databases)
+            }),
+            BatchMessage::ChunkWanted(chunk) => Some(self.lender.supplier(id, chunk_bytes, now).chunk(chunk)),
+            _ => None,
+        };
+        if let Some(message) = reply {
+            env.outbox.send(from, Message::Batch { group: HOME, message });
+        }
+    }
+
+    /// Lets the leaders propose all delayed outcomes.
+    pub(crate) fn end_outcome_delays(&mut self, env: &mut Env) {
+        for id in std::mem::take(&mut self.delayed_outcomes).groups {
+            env.groups.get_mut(&id).into_iter().for_each(|group| group.end_outcome_delay(env.now.mono));
+            env.dirty.insert(id);
+        }
+    }
+
+    /// Lets a leader propose the outcome that it has received, now or when that is due.
+    pub(crate) fn schedule_outcome(&mut self, env: &mut Env, id: GroupId) {
+        let Some(group) = env.groups.get(&id) else { return };
+        match group.outcome_due() {
+            Some(due) if due > env.now.mono && !group.has_waiters() => self.delayed_outcomes.add(id, due),
+            _ => env.dirty.insert(id),
+        }
+    }
+
+    /// When the first delayed outcome is due.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.delayed_outcomes.due
+    }
+
+    /// Answers the requests for which the replicas have now applied enough.
+    #[inline]
+    pub(crate) fn answer_waiting(&mut self, env: &mut Env) {
+        self.lender.lend(&env.groups, &mut env.outbox);
+        self.answering.answer(&env.groups, &env.config, &mut env.outbox);
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        self.lender.check_invariants();
+    }
+}

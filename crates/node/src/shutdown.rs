@@ -1,0 +1,68 @@
+//! The end of a worker: a graceful stop, or an abort after which it must do nothing more.
+//!
+//! Invariant: neither is ever undone, and `Output::Stopped` is emitted at most once.
+
+use crate::env::Env;
+use crate::siblings::Siblings;
+use proto::time::Mono;
+use std::time::Duration;
+use worker::io::Output;
+
+/// The maximum time that a stopping node waits for leadership transfers and client requests to
+/// finish.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stopping node keeps running after its last leadership is gone, so that its messages
+/// still reach its peers. A round trip is added, for the requests that they sent before they knew.
+const STOP_LINGER: Duration = Duration::from_millis(100);
+
+/// How far a worker is from its end.
+#[derive(Default)]
+pub(crate) struct Shutdown {
+    stopping: Option<Mono>,
+    leaderless_since: Option<Mono>,
+    stopped: bool,
+    fatal: bool,
+}
+
+impl Shutdown {
+    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
+    /// write in flight, or after `STOP_TIMEOUT`.
+    pub(crate) fn stop_if_done(&mut self, env: &mut Env, siblings: &Siblings, has_work: bool) {
+        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
+        let now = env.now.mono;
+        let others_live = !env.peers.eligible().is_empty();
+        let leads = others_live && env.groups.values().any(|group| group.view().leads);
+
+        let busy = leads || has_work;
+        if busy {
+            self.leaderless_since = None;
+        } else {
+            self.leaderless_since.get_or_insert(now);
+        }
+        let linger = STOP_LINGER + env.outbox.round_trips().farthest();
+        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= linger);
+        let is_last = !env.layout.is_first() || siblings.have_stopped();
+        if lingered && is_last || now - since > STOP_TIMEOUT {
+            self.stopped = true;
+            env.out.push(Output::Stopped);
+        }
+    }
+
+    pub(crate) fn begin_stop(&mut self, now: Mono) {
+        self.stopping.get_or_insert(now);
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.is_some()
+    }
+
+    /// Ends all work. `reason` tells the driver how to go on.
+    pub(crate) fn abort(&mut self, env: &mut Env, reason: Output) {
+        self.fatal = true;
+        env.out.push(reason);
+    }
+
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.fatal
+    }
+}

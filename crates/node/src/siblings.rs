@@ -1,0 +1,195 @@
+//! What the workers of a node tell each other without being asked.
+//!
+//! * Each reports on its groups to the first, which announces them.
+//! * The first copies the state that only it maintains to the others, as a *view*. Most changes are
+//!   measurements, which come with announcements and disk jobs. Those wake no worker: it reads them
+//!   at the start of its next turn, before it can use them.
+//! * All share the *precedents* that the next request of any client follows: the commits of which
+//!   the node has heard, and its own weak writes.
+
+use crate::env::Env;
+use crate::members::leaders::Leaders;
+use coordinator::Coordinator;
+use proto::ids::{CoreId, NodeId};
+use proto::tentative::Watermark;
+use proto::time::Mono;
+use std::sync::Arc;
+use weak::tentative::Tentative;
+use worker::io::Output;
+use worker::siblings::Layout;
+use worker::siblings::messages::{NodeView, Precedents, Report, WorkerBatch, WorkerMessage};
+
+/// The parts of a view for which requests may be waiting.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Conditions {
+    /// The peers that take requests, and whether each is stopping.
+    peers: Vec<(NodeId, bool)>,
+    knows_time: [bool; 2],
+    lacks_space: [bool; 2],
+    may_lead: bool,
+}
+
+/// The first worker's record of all workers.
+#[derive(Default)]
+pub(crate) struct Siblings {
+    /// Indexed by worker.
+    reports: Vec<Report>,
+    /// How many of the others have not stopped.
+    running: usize,
+    /// Those of the last view.
+    conditions: Conditions,
+    is_view_outdated: bool,
+    /// Frames that wait for the end of a release, and since when.
+    delayed_frames: Option<(Mono, Vec<Output>)>,
+}
+
+impl Siblings {
+    pub(crate) fn new(layout: Layout) -> Siblings {
+        let reports = (0..layout.count()).map(|_| Report::default()).collect();
+        Siblings { reports, running: layout.count() - 1, ..Siblings::default() }
+    }
+
+    /// Sends the view if it has changed. Called once per tick.
+    pub(crate) fn update_view(&mut self, env: &mut Env, leaders: &Leaders) {
+        let peers = env.outbox.reachable().filter(|node| env.outbox.may_hand_to(*node));
+        let conditions = Conditions {
+            peers: peers.map(|node| (node, env.outbox.is_stopping(node))).collect(),
+            knows_time: [env.time.is_known(), env.time.is_known_for_logs()],
+            lacks_space: [env.disk_health.is_low(), env.disk_health.is_out()],
+            may_lead: env.may_lead(),
+        };
+        if self.conditions != conditions {
+            self.conditions = conditions;
+            self.broadcast_view(env, leaders);
+        } else if self.is_view_outdated {
+            self.send_view(env, leaders, false);
+        }
+    }
+
+    /// Sends the view, and wakes the workers so that they act on it.
+    pub(crate) fn broadcast_view(&mut self, env: &mut Env, leaders: &Leaders) {
+        self.send_view(env, leaders, true);
+    }
+
+    fn send_view(&mut self, env: &mut Env, leaders: &Leaders, is_urgent: bool) {
+        self.is_view_outdated = false;
+        for core in env.layout.siblings() {
+            let view = NodeView {
+                is_urgent,
+                time: env.time.clone(),
+                peers: env.peers.clone(),
+                slow_nodes: leaders.slow_nodes().clone(),
+                routes: env.outbox.routes().clone(),
+                disk_health: env.disk_health.clone(),
+                log: env.log.stats_for(Layout { me: core, ..env.layout }),
+            };
+            env.outbox.post(core, WorkerMessage::View(Box::new(view)));
+        }
+    }
+
+    /// The report of each worker, or `None` for one that has not acted on the newest metadata.
+    pub(crate) fn current_reports(&self, env: &Env) -> impl Iterator<Item = Option<&Report>> {
+        self.reports
+            .iter()
+            .map(|report| Some(report).filter(|report| report.metadata == env.metadata.index()))
+    }
+
+    /// The final watermarks of earlier data directories that the shards of all workers have closed.
+    pub(crate) fn closed_everywhere(&self, env: &Env) -> Vec<Watermark> {
+        let of_all = |own: &Watermark| {
+            self.current_reports(env).try_fold(*own, |all, report| {
+                let more = report?.closed.iter().find(|more| more.origin == all.origin)?;
+                Some(Watermark { at: all.at.max(more.at), ..all })
+            })
+        };
+        self.reports[0].closed.iter().filter_map(of_all).collect()
+    }
+
+    /// Delays frames during a release (`tentative::shared_origin`), but only briefly, because they
+    /// include heartbeats.
+    fn delay_frames(&mut self, env: &mut Env, tentative: &Tentative) {
+        if tentative.is_releasing() {
+            let (since, held) = self.delayed_frames.get_or_insert((env.now.mono, Vec::new()));
+            match env.now.mono - *since < env.config.tick {
+                true => held.extend(env.out.extract_if(.., |output| matches!(output, Output::Send { .. }))),
+                false => drop(env.out.splice(..0, held.drain(..))),
+            }
+        } else if let Some((_, held)) = self.delayed_frames.take() {
+            env.out.splice(..0, held);
+        }
+    }
+
+    /// Emits this flush's worker messages. They precede all replies, so they are delivered before a
+    /// client's next request.
+    pub(crate) fn send_worker_batches(
+        &mut self,
+        env: &mut Env,
+        coordinator: &mut Coordinator,
+        tentative: &mut Tentative,
+    ) {
+        if let Some(state) = env.memory.eviction_for_siblings() {
+            env.outbox.post_to_all(|| WorkerMessage::Eviction(state));
+        }
+        if let Some(bytes) = env.memory.usage_for_siblings() {
+            env.outbox.post_to_all(|| WorkerMessage::Memory(bytes));
+        }
+        if env.layout.is_first() {
+            self.delay_frames(env, tentative);
+        } else {
+            let is_for_clients = |output: &Output| {
+                matches!(output, Output::Answer { .. } | Output::Push { .. } | Output::Changed { .. })
+            };
+            for output in env.out.extract_if(.., |output| !is_for_clients(output)) {
+                env.outbox.post(CoreId::FIRST, WorkerMessage::Output(output));
+            }
+        }
+        tentative.tell_siblings(&mut env.outbox);
+        let (from, clock, precedents) = (env.layout.me, env.clock, take_precedents(coordinator));
+        let batch = env.layout.siblings().filter_map(|to| {
+            let worker_messages =
+                env.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
+            Some(Output::WorkerBatch {
+                to,
+                batch: WorkerBatch { from, clock, precedents: precedents.clone(), worker_messages },
+            })
+        });
+        env.out.splice(..0, batch);
+    }
+
+    /// Notes a new measurement.
+    pub(crate) fn outdate_view(&mut self) {
+        self.is_view_outdated = true;
+    }
+
+    /// The last report of each worker.
+    pub(crate) fn reports(&self) -> &[Report] {
+        &self.reports
+    }
+
+    /// Stores a worker's report. Returns whether its leaderships have changed.
+    pub(crate) fn record_report(&mut self, from: CoreId, report: Report) -> bool {
+        let known = &mut self.reports[from.index()];
+        std::mem::replace(known, report).leads != known.leads
+    }
+
+    pub(crate) fn one_stopped(&mut self) {
+        self.running -= 1;
+    }
+
+    pub(crate) fn have_stopped(&self) -> bool {
+        self.running == 0
+    }
+}
+
+/// Takes what this worker has learned since its last flush, if anything.
+fn take_precedents(coordinator: &mut Coordinator) -> Option<Arc<Precedents>> {
+    let (heard, writes) = (coordinator.heard.take_unshared(), coordinator.precedence.take_unshared());
+    (!heard.is_empty() || !writes.is_empty()).then(|| Arc::new(Precedents { heard, writes }))
+}
+
+pub(crate) fn learn_precedents(coordinator: &mut Coordinator, Precedents { heard, writes }: &Precedents) {
+    for &(group, at) in heard {
+        coordinator.heard.note(group, at);
+    }
+    writes.iter().for_each(|write| coordinator.add_own_write(*write));
+}

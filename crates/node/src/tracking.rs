@@ -1,0 +1,225 @@
+//! Collects key changes from local replicas, siblings and other nodes, and reports them to the
+//! driver for client-side caching. `worker::changed_keys` has the invariant.
+
+use crate::env::Env;
+use crate::limits::MAX_CHANGES_OF_SIBLING;
+use maps::SmallMap;
+use proto::changed_keys::{Change, ChangedKeysStep};
+use proto::hlc::Timestamp;
+use proto::ids::{CoreId, GroupId, NodeId};
+use proto::peer::Message;
+use proto::slots::slot_of;
+use proto::time::Mono;
+use std::collections::VecDeque;
+use std::time::Duration;
+use worker::changed_keys::{ChangedKeys, PendingChanges, all_keys_changed};
+use worker::io::{Input, Output};
+use worker::siblings::messages::WorkerMessage;
+
+/// How often this node asks for the changes of a shard that it does not replicate.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest time for which a part that waits for its outcome holds back the reports to peers.
+const MAX_REPORT_LAG_MS: u64 = 200;
+
+/// The polling state of a shard without a local replica.
+#[derive(Default)]
+struct RemoteShard {
+    up_to: Timestamp,
+    /// A reply waits for the changes up to this time.
+    awaited: Timestamp,
+    asked: Mono,
+}
+
+/// What one worker knows about the changes of all shards.
+#[derive(Default)]
+pub(crate) struct Tracking {
+    changed: ChangedKeys,
+    /// The times up to which this worker has reported all changes.
+    reported_up_to: SmallMap<GroupId, Timestamp>,
+    /// The newest changes reported by siblings, with the time after which none is missing.
+    at_siblings: SmallMap<GroupId, (Timestamp, VecDeque<Change>)>,
+    elsewhere: SmallMap<GroupId, RemoteShard>,
+}
+
+impl Tracking {
+    /// Starts or stops reporting changed keys to the clients of a worker.
+    pub(crate) fn follow_changes(&mut self, env: &mut Env, core: CoreId, is_on: bool) {
+        self.changed.set_follower(core, is_on);
+        if is_on {
+            let here = env.groups.iter().map(|(id, group)| (*id, group.machine.last()));
+            let times = here.chain(self.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
+            if core != env.layout.me {
+                env.outbox.post(core, WorkerMessage::FollowedSince(times.collect()));
+            }
+        } else if !self.changed.is_followed() {
+            self.elsewhere.clear();
+        }
+    }
+
+    /// Records that a sibling reports all changes to its shards after these times.
+    pub(crate) fn followed_at_sibling(&mut self, times: Vec<(GroupId, Timestamp)>) {
+        self.reported(times.iter().copied());
+        self.at_siblings.extend(times.into_iter().map(|(id, since)| (id, (since, VecDeque::new()))));
+    }
+
+    /// Handles changes reported by a sibling.
+    pub(crate) fn changed_at_sibling(&mut self, env: &mut Env, news: Vec<(GroupId, Change)>) {
+        emit_changes(env, &news);
+        for (id, change) in news {
+            let (since, newest) = self.at_siblings.entry(id).or_default();
+            newest.push_back(change);
+            if newest.len() > MAX_CHANGES_OF_SIBLING
+                && let Some(oldest) = newest.pop_front()
+            {
+                *since = oldest.at.max(*since);
+            }
+        }
+    }
+
+    /// See `Core::has_changed_since`.
+    pub(crate) fn has_changed_since(&self, env: &Env, key: &[u8], since: Timestamp) -> bool {
+        let id = env.routing.shard_of(slot_of(key)).group();
+        match env.shard_machine(id) {
+            Some(shard) => shard.state.version_of(key) > since,
+            None if !env.layout.has(id) => self.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
+                let is_later = |change: &Change| {
+                    change.at > since && change.key.as_ref().is_none_or(|changed| changed == key)
+                };
+                since < *known_since || newest.iter().any(is_later)
+            }),
+            None => self.elsewhere.get(&id).is_some_and(|known| known.up_to > since),
+        }
+    }
+
+    /// See `Core::knows_changes`.
+    pub(crate) fn knows_changes(&self, id: GroupId, up_to: Timestamp) -> bool {
+        self.reported_up_to.get(&id).is_some_and(|reported| *reported >= up_to)
+    }
+
+    /// Requests the changes of a shard for a waiting reply. A local replica gets them without a
+    /// request.
+    pub(crate) fn await_changes(&mut self, env: &mut Env, id: GroupId, up_to: Timestamp) {
+        if !env.layout.has(id) {
+            return env.pass_on(env.layout.core_of(id), Input::AwaitChanges { group: id, up_to });
+        }
+        if let Some(known) = self.elsewhere.get_mut(&id).filter(|known| known.up_to < up_to) {
+            known.awaited = known.awaited.max(up_to);
+            let step = ChangedKeysStep::Wanted { after: known.up_to };
+            env.send_to_leader(id, Message::ChangedKeys { group: id, step });
+        }
+    }
+
+    /// Invalidates all keys of a local replica whose state was replaced.
+    pub(crate) fn state_replaced(&mut self, env: &Env, id: GroupId) {
+        let last = env.groups.get(&id).map(|group| group.machine.last());
+        if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
+            self.changed.note(id, all_keys_changed(at));
+            self.changed.complete(id, at);
+        }
+    }
+
+    /// Reports the new changes.
+    pub(crate) fn report_changes(&mut self, env: &mut Env) {
+        let Some(PendingChanges { followers, news, times }) = self.changed.take_pending() else { return };
+        for core in followers {
+            let is_here = core == env.layout.me;
+            match is_here {
+                _ if news.is_empty() => {}
+                true => emit_changes(env, &news),
+                false => env.outbox.post(core, WorkerMessage::Changed(news.clone())),
+            }
+            match is_here {
+                true => self.reported(times.clone()),
+                false => env.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone())),
+            }
+        }
+    }
+
+    /// Polls remote shards for changes, and asks leaders to remove expired keys. Called once per
+    /// tick.
+    pub(crate) fn poll_changes(&mut self, env: &mut Env) {
+        let now = env.now.mono;
+        if !self.changed.forget_unpolled(now) {
+            return;
+        }
+        for (id, group) in env.groups.iter() {
+            let Some(shard) = group.machine.as_shard().filter(|_| self.changed.are_wanted(*id)) else {
+                continue;
+            };
+            let is_due = shard.state.next_expiry_ms().is_some_and(|at| at <= env.now.wall_ms);
+            if let (true, Some((_, leader))) = (is_due, env.routing.group_leader(*id)) {
+                // An empty entry at this time removes the key from every replica.
+                let at = Timestamp::from_wall_ms(env.now.wall_ms);
+                env.outbox.send(leader, Message::TimeWanted { group: *id, at });
+            }
+        }
+        if !self.changed.is_followed() {
+            return;
+        }
+        let shards = env.routing.map().shards.iter().map(|placement| placement.shard.group());
+        for id in shards.filter(|id| env.layout.has(*id) && !env.groups.contains_key(id)) {
+            let known = self.elsewhere.entry(id).or_default();
+            if now - known.asked < POLL_INTERVAL && known.up_to >= known.awaited {
+                continue;
+            }
+            known.asked = now;
+            let reached = env.routing.replicas(id).iter().find(|node| env.outbox.reaches(**node));
+            if let Some(node) = reached {
+                let step = ChangedKeysStep::Wanted { after: known.up_to };
+                env.outbox.send(*node, Message::ChangedKeys { group: id, step });
+            }
+        }
+        // Changes may have been missed while a replica moved to this node.
+        let arrived: Vec<GroupId> =
+            self.elsewhere.keys().copied().filter(|id| env.groups.contains_key(id)).collect();
+        for id in arrived {
+            self.elsewhere.remove(&id);
+            self.state_replaced(env, id);
+        }
+    }
+
+    /// Handles a peer's request for a local shard's changes, or its reply.
+    pub(crate) fn step(&mut self, env: &mut Env, from: NodeId, id: GroupId, step: ChangedKeysStep) {
+        match step {
+            ChangedKeysStep::Wanted { after } => {
+                let Some(shard) = env.shard_machine(id) else {
+                    return;
+                };
+                // A reply may wait for the changes of a batch, so the report ends before its part.
+                // If the outcome is overdue, the changes of other keys must not wait for it.
+                let (safe, last) = (shard.safe_time(), shard.state.last());
+                let up_to = if last.wall_ms() - safe.wall_ms() < MAX_REPORT_LAG_MS { safe } else { last };
+                let step = self.changed.changes_after(id, after, up_to, last, env.now.mono);
+                env.outbox.send(from, Message::ChangedKeys { group: id, step });
+            }
+            ChangedKeysStep::Reply { after, up_to, changes } => {
+                let is_followed = self.changed.is_followed();
+                let known = self.elsewhere.get_mut(&id).filter(|_| is_followed);
+                if let Some(known) = known.filter(|known| known.up_to == after) {
+                    let up_to = known.up_to.max(up_to);
+                    known.up_to = up_to;
+                    self.changed.add_polled(id, up_to, changes);
+                }
+            }
+        }
+    }
+
+    /// Records that all changes of these shards up to these times have been reported.
+    pub(crate) fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
+        self.reported_up_to.extend(times);
+    }
+
+    /// Where the local replicas record their changes.
+    pub(crate) fn recorder(&mut self) -> &mut ChangedKeys {
+        &mut self.changed
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        self.changed.check_invariants();
+    }
+}
+
+fn emit_changes(env: &mut Env, news: &[(GroupId, Change)]) {
+    env.out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
+}

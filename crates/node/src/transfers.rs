@@ -1,0 +1,411 @@
+//! Sends and receives snapshots, and decides which offered ones the node fetches, and when.
+//!
+//! The worker of a group checks each offer, and keeps it as a claim (`snapshot_transfer::claims`).
+//! The first worker gives the claims of all workers their turns (`snapshot_transfer::turns`).
+//!
+//! Invariant: a claim ends at the latest one tick after its transfer, and then releases its turn.
+
+use crate::disk::jobs::Purpose;
+use crate::disk::recovery::empty_machine;
+use crate::env::Env;
+use crate::limits::DATA_PER_CATCH_UP_BUDGET;
+use crate::members::planner::Planner;
+use group::snapshot_transfer::{
+    Claims, CompleteSnapshot, Offer, Piece, SnapshotTransfers, Stage, Turns, WantedSnapshot,
+};
+use group::snapshots::Snapshots;
+use instruments::impossible;
+use instruments::marks::{Mark, reached};
+use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId};
+use proto::peer::{Message, SnapshotStep};
+use shard::StateMachine;
+use std::collections::BTreeMap;
+use storage::disk::{DiskOp, Lane};
+use storage::snapshot::AssembleError;
+use storage::state::LazyFree;
+use worker::event::Event;
+use worker::outbox::Outbox;
+use worker::siblings::messages::{Priority, TurnMessage, WorkerMessage};
+
+/// The first peer protocol version with `SnapshotStep::Declined`.
+const DECLINES_FROM_PROTOCOL: u8 = 15;
+
+/// One worker's snapshot transfers.
+pub(crate) struct Transfers {
+    streams: SnapshotTransfers,
+    claims: Claims,
+    /// Only the first worker uses it.
+    turns: Turns,
+}
+
+impl Transfers {
+    pub(crate) fn new(streams: SnapshotTransfers) -> Transfers {
+        Transfers { streams, claims: Claims::default(), turns: Turns::default() }
+    }
+
+    /// Handles a leader's snapshot offer.
+    fn snapshot_offered(&mut self, env: &mut Env, planner: &Planner, id: GroupId, offer: Offer) {
+        let placement = id.shard().and_then(|shard| env.routing.placement(shard));
+        let slots = placement.map_or(0..0, |shard| shard.first_slot.0..shard.last_slot.0 + 1);
+        if !offer.slots.iter().map(|(slot, _)| slot.0).eq(slots) {
+            return reject_snapshot(env, offer.from, id, offer.transfer, "the wrong slots");
+        }
+        let has_replica = env.groups.contains_key(&id) || env.rebuilding.contains(id);
+        if !has_replica || self.claims.knows(id, &offer) {
+            return;
+        }
+        if state_to_replace(env, id, &offer).is_none() {
+            return refuse_offer(env, id, &offer);
+        }
+        // A snapshot that has arrived is installed first. The log may then be enough.
+        if self.claims.stage(id) == Some(Stage::Running) && !self.is_installing(env, id) {
+            self.streams.abandon_incoming(id);
+            self.end_claim(env, planner, id);
+        }
+        if self.claims.hold(id, offer, env.now.mono) == Stage::Invited {
+            self.begin_fetching(env, planner, id);
+        }
+        self.request_turn(env, planner, id);
+    }
+
+    /// Whether a whole snapshot of this group has arrived, and waits only for the disk.
+    fn is_installing(&self, env: &Env, id: GroupId) -> bool {
+        self.streams.has_arrived(id)
+            || env.rebuilding.has_received(id)
+            || env.groups.get(&id).is_some_and(|group| group.received.is_some())
+    }
+
+    /// Accepts the offer of a claim that has its turn, or asks for a new one.
+    fn begin_fetching(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        let now = env.now.mono;
+        let Some(offer) = self.claims.begin(id, now, &mut env.outbox) else {
+            return env.rebuilding.ask_soon(id);
+        };
+        let Some(machine) = state_to_replace(env, id, &offer) else {
+            refuse_offer(env, id, &offer);
+            return self.end_claim(env, planner, id);
+        };
+        let own = machine.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
+        self.streams.accept(id, offer, own, now, &mut env.outbox);
+        env.dirty.insert(id);
+    }
+
+    /// Tells the first worker about a claim that is new, or whose priority has changed.
+    fn request_turn(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        // A full learner declines offers until its shards fit again.
+        if env.memory.nodes.declines_data(id) {
+            return;
+        }
+        let priority = self.snapshot_priority(env, id);
+        if let Some(ticket) = self.claims.set_priority(id, priority) {
+            let bytes = env.groups.get(&id).map_or(0, |group| group.machine.allocated_bytes());
+            self.send_turn_message(
+                env,
+                planner,
+                CoreId::FIRST,
+                TurnMessage::Request { group: id, ticket, bytes, priority },
+            );
+        }
+    }
+
+    fn snapshot_priority(&self, env: &Env, id: GroupId) -> Priority {
+        let voters = env.routing.voters(id);
+        let others = voters.iter().filter(|node| **node != env.me && env.outbox.may_hand_to(**node));
+        if id == GroupId::METADATA {
+            Priority::Metadata
+        } else if voters.contains(&env.me) && 2 * others.count() <= voters.len() {
+            Priority::Quorum
+        } else if self.streams.can_resume(id) {
+            Priority::Resumed
+        } else {
+            Priority::Usual
+        }
+    }
+
+    /// Ends the claim of a group, if it has one.
+    fn end_claim(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        if self.claims.end(id, &mut env.outbox) {
+            self.send_turn_message(env, planner, CoreId::FIRST, TurnMessage::Release { group: id });
+        }
+    }
+
+    fn send_turn_message(&mut self, env: &mut Env, planner: &Planner, to: CoreId, message: TurnMessage) {
+        match to == env.layout.me {
+            true => self.turn_message(env, planner, message),
+            false => env.outbox.post(to, WorkerMessage::SnapshotTurn(message)),
+        }
+    }
+
+    /// Handles a message of this worker or a sibling.
+    pub(crate) fn turn_message(&mut self, env: &mut Env, planner: &Planner, message: TurnMessage) {
+        match message {
+            TurnMessage::Request { group, ticket, bytes, priority } => {
+                self.turns.request(group, ticket, bytes, priority);
+                self.grant_turns(env, planner);
+            }
+            TurnMessage::Release { group } => {
+                self.turns.release(group);
+                self.grant_turns(env, planner);
+            }
+            TurnMessage::Grant { group, ticket } if self.claims.has_ticket(group, ticket) => {
+                self.begin_fetching(env, planner, group);
+            }
+            TurnMessage::Grant { .. } => {}
+        }
+    }
+
+    fn grant_turns(&mut self, env: &mut Env, planner: &Planner) {
+        // Weights can be several times the memory, which is what a second copy costs.
+        let reported = planner.shard_bytes();
+        let local = reported.iter().filter(|(id, _)| env.routing.replicas(**id).contains(&env.me));
+        let data_bytes = local.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
+        let budget_bytes = (data_bytes / DATA_PER_CATCH_UP_BUDGET).max(env.config.catch_up.snapshot_bytes);
+        for (group, ticket) in self.turns.grant(budget_bytes, |id| reported.get(&id).copied()) {
+            self.send_turn_message(
+                env,
+                planner,
+                env.layout.core_of(group),
+                TurnMessage::Grant { group, ticket },
+            );
+        }
+    }
+
+    /// Ends the transfers and claims that make no progress, and keeps the others alive. Called once
+    /// per tick.
+    pub(crate) fn tick(&mut self, env: &mut Env, planner: &Planner) {
+        let now = env.now.mono;
+        for (group, to) in self.streams.expire_outgoing(now, env.outbox.excused()) {
+            report_transfer(env, group, to, false);
+        }
+        self.streams.expire_incoming(now, env.disk_health.is_out(), &mut env.outbox);
+        let ops = self.streams.expire_attempts(now, &self.claims);
+        env.housekeeping(ops);
+        let may_decline = env.routing.protocol() >= DECLINES_FROM_PROTOCOL;
+        let decline_after = may_decline.then_some(env.config.decline_snapshot_after);
+        for id in self.claims.groups() {
+            if env.memory.nodes.is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
+                self.streams.abandon_incoming(id);
+            }
+            if self.is_claim_needed(env, id) && self.claims.tick(id, now, decline_after, &mut env.outbox) {
+                self.request_turn(env, planner, id);
+            } else {
+                self.end_claim(env, planner, id);
+            }
+        }
+    }
+
+    fn is_claim_needed(&self, env: &Env, id: GroupId) -> bool {
+        if self.claims.stage(id) == Some(Stage::Running) {
+            return self.streams.receives(id) || self.is_installing(env, id);
+        }
+        // After an election, the claim keeps its place for the new leader's offer.
+        self.claims.offer(id).is_some_and(|offer| {
+            let lacks_it = env.groups.get(&id).is_some_and(|group| group.applied() < offer.point.index);
+            (lacks_it || env.rebuilding.contains(id)) && env.outbox.may_hand_to(offer.from)
+        })
+    }
+
+    /// Offers a snapshot of a group to a follower.
+    pub(crate) fn offer_snapshot(&mut self, env: &mut Env, id: GroupId, wanted: WantedSnapshot) {
+        let (to, index) = (wanted.to.node(), wanted.point.index);
+        // The offer would be lost, and a node that returns soon would wait for its timeout.
+        if !env.outbox.reaches(to) {
+            return report_transfer(env, id, wanted.to, false);
+        }
+        env.events.push(Event::SnapshotOffered { group: id, to, index });
+        self.streams.offer(id, wanted, env.now.mono, &mut env.outbox);
+    }
+
+    /// Handles a peer's message about a snapshot transfer.
+    pub(crate) fn step(
+        &mut self,
+        env: &mut Env,
+        planner: &Planner,
+        from: NodeId,
+        id: GroupId,
+        step: SnapshotStep,
+    ) {
+        let now = env.now.mono;
+        if let SnapshotStep::Piece { data, .. } = &step {
+            self.streams.received_bytes += data.len() as u64;
+        }
+        match step {
+            SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds } => {
+                let offer = Offer { from, transfer, term, point, slots, tables_bytes, rebuilds };
+                self.snapshot_offered(env, planner, id, offer);
+            }
+            // This side has given the transfer up. The leader would otherwise wait for its timeout.
+            SnapshotStep::Tables { transfer, .. } | SnapshotStep::Piece { transfer, .. }
+                if !self.streams.receives(id) =>
+            {
+                send_finished(env, from, id, transfer, false);
+            }
+            SnapshotStep::Tables { transfer, offset, data } => {
+                let tables = self.streams.tables(id, from, (transfer, offset), &data, now, &mut env.outbox);
+                // Once the WAL records the snapshot, the replica has no other state to return to.
+                let empty = || empty_machine(id, &env.metadata, env.config.planted);
+                if tables.is_some_and(|tables| !empty().restore(BTreeMap::new(), &tables)) {
+                    self.streams.abandon_incoming(id);
+                    reject_snapshot(env, from, id, transfer, "invalid tables");
+                }
+            }
+            SnapshotStep::Piece { transfer, slot, number, last, data } => {
+                let piece = Piece { from, transfer, slot, number, last, data };
+                match self.streams.piece(id, piece, now, &mut env.outbox) {
+                    // A link has lost a piece, which is not the sender's fault.
+                    Ok(()) | Err(AssembleError::OutOfOrder) => {}
+                    Err(error) => {
+                        reject_snapshot(env, from, id, transfer, &format!("{error} in slot {slot}"))
+                    }
+                }
+            }
+            SnapshotStep::Finished { transfer, installed } => {
+                if let Some(replica) = self.streams.follower_finished(id, from, transfer) {
+                    report_transfer(env, id, replica, installed);
+                }
+            }
+            step @ (SnapshotStep::Want { .. }
+            | SnapshotStep::Received { .. }
+            | SnapshotStep::Declined { .. }) => {
+                self.streams.follower_progress(id, from, &step, now, env.outbox.excused());
+            }
+        }
+    }
+
+    /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
+    pub(crate) fn offer_rebuild_snapshot(&mut self, env: &mut Env, to: ReplicaId, id: GroupId) {
+        let Some(group) = env.groups.get(&id) else { return impossible() };
+        if group.replica_ref().frozen() || self.streams.follower(id, to).is_some() {
+            return;
+        }
+        let (term, point, content) = (group.view().term, group.point(), group.machine.freeze());
+        self.offer_snapshot(env, id, WantedSnapshot { to, term, point, content });
+    }
+
+    /// Ends the transfers to a node whose frames may be lost.
+    pub(crate) fn link_broke(&mut self, env: &mut Env, node: NodeId) {
+        for (group, to) in self.streams.link_broke(node) {
+            report_transfer(env, group, to, false);
+        }
+    }
+
+    /// Writes the pieces that have arrived. Returns the groups whose snapshot is whole, and may be
+    /// written.
+    pub(crate) fn begin_writing(&mut self, env: &mut Env, snapshots: &Snapshots) -> Vec<GroupId> {
+        if let Some(ops) = self.streams.partials().next_job() {
+            env.job(Lane::Bulk, ops, Purpose::PartialSnapshot);
+        }
+        self.streams.begin_writing(snapshots.group_being_written())
+    }
+
+    /// Writes the next piece of a received snapshot, or returns the snapshot if its file is
+    /// complete.
+    pub(crate) fn write_piece(&mut self, env: &mut Env, id: GroupId) -> Option<CompleteSnapshot> {
+        if let Some(ops) = self.streams.next_piece(id) {
+            env.job(Lane::Bulk, ops, Purpose::ReceivedSnapshot(id));
+            return None;
+        }
+        self.streams.complete(id)
+    }
+
+    /// Drops a received snapshot that the Raft library has not taken.
+    pub(crate) fn discard(
+        &mut self,
+        env: &mut Env,
+        snapshots: &Snapshots,
+        id: GroupId,
+        unused: CompleteSnapshot,
+        committed: LogIndex,
+    ) {
+        reached(Mark::ReceivedNotNeeded);
+        let (transfer, installed) = (unused.transfer, committed >= unused.point.index);
+        send_finished(env, unused.from, id, transfer, installed);
+        if !snapshots.needs_file(id, unused.point.index) {
+            let ops = storage::snapshot::remove_ops(id, unused.point.index);
+            env.job(Lane::Bulk, ops, Purpose::Housekeeping);
+        }
+        if let Some(state) = unused.state {
+            if !installed {
+                self.streams.keep(id, state.freeze().into_iter().collect());
+            }
+            env.remains.absorb(&mut state.into_lazy_free());
+        }
+    }
+
+    pub(crate) fn partial_written(&mut self) {
+        self.streams.partials().job_done();
+    }
+
+    pub(crate) fn abandon_partial(&mut self) -> Vec<DiskOp> {
+        self.streams.partials().job_failed()
+    }
+
+    /// How many replicas of the node wait for their turn.
+    pub(crate) fn waiting(&self) -> usize {
+        self.turns.waiting()
+    }
+
+    pub(crate) fn abandon_writing(&mut self, id: GroupId) -> Vec<DiskOp> {
+        self.streams.abandon_writing(id)
+    }
+
+    pub(crate) fn leadership_lost(&mut self, id: GroupId) {
+        self.streams.leadership_lost(id);
+    }
+
+    pub(crate) fn lazy_free(&mut self) -> &mut LazyFree {
+        self.streams.lazy_free()
+    }
+
+    pub(crate) fn send(&mut self, outbox: &mut Outbox) {
+        self.streams.send(outbox);
+    }
+
+    /// The transfers in progress.
+    pub(crate) fn streams(&self) -> &SnapshotTransfers {
+        &self.streams
+    }
+
+    /// Removes the partial files and the claim of a group that has installed a snapshot.
+    pub(crate) fn installed(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        let ops = self.streams.forget_partial(id);
+        env.housekeeping(ops);
+        self.end_claim(env, planner, id);
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        self.streams.check_invariants(&self.claims);
+        self.turns.check_invariants();
+    }
+}
+
+/// The state of the local replica, if it needs this snapshot.
+fn state_to_replace<'a>(env: &'a Env, id: GroupId, offer: &Offer) -> Option<&'a StateMachine> {
+    let Some(group) = env.groups.get(&id) else { return env.rebuilding.accepting(id, offer) };
+    (offer.term >= group.view().term && offer.point.index > group.view().applied).then_some(&group.machine)
+}
+
+fn refuse_offer(env: &mut Env, id: GroupId, offer: &Offer) {
+    let group = env.groups.get(&id).inspect(|_| reached(Mark::OfferOutdated));
+    offer.finish(id, group.is_some_and(|group| offer.point.index <= group.applied()), &mut env.outbox);
+}
+
+/// Ends the transfer of an invalid snapshot. The leader then offers another.
+fn reject_snapshot(env: &mut Env, from: NodeId, id: GroupId, transfer: u64, defect: &str) {
+    send_finished(env, from, id, transfer, false);
+    env.reject(from, format!("a snapshot of group {id} with {defect}"));
+}
+
+/// Reports to the Raft library how a transfer to a follower ended.
+fn report_transfer(env: &mut Env, id: GroupId, to: ReplicaId, installed: bool) {
+    if let Some(group) = env.groups.get_mut(&id) {
+        group.replica().report_snapshot(to, installed);
+        env.dirty.insert(id);
+    }
+}
+
+/// Tells a leader how its transfer has ended.
+pub(crate) fn send_finished(env: &mut Env, to: NodeId, group: GroupId, transfer: u64, installed: bool) {
+    env.outbox.send(to, Message::Snapshot { group, step: SnapshotStep::Finished { transfer, installed } });
+}
