@@ -15,10 +15,10 @@
 
 use crate::Coordinator;
 use crate::connections::OrderingClass;
-use crate::in_flight::{Part, PartOperation};
+use crate::life_cycle::RecordId;
+use crate::life_cycle::attempt::{Part, PartId, PartOperation};
 use crate::plan::{Gather, Operation};
 use crate::transactions::cross_shard;
-use crate::write_channel::PartId;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use maps::GroupMap;
@@ -26,7 +26,6 @@ use proto::command::Command;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::level::Level;
-use proto::outcome::Outcome;
 use proto::peer::ReadRequirement;
 use proto::tentative::Dots;
 use std::collections::BTreeSet;
@@ -101,16 +100,12 @@ pub(super) fn linearizable(atomic: Option<&AtomicRead>, after_write: u64, dots: 
 impl Coordinator {
     /// Called when all parts of a request have an outcome. Repeats an atomic read whose replies may
     /// not belong together. Returns whether it did.
-    pub(crate) fn repeat_atomic_read(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let Some(read) = &mut flight.atomic_read else { return false };
-        let as_of = |part: &Part| match &part.outcome {
-            Some(Outcome::Done { certificate, .. }) => Some(certificate.as_of),
-            _ => None,
-        };
-        let replied: Option<Vec<Timestamp>> = flight.parts.iter().map(as_of).collect();
+    pub(crate) fn repeat_atomic_read(&mut self, id: RecordId) -> bool {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let Some(read) = &mut record.attempt.atomic_read else { return false };
+        let replied: Option<Vec<Timestamp>> = record.attempt.parts.iter().map(Part::as_of).collect();
         let newest = read.times.iter().map(|(_, seen)| *seen).max().unwrap_or_default();
-        let again: Vec<usize> = match (replied, flight.ladder_position.level()) {
+        let again: Vec<usize> = match (replied, record.schedule.level()) {
             _ if read.is_sequenced || self.planted.is(Planted::MgetLooksOnce) => Vec::new(),
             (Some(replied), Level::Linearizable) if read.times.iter().any(|(before, seen)| seen > before) => {
                 read.times.iter_mut().zip(&replied).for_each(|((before, _), as_of)| *before = *as_of);
@@ -118,7 +113,7 @@ impl Coordinator {
                 (0..replied.len()).collect()
             }
             (Some(replied), Level::Sequential) => {
-                flight.session.see(newest);
+                record.session.see(newest);
                 (0..replied.len()).filter(|part| replied[*part] < newest).collect()
             }
             _ => Vec::new(),
@@ -129,90 +124,65 @@ impl Coordinator {
         }
         read.rounds += 1;
         // A request at the sequencer could not move to a later ladder step.
-        if read.rounds > MAX_ROUNDS && !flight.ladder_position.has_next() {
+        if read.rounds > MAX_ROUNDS && !record.schedule.has_next_step() {
             read.is_sequenced = true;
             self.read_through_sequencer(id);
             return true;
         }
         reached(Mark::ReadLooksAgain);
-        flight.missing = again.len();
-        again.into_iter().for_each(|part| self.begin_reads(id, part..part + 1));
+        again.into_iter().for_each(|part| self.send_reads(id, part..part + 1));
         true
     }
 
-    fn read_through_sequencer(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+    fn read_through_sequencer(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
         reached(Mark::ReadThroughSequencer);
-        flight.later = std::mem::take(&mut flight.parts);
+        record.attempt.later = std::mem::take(&mut record.attempt.parts);
         let operation = |part: &Part| match &part.what {
             PartOperation::Read { read, .. } => Some((part.group, Operation::Read(read.clone()))),
             _ => None,
         };
-        let operations = flight.later.iter().filter_map(operation).collect();
-        let gather = std::mem::replace(&mut flight.gather, Gather::Single);
-        let plan = cross_shard::of_operations(gather, operations).expect("reads are steps");
-        self.redirect_to_sequencer(id, plan);
+        let operations = record.attempt.later.iter().filter_map(operation).collect();
+        let gather = std::mem::replace(&mut record.plan.gather, Gather::Single);
+        let (gather, mut operations) =
+            cross_shard::of_operations(gather, operations).expect("reads are steps");
+        let Some((group, Operation::Together(action))) = operations.pop() else { return impossible() };
+        record.plan.gather = gather;
+        record.attempt.parts.push(Part::new(group, PartOperation::Write(0)));
+        self.send_writes(id, vec![action]);
     }
 
     /// Starts over with a read that the sequencer has returned.
-    pub(super) fn read_directly_again(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let (Some(read), Gather::Steps(replies)) = (&mut flight.atomic_read, &mut flight.gather) else {
+    pub(super) fn read_directly_again(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let (Some(read), Gather::Steps(replies)) = (&mut record.attempt.atomic_read, &mut record.plan.gather)
+        else {
             return impossible();
         };
         (read.rounds, read.is_sequenced) = (1, false);
-        flight.gather = replies.take_only();
-        flight.parts = std::mem::take(&mut flight.later);
-        flight.missing = flight.parts.len();
-        self.begin_reads(id, 0..usize::MAX);
+        record.plan.gather = replies.take_only();
+        record.attempt.parts = std::mem::take(&mut record.attempt.later);
+        record.attempt.missing = 0;
+        self.send_reads(id, 0..usize::MAX);
     }
 
     /// Lets the later reads of the connection proceed.
-    fn leave_read_queues(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let (connection, is_sequenced) =
-            (flight.connection, flight.atomic_read.take().is_some_and(|read| read.is_sequenced));
-        if let Some(Outcome::Failed(failure)) = flight.parts[0].outcome.as_mut().filter(|_| is_sequenced) {
-            // The sequencer's errors are worded for writes.
-            if failure.kind == proto::error::ErrorKind::Unknown {
-                *failure = worker::outcomes::no_quorum();
-            }
-        }
-        if flight.ordering != OrderingClass::Read {
+    fn leave_read_queues(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let (connection, attempt) = (record.connection, &mut record.attempt);
+        let is_sequenced = attempt.atomic_read.take().is_some_and(|read| read.is_sequenced);
+        if record.plan.ordering != OrderingClass::Read {
             return;
         }
-        let place = |part: &Part| match &part.outcome {
-            Some(Outcome::Done { certificate, .. }) => (part.group, Some(certificate.as_of)),
-            _ => (part.group, None),
-        };
-        let places: Vec<_> =
-            if is_sequenced { &flight.later } else { &flight.parts }.iter().map(place).collect();
+        let parts = if is_sequenced { &attempt.later } else { &attempt.parts };
+        let places: Vec<_> = parts.iter().map(|part| (part.group, part.as_of())).collect();
         for (part, (group, as_of)) in places.into_iter().enumerate() {
-            if is_sequenced {
-                self.repeat_queued_reads(id, group);
+            // The replies to the connection's other reads may be older than the sequencer's.
+            if is_sequenced && let Some(connection) = self.connections.get_mut(&connection) {
+                let queued = connection.discard_early_replies(group).into_iter();
+                queued.filter(|read| read.record != id).for_each(|read| self.resend_read(read));
             }
-            self.advance_read_queue(connection, group, PartId { flight: id, part }, as_of);
-        }
-    }
-
-    /// Sends a connection's other reads of a shard again, because their replies may be older than
-    /// the sequencer's.
-    fn repeat_queued_reads(&mut self, id: u64, group: GroupId) {
-        let connection =
-            self.in_flight.get(&id).and_then(|flight| self.connections.get_mut(&flight.connection));
-        let queued = connection.map(|connection| connection.discard_early_replies(group)).unwrap_or_default();
-        for waiter in queued.into_iter().filter(|waiter| waiter.flight != id) {
-            self.promote(waiter.flight);
-            let Some(part) =
-                self.in_flight.get_mut(&waiter.flight).and_then(|flight| flight.parts.get_mut(waiter.part))
-            else {
-                continue;
-            };
-            if let (PartOperation::Read { id: sent, .. }, None) = (&part.what, &part.outcome) {
-                self.reads.forget(*sent);
-                part.early = None;
-                self.resend_read(waiter);
-            }
+            self.advance_read_queue(connection, group, PartId { record: id, part }, as_of);
         }
     }
 }

@@ -28,56 +28,29 @@
 //!
 //! Invariant: queued requests start in arrival order.
 
+use crate::life_cycle::RecordId;
+use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::returns::Backoff;
+use crate::life_cycle::schedule::Clock;
 use crate::pipelining::{SequencedActivity, SequencedKind};
 use crate::plan::Operation;
 use crate::precedence::Horizon;
-use crate::request_plan::RequestPlan;
-use crate::returns::{Retry, ReturnedRequests};
 use crate::script_order::ScriptsInFlight;
-use crate::wait_command::ConnectionWrites;
-use crate::write_channel::PartId;
-use proto::command::Request;
+use crate::tasks::wait_command::ConnectionWrites;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, RequestId};
+use proto::ids::GroupId;
 use proto::level::Level;
 use proto::returned::Series;
+use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
-use proto::time::Mono;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
-use std::time::Duration;
-use worker::deadline::{Deadline, Excused};
-
-/// A request that has not started.
-#[derive(Debug)]
-pub(crate) struct QueuedRequest {
-    /// The request's ID.
-    pub request: RequestId,
-    /// The request itself.
-    pub body: Request,
-    /// The arrival time.
-    pub arrived: Mono,
-    /// The count of excused time then.
-    pub excused: Excused,
-    /// The time allowed for it.
-    pub timeout: Duration,
-    /// Present if it was returned.
-    pub retry: Option<Box<Retry>>,
-}
-
-impl QueuedRequest {
-    /// Its deadline, if its connection was last `served` at this time.
-    pub(crate) fn deadline(&self, served: (Mono, Excused)) -> Deadline {
-        let (start, excused) = served.max((self.arrived, self.excused));
-        let is_default = self.body.deadline_ms.is_none() && !self.timeout.is_zero();
-        Deadline::of_request(is_default, start + self.timeout, excused)
-    }
-}
 
 /// Determines which requests of the same connection and shard wait for each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum OrderingClass {
     /// A linearizable read.
+    #[default]
     Read,
     /// A read that may be served below linearizable.
     OrderedRead,
@@ -96,32 +69,31 @@ pub(crate) enum OrderingClass {
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// Everything that the connection's completed requests have written and observed.
-    pub session: Session,
+    pub(crate) session: Session,
     /// Whether it has made a request with a causal step.
     pub(crate) is_causal: bool,
     /// The shards of its writes, for WAIT.
     pub(crate) written: ConnectionWrites,
+    /// The requests that have not started, or were returned.
+    pub(crate) queue: VecDeque<RecordId>,
+    /// The blocking command or read of changes in progress.
+    pub(crate) blocked_by: Option<RecordId>,
     /// The WAIT in progress.
-    pub(crate) wait: Option<u64>,
-    /// Requests that have not started.
-    pub waiting: VecDeque<QueuedRequest>,
-    /// When a request of the connection last completed without a failure. The deadline of the first
-    /// queued request counts from this time or from its arrival, whichever is later.
-    pub(crate) served: (Mono, Excused),
-    /// The cached plan of the first queued request, if that request could not start.
-    pub(crate) planned: Option<RequestPlan>,
-    /// When to check the connection again, because its first queued request waits for its session.
-    pub(crate) wake: Option<Mono>,
+    pub(crate) wait: Option<RecordId>,
+    /// When its client has disconnected, for its next blocking command (`stop_waiting`).
+    pub(crate) stopped: Option<Timestamp>,
+    /// When one of its requests last completed without a failure.
+    pub(crate) served: Clock,
     /// The weak writes of this node that its queued requests follow at most.
     pub(crate) horizon: Option<Box<Horizon>>,
     pub(crate) sequenced: SequencedActivity,
-    pub(crate) returned: Option<Box<ReturnedRequests>>,
+    pub(crate) backoff: Option<Box<Backoff>>,
     pub(crate) scripts: ScriptsInFlight,
     busy: Vec<GroupActivity>,
 }
 
 /// The operations of a connection in flight at one group.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct GroupActivity {
     group: GroupId,
     reads: usize,
@@ -205,12 +177,12 @@ impl Connection {
     /// Whether the connection has no requests and no state worth keeping.
     pub(crate) fn is_forgettable(&self) -> bool {
         self.is_quiet()
-            && self.waiting.is_empty()
-            && self.returned.is_none()
+            && self.is_plain()
             && self.session.is_empty()
             && !(self.is_causal || self.session.is_causal)
             && self.written.is_empty()
             && self.wait.is_none()
+            && self.stopped.is_none()
     }
 
     /// Whether nothing is in flight.
@@ -218,38 +190,23 @@ impl Connection {
         self.busy.is_empty() && self.sequenced.is_empty()
     }
 
-    /// Whether a new request needs no more than the rules of its own shard: none is queued or
-    /// returned, and no script is in flight.
+    /// Whether a new request needs no more than the rules of its own shard: none is queued,
+    /// returned or blocked, no script is in flight, and the session has no dots.
     #[inline]
     pub(crate) fn is_plain(&self) -> bool {
-        self.waiting.is_empty() && self.returned.is_none() && self.scripts.is_empty()
-    }
-
-    /// The requests that are held or queued.
-    pub(crate) fn queued_mut(&mut self) -> impl Iterator<Item = &mut QueuedRequest> {
-        self.returned.iter_mut().flat_map(|returned| returned.held_mut()).chain(&mut self.waiting)
-    }
-
-    /// The requests that are held after a return.
-    pub(crate) fn held(&self) -> impl Iterator<Item = &QueuedRequest> {
-        self.returned.iter().flat_map(|returned| returned.held())
+        self.queue.is_empty()
+            && self.backoff.is_none()
+            && self.blocked_by.is_none()
+            && self.scripts.is_empty()
+            && self.session.dots.is_empty()
     }
 
     /// Whether earlier returns allow no further request in flight.
     pub(crate) fn is_window_full(&self) -> bool {
-        self.returned.as_ref().is_some_and(|returned| {
+        self.backoff.as_ref().is_some_and(|backoff| {
             let direct = self.busy.iter().map(|busy| busy.reads + busy.writes + busy.weak);
-            !returned.admits(direct.sum::<usize>() + self.sequenced.len())
+            !backoff.admits(direct.sum::<usize>() + self.sequenced.len())
         })
-    }
-
-    /// The series of the requests in flight in a write channel.
-    #[inline]
-    pub(crate) fn series_in(&mut self, channel: GroupId) -> &mut Series {
-        match channel {
-            proto::sequencer::SEQUENCER_CHANNEL => self.sequenced.series(),
-            group => &mut self.activity_at(group).series,
-        }
     }
 
     /// Empties a group's queue of linearizable reads. They still count as in flight.
@@ -404,16 +361,12 @@ impl Connection {
     }
 
     /// Records that a read was placed in the group's write channel under `number`. Later requests
-    /// treat it like a strong write.
-    pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) {
+    /// treat it like a strong write. Returns the series.
+    pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) -> &mut Series {
         let busy = self.activity_at(group);
         busy.remove_read(read);
-        (busy.reads, busy.writes, busy.last_write) = (busy.reads - 1, busy.writes + 1, number);
-    }
-
-    /// The deadline of the first queued request. Time spent behind earlier requests does not count.
-    pub(crate) fn first_deadline(&self) -> Option<Deadline> {
-        self.waiting.front().map(|first| first.deadline(self.served))
+        busy.reads -= 1;
+        self.begin_write(group, number, false)
     }
 
     /// The reads whose replies arrived out of order.
@@ -421,11 +374,14 @@ impl Connection {
         self.busy.iter().flat_map(|busy| busy.early.iter().map(|(read, _)| *read))
     }
 
-    /// Records the start of the strong write with this number.
-    pub(crate) fn wrote(&mut self, group: GroupId, number: u64) {
-        if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
-            busy.last_write = number;
+    /// Records the number of a strong write in its channel. Returns the series of that channel.
+    pub(crate) fn wrote(&mut self, channel: GroupId, number: u64) -> &mut Series {
+        if channel == SEQUENCER_CHANNEL {
+            return self.sequenced.series();
         }
+        let busy = self.activity_at(channel);
+        busy.last_write = number;
+        &mut busy.series
     }
 
     /// Records the start of the weak write with this number.
@@ -488,21 +444,7 @@ impl Connection {
         let at = match self.busy.iter().position(|busy| busy.group == group) {
             Some(at) => at,
             None => {
-                self.busy.push(GroupActivity {
-                    group,
-                    reads: 0,
-                    ordered: 0,
-                    writes: 0,
-                    last_write: 0,
-                    series: Series::NONE,
-                    has_record: false,
-                    weak: 0,
-                    weak_order: None,
-                    last_weak: 0,
-                    read_queue: SmallVec::new(),
-                    early: Vec::new(),
-                    shown: Timestamp::ZERO,
-                });
+                self.busy.push(GroupActivity { group, ..GroupActivity::default() });
                 self.busy.len() - 1
             }
         };
@@ -534,10 +476,7 @@ impl Connection {
                 busy.read_queue.len() <= busy.reads - busy.ordered,
                 "a read that has ended is still queued"
             );
-            assert!(
-                busy.read_queue.is_sorted_by_key(|read| (read.flight, read.part)),
-                "reads are out of order"
-            );
+            assert!(busy.read_queue.is_sorted(), "reads are out of order");
             for (read, shows) in &busy.early {
                 assert!(
                     busy.read_queue.iter().skip(usize::from(busy.writes == 0)).any(|queued| queued == read),
@@ -577,7 +516,7 @@ mod tests {
     fn behind(ordering: OrderingClass) -> [bool; 6] {
         let mut connection = Connection::default();
         connection.begin(HERE, ordering);
-        let read = PartId { flight: 1, part: 0 };
+        let read = PartId { record: RecordId(1), part: 0 };
         if ordering == OrderingClass::Read {
             connection.enqueue_read(HERE, read);
         }
@@ -605,7 +544,7 @@ mod tests {
     #[test]
     fn linearizable_read_replies_are_accepted_in_order_and_never_go_back_in_time() {
         let mut connection = Connection::default();
-        let reads = [1, 2, 3, 4, 5].map(|flight| PartId { flight, part: 0 });
+        let reads = [1, 2, 3, 4, 5].map(|id| PartId { record: RecordId(id), part: 0 });
         let [first, second, third, fourth, fifth] = reads;
         for read in reads {
             connection.begin(HERE, OrderingClass::Read);
@@ -655,7 +594,7 @@ mod tests {
     #[test]
     fn a_read_that_waits_for_a_write_is_put_between_it_and_the_next() {
         let mut connection = Connection::default();
-        let reads = [1, 2].map(|flight| PartId { flight, part: 0 });
+        let reads = [1, 2].map(|id| PartId { record: RecordId(id), part: 0 });
         connection.begin(HERE, OrderingClass::Read);
         connection.enqueue_read(HERE, reads[0]);
         assert_eq!(connection.reads_between_writes(HERE), [], "served without the log");
@@ -676,7 +615,7 @@ mod tests {
 
     #[test]
     fn a_read_completes_only_after_the_write_before_it() {
-        let (mut connection, read) = (Connection::default(), PartId { flight: 2, part: 0 });
+        let (mut connection, read) = (Connection::default(), PartId { record: RecordId(2), part: 0 });
         connection.begin(HERE, OrderingClass::Strong);
         connection.begin(HERE, OrderingClass::Read);
         connection.enqueue_read(HERE, read);

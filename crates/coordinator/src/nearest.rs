@@ -4,7 +4,9 @@
 //! about the same distance keep the order of the shard map, which differs between shards and so
 //! spreads the load. This needs no regions, and safety does not depend on it.
 
-use proto::ids::NodeId;
+use metadata::routing::Routing;
+use proto::ids::{GroupId, NodeId};
+use smallvec::SmallVec;
 use std::time::Duration;
 use worker::outbox::Outbox;
 
@@ -37,6 +39,20 @@ pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &O
         (outbox.is_stopping(replicas[*at]), is_back, Some(place(*at)) <= tried, place(*at))
     });
     next.map(|at| replicas[at])
+}
+
+/// The replicas that cannot catch up with a request.
+#[derive(Debug, Default)]
+pub(crate) struct Rejections(SmallVec<[NodeId; 2]>);
+
+impl Rejections {
+    /// Adds a replica. Returns whether no other is left to ask.
+    pub(super) fn add(&mut self, node: NodeId, group: GroupId, routing: &Routing, outbox: &Outbox) -> bool {
+        let replicas = routing.replicas(group);
+        self.0.retain(|known| *known != node && replicas.contains(known));
+        self.0.push(node);
+        replicas.iter().all(|replica| self.0.contains(replica) || outbox.is_absent(*replica))
+    }
 }
 
 #[cfg(test)]

@@ -10,16 +10,18 @@
 //! of command never waits.
 //!
 //! A script may turn out to need the keys of other shards, so it can hold back all requests to
-//! those (`transactions::homes`).
+//! those (`transactions::script_paths`).
 //!
 //! Waiting costs a consensus round at each switch. So a request within one shard *joins* the
-//! sequencer's batches if that spares its pipeline the wait, and the sequencer is available.
+//! sequencer's batches if that spares its pipeline the wait, and the sequencer is available. It is
+//! then *optionally sequenced*.
 
-use crate::connections::{Connection, OrderingClass, QueuedRequest};
-use crate::plan::{Gather, Operation};
-use crate::request_plan::RequestPlan;
+use crate::connections::{Connection, OrderingClass};
+use crate::life_cycle::Record;
+use crate::life_cycle::table::Requests;
+use crate::plan::Operation;
 use crate::transactions::cross_shard;
-use crate::transactions::homes::ScriptHash;
+use crate::transactions::script_paths::ScriptHash;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::command::{Command, InSession};
@@ -31,7 +33,7 @@ use proto::sequencer::CrossShardRequest;
 
 /// After this many requests in a row that joined without needing the sequencer themselves, the next
 /// one waits instead. The connection then returns to the direct path.
-const MAX_PASSENGERS: u32 = 16;
+const MAX_OPTIONALLY_SEQUENCED: u32 = 16;
 /// The queued requests that are examined to decide whether a pipeline should use the sequencer.
 const LOOKAHEAD: usize = 16;
 
@@ -62,7 +64,7 @@ pub(crate) struct SequencedActivity {
     counts: [usize; 3],
     series: Series,
     /// The requests that have joined since the last one that needed the sequencer.
-    passengers: u32,
+    optional: u32,
     /// The shard of the last write that has joined, and whether any of them was no announcement.
     last_write: Option<(GroupId, bool)>,
     /// Whether the first queued request has had to wait for writes in other shards.
@@ -114,16 +116,18 @@ impl SequencedActivity {
 /// concerned. It may change the plan so that the request joins the batches, if it `may_join`.
 pub(super) fn may_start(
     connection: &mut Connection,
-    planned: &mut RequestPlan,
+    record: &mut Record,
     may_join: bool,
+    keeps_waiting: bool,
     planted: Planted,
 ) -> bool {
+    let Record { body, plan: planned, .. } = &*record;
     if let OrderingClass::Sequenced(kind) = planned.ordering {
-        connection.sequenced.passengers = 0;
+        connection.sequenced.optional = 0;
         return !connection.has_direct_requests() && connection.sequenced.admits(kind);
     }
     if !connection.sequenced.is_empty() {
-        return planted.is(Planted::PipelineOvertakes) || may_join && join_behind_others(connection, planned);
+        return planted.is(Planted::PipelineOvertakes) || may_join && join_behind_others(connection, record);
     }
     if connection.scripts.hold_back(&planned.operations) {
         connection.sequenced.has_waited |= planned.ordering == OrderingClass::Strong;
@@ -132,7 +136,6 @@ pub(super) fn may_start(
     if planned.ordering != OrderingClass::Strong {
         return true;
     }
-    let body = &connection.waiting[0].body;
     if connection.has_direct_requests() {
         let follows_all = body.orders_writes;
         let must_wait = (follows_all || announces(&planned.operations))
@@ -140,36 +143,35 @@ pub(super) fn may_start(
         connection.sequenced.has_waited |= must_wait;
         return !must_wait;
     }
-    if std::mem::take(&mut connection.sequenced.has_waited) && may_join && will_wait_again(connection) {
-        join(&connection.waiting[0], planned);
+    connection.sequenced.has_waited = false;
+    if may_join && keeps_waiting {
+        join(record);
     }
     true
 }
 
 /// Lets a request join behind the connection's requests at the sequencer. Returns whether it has.
-fn join_behind_others(connection: &mut Connection, planned: &mut RequestPlan) -> bool {
-    let (queued, activity) = (&connection.waiting[0], &mut connection.sequenced);
+fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool {
+    let (planned, activity) = (&record.plan, &mut connection.sequenced);
     let (is_write, is_announcement) =
         (planned.ordering == OrderingClass::Strong, announces(&planned.operations));
     let group = planned.operations.first().map(|(group, _)| *group).filter(|_| is_write);
     let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
-        if queued.body.orders_writes { group != last } else { is_announcement && has_record }
+        if record.body.orders_writes { group != last } else { is_announcement && has_record }
     });
     let is_script = matches!(planned.operations[..], [(_, Operation::Together(EntryAction::Run(_)))]);
     let kind = if is_script { SequencedKind::Program } else { SequencedKind::Steps };
-    if !activity.admits(kind)
-        || !would_wait && activity.passengers >= MAX_PASSENGERS
-        || !join(queued, planned)
+    if !activity.admits(kind) || !would_wait && activity.optional >= MAX_OPTIONALLY_SEQUENCED || !join(record)
     {
         return false;
     }
-    activity.passengers = if would_wait { 0 } else { activity.passengers + 1 };
+    activity.optional = if would_wait { 0 } else { activity.optional + 1 };
     activity.last_write = group.map(|group| (group, !is_announcement)).or(activity.last_write);
     true
 }
 
 /// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
-fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut RequestPlan) -> bool {
+fn join(Record { body, retry, plan: planned, .. }: &mut Record) -> bool {
     let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
         // A batch runs on copies, which have neither final versions nor a conflict log.
         Operation::Read(Read::Key(
@@ -187,7 +189,7 @@ fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut Request
     let wants_version = body.wants_token && !body.ignores_version;
     let is_plain = !wants_version && body.client.is_none() && body.session == InSession::Connection;
     let can_join = is_plain
-        && !retry.as_ref().is_some_and(|retry| retry.is_overtaken)
+        && !retry.is_overtaken
         && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)
         && !matches!(body.command, Command::Blocking(_) | Command::Across(_))
         && !planned.operations.is_empty()
@@ -195,23 +197,23 @@ fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut Request
     if !can_join {
         return false;
     }
-    let direct =
-        (std::mem::replace(&mut planned.gather, Gather::Single), std::mem::take(&mut planned.operations));
+    let direct = (std::mem::take(&mut planned.gather), std::mem::take(&mut planned.operations));
     let plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
     planned.send_to_sequencer(plan);
-    planned.is_passenger = true;
+    planned.is_optionally_sequenced = true;
     reached(Mark::RequestJoinsBatch);
     true
 }
 
-/// Whether the requests behind the first one would have to wait for each other too.
-fn will_wait_again(connection: &Connection) -> bool {
-    let follows_others = |queued: &&QueuedRequest| match &queued.body.command {
+/// Whether the first queued request has had to wait, and those behind it would have to wait too.
+pub(super) fn keeps_waiting(connection: &Connection, requests: &Requests) -> bool {
+    let follows_others = |queued: &&Record| match &queued.body.command {
         Command::Write { write, .. } => queued.body.orders_writes || write.announces(),
         Command::Read { .. } => false,
         _ => queued.body.orders_writes,
     };
-    connection.waiting.iter().skip(1).take(LOOKAHEAD).filter(follows_others).count() >= 2
+    let next = connection.queue.iter().skip(1).take(LOOKAHEAD).filter_map(|id| requests.peek(*id));
+    connection.sequenced.has_waited && connection.is_quiet() && next.filter(follows_others).count() >= 2
 }
 
 /// Whether a plan contains a write that announces data.

@@ -14,9 +14,8 @@
 //! Everything behind it in the channel arrived after it.
 
 use crate::Coordinator;
-use crate::in_flight::PartOperation;
-use crate::plan::{Gather, Operation};
-use crate::write_channel::{PartId, WriteChannel};
+use crate::life_cycle::attempt::{PartId, PartOperation};
+use crate::plan::Gather;
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
@@ -28,50 +27,45 @@ use proto::outcome::Outcome;
 impl Coordinator {
     /// Before a strong write, moves the reads that wait for an earlier write into the write
     /// channel.
-    pub(crate) fn place_reads(&mut self, id: ConnectionId, next: &[(GroupId, Operation)]) {
-        for (group, _) in next {
-            let Some(connection) = self.connections.get(&id) else { return impossible() };
-            let reads = connection.reads_between_writes(*group);
-            let fit = self.channels.get(group).is_some_and(|channel| channel.has_room_for(reads.len()));
-            if fit && reads.iter().all(|read| self.may_be_placed(*read)) {
-                reads.into_iter().for_each(|read| self.place(id, *group, read));
-            }
+    pub(crate) fn place_reads(&mut self, id: ConnectionId, group: GroupId) {
+        let Some(connection) = self.connections.get(&id) else { return impossible() };
+        let reads = connection.reads_between_writes(group);
+        let fit = self.channels.get(group).is_some_and(|channel| channel.has_room_for(reads.len()));
+        if fit && reads.iter().all(|read| self.may_be_placed(*read)) {
+            reads.into_iter().for_each(|read| self.place(id, group, read));
         }
     }
 
     /// Whether this sequence number of a write channel belongs to a pending read.
     pub fn reads_at(&self, group: GroupId, number: u64) -> bool {
-        self.channels.get(&group).is_some_and(|channel| channel.is_read(number))
+        self.channels.get(group).is_some_and(|channel| channel.is_read(number))
     }
 
     /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
     /// with dots waits at the leader, and the next write waits for its reply.
     fn may_be_placed(&mut self, read: PartId) -> bool {
-        self.promote(read.flight);
-        let Some(flight) = self.in_flight.get_mut(&read.flight) else { return impossible() };
-        self.watermarks.fold_session(&mut flight.session);
+        let Some(record) = self.requests.get_mut(read.record) else { return impossible() };
+        self.watermarks.fold_session(&mut record.session);
         debug_assert!(
-            flight.parts.len() == 1 && flight.later.is_empty(),
+            record.attempt.parts.len() == 1 && record.attempt.later.is_empty(),
             "a read of several shards follows a write"
         );
-        flight.session.dots.is_empty() && !matches!(flight.gather, Gather::Scan { .. })
+        record.session.dots.is_empty() && !matches!(record.plan.gather, Gather::Scan { .. })
     }
 
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
-        let part = &mut flight.parts[waiter.part];
+        let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
+        let part = &mut record.attempt.parts[waiter.part];
         let PartOperation::Read { read, id: asked, .. } = &part.what else { return impossible() };
         self.reads.forget(*asked);
-        self.unsent.insert(group);
-        let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
-        let added = channel.add(waiter, EntryAction::from_read(read), None, Timestamp::ZERO, flight.until);
+        let (channel, until) = (self.channels.open(group), record.schedule.step_deadline());
+        let added = channel.add(waiter, EntryAction::from_read(read), None, Timestamp::ZERO, until);
         match added {
             Ok(number) => {
                 reached(Mark::ReadPlacedBetweenWrites);
                 (part.what, part.early) = (PartOperation::Placed(number), None);
                 if let Some(connection) = self.connections.get_mut(&id) {
-                    connection.is_placed(group, waiter, number);
-                    channel.join_series(connection.series_in(group));
+                    channel.join_series(connection.is_placed(group, waiter, number));
                 }
             }
             Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),

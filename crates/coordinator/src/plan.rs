@@ -36,9 +36,10 @@ pub enum Operation {
 }
 
 /// How the replies of the parts are combined.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum Gather {
     /// The reply of the only part is the reply of the command.
+    #[default]
     Single,
     /// Each part returns an array, whose elements go to these indexes.
     Places(Vec<Vec<usize>>),
@@ -86,6 +87,11 @@ pub fn plan(
         }
         groups
     };
+    let in_places = |keys: &[Bytes], read: &dyn Fn(Vec<Bytes>) -> Read| {
+        let part = |(group, (places, keys))| (places, (group, Operation::Read(read(keys))));
+        let (places, parts) = by_group(keys).into_iter().map(part).unzip();
+        (Gather::Places(places), parts)
+    };
     let (gather, parts) = match command {
         Command::Read { slot, read } => {
             (Gather::Single, vec![(group_of(*slot), Operation::Read(read.clone().seeded(seed)))])
@@ -93,16 +99,7 @@ pub fn plan(
         Command::Write { slot, write } => {
             (Gather::Single, vec![(group_of(*slot), Operation::Write(write.clone().seeded(seed)))])
         }
-        Command::MGet { keys } => {
-            let groups = by_group(keys);
-            let (mut places, mut parts) =
-                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
-            for (group, (part_places, keys)) in groups {
-                places.push(part_places);
-                parts.push((group, Operation::Read(Read::String(StringRead::MGet { keys }))));
-            }
-            (Gather::Places(places), parts)
-        }
+        Command::MGet { keys } => in_places(keys, &|keys| Read::String(StringRead::MGet { keys })),
         Command::MSet { pairs } => {
             let mut groups: SmallMap<GroupId, Vec<(Bytes, Bytes)>> = SmallMap::new();
             for (key, value) in pairs {
@@ -169,26 +166,9 @@ pub fn plan(
             let write = KeyWrite::FlushDatabase { database: Database::MAIN };
             (Gather::AllOk, everywhere(Operation::Write(Write::Key(write))))
         }
-        Command::Watch { keys } => {
-            let groups = by_group(keys);
-            let (mut places, mut parts) =
-                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
-            for (group, (part_places, keys)) in groups {
-                places.push(part_places);
-                parts.push((group, Operation::Read(Read::Key(KeyRead::Versions { keys }))));
-            }
-            (Gather::Places(places), parts)
-        }
+        Command::Watch { keys } => in_places(keys, &|keys| Read::Key(KeyRead::Versions { keys })),
         Command::Items { keys, part } => {
-            let groups = by_group(keys);
-            let (mut places, mut parts) =
-                (Vec::with_capacity(groups.len()), Vec::with_capacity(groups.len()));
-            for (group, (part_places, keys)) in groups {
-                places.push(part_places);
-                let read = KeyRead::Items { keys, part: part.clone() };
-                parts.push((group, Operation::Read(Read::Key(read))));
-            }
-            (Gather::Places(places), parts)
+            in_places(keys, &|keys| Read::Key(KeyRead::Items { keys, part: part.clone() }))
         }
         Command::Across(across) if across.reads_streams() => stream_reads::split(across, routing),
         Command::Across(across) => {

@@ -6,15 +6,15 @@
 //! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
 //! that replica.
 
-use crate::nearest::next_replica;
-use crate::out_of_reach::Rejections;
+use crate::life_cycle::attempt::PartId;
+use crate::nearest::{Rejections, next_replica};
 use crate::precedence::remove_covered;
-use crate::write_channel::PartId;
 use maps::IdMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
-use proto::outcome::{Lookups, Outcome, State};
+use proto::outcome;
+use proto::outcome::{Lookups, Outcome};
 use proto::peer::{Message, ReadRequirement};
 use proto::session::Session;
 use proto::tentative::{Dots, Watermark};
@@ -36,7 +36,7 @@ pub struct ReadReply {
     /// The commit timestamp and dots that cover everything in the reply.
     pub observed: Session,
     /// Whether the reply reflects only committed data.
-    pub state: State,
+    pub state: outcome::State,
     /// An upper bound on the age of the state that was read, in milliseconds.
     pub age_ms: u64,
     /// The keys that it looked up.
@@ -59,7 +59,7 @@ struct PendingRead {
 
 /// The pending reads of this node's clients.
 #[derive(Debug, Default)]
-pub struct PendingReads {
+pub(crate) struct PendingReads {
     reads: IdMap<u64, PendingRead>,
     /// The numbers of the reads to send, in any order and possibly repeated.
     unsent: Vec<u64>,
@@ -70,7 +70,7 @@ pub struct PendingReads {
 
 impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         part: PartId,
         group: GroupId,
@@ -78,59 +78,32 @@ impl PendingReads {
         demand: ReadRequirement,
         deadline: Deadline,
     ) -> u64 {
-        let (only, target, timer) = (None, None, ResendTimer::default());
-        self.insert(PendingRead {
-            part,
-            group,
-            read,
-            demand,
-            deadline,
-            only,
-            target,
-            timer,
-            rejections: Rejections::default(),
-        })
-    }
-
-    /// Queues a read that only `node` may serve.
-    pub(crate) fn ask_of(
-        &mut self,
-        node: NodeId,
-        part: PartId,
-        group: GroupId,
-        read: Read,
-        demand: ReadRequirement,
-        deadline: Deadline,
-    ) -> u64 {
-        let id = self.ask(part, group, read, demand, deadline);
-        self.reads[&id].only = Some(node);
-        id
-    }
-
-    fn insert(&mut self, read: PendingRead) -> u64 {
+        let (only, target, timer, rejections) = Default::default();
         self.newest += 1;
         self.unsent.push(self.newest);
-        self.reads.insert(self.newest, read);
+        let pending = PendingRead { part, group, read, demand, deadline, only, target, timer, rejections };
+        self.reads.insert(self.newest, pending);
         self.newest
     }
 
+    /// Lets only `node` serve a read that was just queued.
+    pub(crate) fn restrict(&mut self, id: u64, node: NodeId) {
+        self.reads[&id].only = Some(node);
+    }
+
     /// The part that waits for a pending read.
+    #[cfg(debug_assertions)]
     pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {
         self.reads.get(&id).map(|read| read.part)
     }
 
-    /// A pending read.
-    pub(crate) fn read_of(&self, id: u64) -> Option<&Read> {
-        self.reads.get(&id).map(|pending| &pending.read)
-    }
-
     /// Removes a completed or abandoned read. Returns its part.
-    pub fn forget(&mut self, id: u64) -> Option<PartId> {
+    pub(crate) fn forget(&mut self, id: u64) -> Option<PartId> {
         self.reads.swap_remove(&id).map(|read| read.part)
     }
 
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
-    pub fn folded(&mut self, watermark: &Watermark) {
+    pub(crate) fn folded(&mut self, watermark: &Watermark) {
         for (id, read) in &mut self.reads {
             let (ReadRequirement::Everything { dots, .. }
             | ReadRequirement::EverythingAt { dots, .. }
@@ -169,7 +142,13 @@ impl PendingReads {
     }
 
     /// Sends the unsent reads whose target is reachable.
-    pub fn send(&mut self, incarnation: Incarnation, now: Mono, routing: &Routing, outbox: &mut Outbox) {
+    pub(crate) fn send(
+        &mut self,
+        incarnation: Incarnation,
+        now: Mono,
+        routing: &Routing,
+        outbox: &mut Outbox,
+    ) {
         if self.checks_all {
             self.queue_resends(now, routing, outbox);
         }
@@ -226,7 +205,7 @@ impl PendingReads {
     }
 
     /// Lets the next `send` repeat the reads that have timed out or whose leader has changed.
-    pub fn mark_for_resend(&mut self) {
+    pub(crate) fn mark_for_resend(&mut self) {
         self.checks_all = true;
     }
 
@@ -271,7 +250,7 @@ impl PendingReads {
     }
 
     /// Handles a node's rejection of a read.
-    pub fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
+    pub(crate) fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
             if read.demand.is_linearizable() {
                 read.target = None;
@@ -285,13 +264,13 @@ impl PendingReads {
 #[cfg(debug_assertions)]
 impl PendingReads {
     /// Returns the number of reads that do not belong to a WAIT.
-    pub(super) fn check_invariants(&self, waits: &super::wait_command::Waits) -> usize {
+    pub(super) fn check_invariants(&self, requests: &crate::life_cycle::table::Requests) -> usize {
         let mut waiters = 0;
         for (id, read) in &self.reads {
             assert!(*id <= self.newest, "a read's number is reused");
             assert!(read.target.is_some() || self.unsent.contains(id), "a read will never be sent");
             match read.only {
-                Some(_) => assert!(waits.contains(read.part.flight), "a read has outlived its WAIT"),
+                Some(_) => assert!(requests.peek(read.part.record).is_some(), "a read has outlived its WAIT"),
                 None => waiters += 1,
             }
         }

@@ -1,40 +1,35 @@
-//! Collects the outcome of each part of a request, updates the session and builds the client's
-//! reply.
-//!
-//! When an operation completes, its session joins what the operation observed: commit timestamps
-//! and the dots of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2,
-//! 3 and 6). An eventual operation does not change the session. If a reply would give the session
-//! more dots than fit in a token, the coordinator holds it until watermarks cover some of them.
+//! Turns the replies and rejections of the shards into the outcomes of parts, and records what
+//! those parts have observed. It also accounts for the reads that the core serves directly.
 //!
 //! Replies to the linearizable reads of one connection and shard are accepted in request order.
 //! They can arrive out of order when a read is lost and resent, or waits longer at the leader.
-//!
-//! Invariant: a connection's session always fits in a token.
 
 use crate::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder};
-use crate::in_flight::{Body, Observed, PartOperation};
+use crate::life_cycle::Wakeup;
+use crate::life_cycle::attempt::{Attempt, PartId, PartOperation, as_of};
 use crate::precedence::PROBE;
 use crate::reads::ReadReply;
 use crate::tentative::{WeakWrite, overtaken};
-use crate::transactions::read_lists;
-use crate::write_channel::{PartId, Rejection};
-use crate::{ClientReply, Coordinator, placed_reads, plan};
+use crate::write_channel::{Rejection, script_withdrawn};
+use crate::{Coordinator, placed_reads};
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
-use proto::level::Level;
-use proto::outcome::{Achieved, Certificate, Lookups, Outcome, State};
+use proto::level::{Ladder, Level};
+use proto::ops::{Read, keys_of_read};
+use proto::outcome;
+use proto::outcome::{Certificate, Lookups, Outcome, WrittenKey};
 use proto::peer::{RejectReason, RejectedRequest};
-use proto::reply::Reply;
 use proto::returned::ReturnReason;
-use proto::sequencer::SEQUENCER_CHANNEL;
+use proto::sequencer::{HOME, SEQUENCER_CHANNEL, SequencerReply};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, NOTHING_LOGGED};
-use proto::time::Mono;
-use worker::outcomes::{behind, no_quorum};
+
+/// The shards and keys that the sequencer's reply names as written.
+type Written = (Vec<GroupId>, Vec<WrittenKey>);
 
 impl Coordinator {
     /// Handles a leader's reply to a strong write, or to a read placed between two writes. `dots`
@@ -46,9 +41,8 @@ impl Coordinator {
         number: u64,
         mut outcome: Outcome,
         observed: (&Dots, Lookups),
-        now: Mono,
     ) {
-        let Some(channel) = self.channels.get(&group).filter(|_| incarnation == self.incarnation) else {
+        let Some(channel) = self.channels.get(group).filter(|_| incarnation == self.incarnation) else {
             return;
         };
         let merged = channel.merged_into(number);
@@ -61,9 +55,23 @@ impl Coordinator {
                 }
                 Outcome::Failed(_) => {}
             }
-            merged.for_each(|earlier| self.write_replied(group, earlier, outcome.clone(), observed, now));
+            merged.for_each(|earlier| self.write_replied(group, earlier, outcome.clone(), observed, None));
         }
-        self.write_replied(group, number, outcome, observed, now);
+        self.write_replied(group, number, outcome, observed, None);
+    }
+
+    /// Handles the sequencer's replies to a batch.
+    pub fn handle_sequencer_replies(&mut self, incarnation: Incarnation, replies: Vec<SequencerReply>) {
+        if incarnation != self.incarnation {
+            return;
+        }
+        for SequencerReply { number, outcome, dots, written, keys } in replies {
+            if matches!(outcome, Outcome::Done { .. }) {
+                self.script_paths.sequencer_replied(self.clock.now);
+            }
+            let observed = (&dots, Lookups::default());
+            self.write_replied(SEQUENCER_CHANNEL, number, outcome, observed, Some((written, keys)));
+        }
     }
 
     fn write_replied(
@@ -72,40 +80,45 @@ impl Coordinator {
         number: u64,
         mut outcome: Outcome,
         (dots, lookups): (&Dots, Lookups),
-        now: Mono,
+        written: Option<Written>,
     ) {
-        if let Outcome::Failed(failure) = &outcome
-            && self.handle_return(group, number, failure.kind, now)
-        {
+        if matches!(&outcome, Outcome::Failed(failure) if self.handle_return(group, number, failure.kind)) {
             return;
         }
-        let Some(channel) = self.channels.get_mut(&group) else { return };
+        let Some(channel) = self.channels.get_mut(group) else { return };
         if matches!(outcome, Outcome::Failed(_)) && channel.is_withdrawn(number) {
-            outcome = Outcome::Failed(super::write_channel::script_withdrawn());
+            outcome = Outcome::Failed(script_withdrawn());
         }
-        let Some(waiter) = channel.answered(number, now) else { return };
-        let Some(mut outcome) = self.finish_short_write(waiter.flight, outcome, dots) else { return };
-        if let Some(flight) = self.in_flight.get_mut(&waiter.flight) {
-            flight.observed.session.dots.join(dots);
-            flight.observed.lookups.join(lookups);
-            let is_read = flight.parts[waiter.part].is_read();
-            match &outcome {
-                Outcome::Done { certificate, .. } if group == SEQUENCER_CHANNEL => {
-                    flight.observed.session.see(certificate.as_of);
-                    self.note_written(waiter.flight, certificate.as_of);
+        let Some(waiter) = channel.answered(number, self.clock.now) else { return };
+        let Some(mut outcome) = self.finish_short_write(waiter.record, outcome, dots) else { return };
+        let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
+        let (is_read, observed) = (record.attempt.parts[waiter.part].is_read(), &mut record.attempt.observed);
+        observed.session.dots.join(dots);
+        observed.session.see(as_of(&outcome).unwrap_or_default());
+        observed.lookups.join(lookups);
+        let connection = self.connections.get_mut(&record.connection).filter(|_| !is_read);
+        match as_of(&outcome) {
+            Some(at) if group == SEQUENCER_CHANNEL => {
+                // A reply from the dedup table does not name the shards, so it may be any of them.
+                let any_shard = || ((1..=self.shards).map(GroupId).collect(), Vec::new());
+                let (groups, keys) = written.unwrap_or_else(any_shard);
+                if !self.planted.is(Planted::RepliesNotHeard) {
+                    groups.iter().for_each(|group| self.heard.share(*group, at));
                 }
-                Outcome::Done { certificate, .. } => {
-                    flight.observed.session.see(certificate.as_of);
-                    self.known_times.note(group, certificate.as_of);
-                    if let Some(connection) = self.connections.get_mut(&flight.connection)
-                        && !is_read
-                    {
-                        connection.written.committed(group, certificate.as_of);
-                    }
+                if let Some(connection) = connection.filter(|_| !groups.is_empty()) {
+                    groups.iter().chain([&HOME]).for_each(|group| connection.written.committed(*group, at));
                 }
-                Outcome::Failed(_) if is_read => outcome = Outcome::Failed(placed_reads::lost()),
-                Outcome::Failed(_) => {}
+                if self.conditions.reports_commits() {
+                    observed.commits = groups.into_iter().map(|group| (group, at)).collect();
+                    observed.batched_keys = keys;
+                }
             }
+            Some(at) => {
+                self.known_times.note(group, at);
+                connection.into_iter().for_each(|connection| connection.written.committed(group, at));
+            }
+            None if is_read => outcome = Outcome::Failed(placed_reads::lost()),
+            None => {}
         }
         self.part_done(waiter, outcome);
     }
@@ -115,95 +128,49 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let Some(part) = self.reads.part_of(id) else { return };
+        let Some(part) = self.reads.forget(id) else { return };
         if part == PROBE {
-            return self.end_probe(id, Some(&answered.outcome));
+            self.end_probe(id, Some(&answered.outcome));
+        } else if let Some(answered) = self.finish_short_read(part, answered)
+            && !self.handle_wait_reply(part, &answered.outcome)
+        {
+            self.read_arrived(part, answered);
         }
-        let answered = self.finish_short_read(part, answered);
-        self.reads.forget(id);
-        let Some(answered) = answered else { return };
-        if self.waits.contains(part.flight) {
-            return self.handle_wait_reply(part, &answered.outcome);
-        }
-        self.read_arrived(part, answered);
-    }
-
-    /// Records a read that the core served directly, and that has advanced its session to `time`.
-    /// Returns the token if the client requested one. It also covers the requests that have
-    /// completed while the read was at another worker.
-    pub fn record_direct_read(
-        &mut self,
-        id: ConnectionId,
-        time: Timestamp,
-        lookups: Lookups,
-        wants_token: bool,
-    ) -> Option<String> {
-        self.lookups.join(lookups);
-        if time > Timestamp::ZERO {
-            self.connections.entry(id).or_default().session.see(time);
-        }
-        wants_token.then(|| {
-            let mut session =
-                self.connections.get(&id).map(|known| known.session.clone()).unwrap_or_default();
-            self.watermarks.fold_session_until(&mut session, self.fold_limit());
-            self.key.seal(&session)
-        })
-    }
-
-    /// The time of a connection's session.
-    pub fn session_time(&self, id: ConnectionId) -> Timestamp {
-        self.connections.get(&id).map_or(Timestamp::ZERO, |known| known.session.hlc)
     }
 
     /// Accepts the reply to a read if it is in order. Otherwise buffers it or resends the read.
     fn read_arrived(&mut self, id: PartId, answered: ReadReply) {
-        match self.reply_order(id, &answered.outcome) {
-            ReplyOrder::Now => {}
-            ReplyOrder::Early => {
-                reached(Mark::ReadAnsweredEarly);
-                if let Some(flight) = self.in_flight.get_mut(&id.flight) {
-                    flight.parts[id.part].early = Some(Box::new(answered));
-                }
-                return;
-            }
-            ReplyOrder::Old => {
-                reached(Mark::ReadOlderThanTheOneBefore);
-                return self.resend_read(id);
-            }
-        }
-        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return impossible() };
-        if flight.parts[id.part].outcome.is_some() {
-            return;
-        }
+        let Some(record) = self.requests.get_mut(id.record) else { return impossible() };
+        let Attempt { parts, observed, atomic_read, .. } = &mut record.attempt;
+        let part = &mut parts[id.part];
+        // Only linearizable reads are ordered. A failure exposes no state, so it is always accepted.
+        let is_ordered =
+            record.plan.ordering == OrderingClass::Read && !self.planted.is(Planted::ReadsOutOfOrder);
         if let Some(as_of) = as_of(&answered.outcome) {
-            self.known_times.note(flight.parts[id.part].group, as_of);
+            let connection = self.connections.get_mut(&record.connection).filter(|_| is_ordered);
+            match connection.map_or(ReplyOrder::Now, |it| it.reply_order(part.group, id, as_of)) {
+                ReplyOrder::Now => self.known_times.note(part.group, as_of),
+                ReplyOrder::Early => {
+                    reached(Mark::ReadAnsweredEarly);
+                    part.early = Some(Box::new(answered));
+                    return;
+                }
+                ReplyOrder::Old => {
+                    reached(Mark::ReadOlderThanTheOneBefore);
+                    return self.resend_read(id);
+                }
+            }
         }
-        if let Some(read) = &mut flight.atomic_read {
+        if let Some(read) = atomic_read {
             read.shown(id.part, answered.observed.hlc);
         }
-        let observed = &mut flight.observed;
         observed.lookups.join(answered.lookups);
         observed.session.join(&answered.observed);
         observed.age_ms = observed.age_ms.max(answered.age_ms);
-        if answered.state == State::Tentative {
-            observed.state = State::Tentative;
+        if answered.state == outcome::State::Tentative {
+            observed.state = outcome::State::Tentative;
         }
         self.part_done(id, answered.outcome);
-    }
-
-    /// Checks whether a reply is in order. Only linearizable reads are ordered. A failure exposes
-    /// no state, so it is always accepted.
-    fn reply_order(&mut self, id: PartId, outcome: &Outcome) -> ReplyOrder {
-        if self.planted.is(Planted::ReadsOutOfOrder) {
-            return ReplyOrder::Now;
-        }
-        let (Some(flight), Some(as_of)) = (self.in_flight.get(&id.flight), as_of(outcome)) else {
-            return ReplyOrder::Now;
-        };
-        let connection =
-            self.connections.get_mut(&flight.connection).filter(|_| flight.ordering == OrderingClass::Read);
-        let group = flight.parts[id.part].group;
-        connection.map_or(ReplyOrder::Now, |connection| connection.reply_order(group, id, as_of))
     }
 
     /// Removes a completed or abandoned read from its queue. This can release the buffered reply of
@@ -221,26 +188,65 @@ impl Coordinator {
     }
 
     pub(super) fn update_read_queue(&mut self, ReadQueueUpdate { next, again }: ReadQueueUpdate) {
-        self.ready_reads.extend(next);
+        if let Some(next) = next {
+            self.wakeups.push_back(Wakeup::Read(next));
+        }
         for old in again {
             reached(Mark::ReadOlderThanTheOneBefore);
-            if let Some(flight) = self.in_flight.get_mut(&old.flight) {
-                flight.parts[old.part].early = None;
-            }
             self.resend_read(old);
         }
     }
 
-    /// Accepts the buffered replies that are now in order. Returns whether there were any.
-    pub fn accept_ready_reads(&mut self) -> bool {
-        let any = !self.ready_reads.is_empty();
-        while let Some(id) = self.ready_reads.pop() {
-            let flight = self.in_flight.get_mut(&id.flight);
-            if let Some(answered) = flight.and_then(|flight| flight.parts[id.part].early.take()) {
-                self.read_arrived(id, *answered);
-            }
+    /// Accepts a buffered reply that is now in order, unless its read has ended or was repeated.
+    pub(crate) fn accept_buffered_reply(&mut self, id: PartId) {
+        let part = self.requests.get_mut(id.record).and_then(|record| record.attempt.parts.get_mut(id.part));
+        if let Some(answered) = part.and_then(|part| part.early.take()) {
+            self.read_arrived(id, *answered);
         }
-        any
+    }
+
+    /// Whether a read at the first step of this ladder may have to follow this node's weak writes.
+    #[inline]
+    pub fn may_delay(&self, group: GroupId, read: &Read, ladder: &Ladder) -> bool {
+        ladder.steps().len() > 1 && self.stepped_down.has(group)
+            || ladder.strongest() == Level::Linearizable
+                && self.precedence.may_delay(group, || keys_of_read(read))
+    }
+
+    /// The session time of a connection, if a read of this group can start without waiting.
+    pub fn time_if_free(&self, id: ConnectionId, group: GroupId) -> Option<Timestamp> {
+        match self.connections.get(&id) {
+            _ if self.conditions.awaits_protocol() => None,
+            None => Some(Timestamp::ZERO),
+            Some(known) => known.is_free_at(group).then_some(known.session.hlc),
+        }
+    }
+
+    /// Records a read that the core served directly, and that has advanced its session to `time`.
+    /// Returns the token if the client requested one. It also covers the requests that have
+    /// completed while the read was at another worker.
+    pub fn record_direct_read(
+        &mut self,
+        id: ConnectionId,
+        time: Timestamp,
+        lookups: Lookups,
+        wants_token: bool,
+    ) -> Option<String> {
+        self.stats.lookups.join(lookups);
+        if time > Timestamp::ZERO {
+            self.connections.entry(id).or_default().session.see(time);
+        }
+        wants_token.then(|| {
+            let mut session =
+                self.connections.get(&id).map(|known| known.session.clone()).unwrap_or_default();
+            self.watermarks.fold_session_until(&mut session, self.fold_limit());
+            self.key.seal(&session)
+        })
+    }
+
+    /// The time of a connection's session.
+    pub fn session_time(&self, id: ConnectionId) -> Timestamp {
+        self.connections.get(&id).map_or(Timestamp::ZERO, |known| known.session.hlc)
     }
 
     /// Records an accepted weak write if its ladder began at a strong level. Returns it in that
@@ -253,8 +259,9 @@ impl Coordinator {
     ) -> Option<(GroupId, Dot)> {
         let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED && !dot.origin.is_hints())?;
         let part = self.tentative.waiter_of(id).filter(|_| incarnation == self.incarnation)?;
-        let flight = self.in_flight.get(&part.flight).filter(|it| it.ordering == OrderingClass::Either)?;
-        let group = flight.parts[part.part].group;
+        let record =
+            self.requests.peek(part.record).filter(|it| it.plan.ordering == OrderingClass::Either)?;
+        let group = record.attempt.parts[part.part].group;
         self.note_stepped_down(group, dot);
         Some((group, dot))
     }
@@ -293,19 +300,16 @@ impl Coordinator {
         if let Some(dot) = dot {
             self.weak_write_accepted(&asked, dot);
         }
-        let Some(outcome) = self.finish_short_eventual(part.flight, outcome, dot) else { return };
-        if let Some(flight) = self.in_flight.get_mut(&part.flight) {
-            let observed = &mut flight.observed;
-            observed.session.join(session);
-            if is_tentative {
-                observed.state = State::Tentative;
-            }
-            if let Some(own) = dot {
-                observed.dot = dot;
-                if let Some(connection) = self.connections.get_mut(&flight.connection) {
-                    connection.written.tentative(flight.parts[part.part].group, own);
-                }
-            }
+        let Some(outcome) = self.finish_short_eventual(part.record, outcome, dot) else { return };
+        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
+        let observed = &mut record.attempt.observed;
+        observed.session.join(session);
+        observed.dot = dot.or(observed.dot);
+        if is_tentative {
+            observed.state = outcome::State::Tentative;
+        }
+        if let (Some(own), Some(connection)) = (dot, self.connections.get_mut(&record.connection)) {
+            connection.written.tentative(asked.group, own);
         }
         self.part_done(part, outcome);
     }
@@ -323,46 +327,46 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let hopeless = match (why, what) {
-            (RejectReason::Behind, RejectedRequest::Read(id)) => {
-                self.reads.refused(from, id, routing, outbox).filter(|part| self.may_give_up(*part))
-            }
-            (RejectReason::Behind, RejectedRequest::Tentative(id)) => {
-                self.tentative.refused(from, id, routing, outbox)
-            }
-            _ => None,
-        };
-        if let Some(part) = hopeless {
-            self.promote(part.flight);
-            return self.give_up(part, now);
-        }
+        let is_behind = matches!(why, RejectReason::Behind);
         match what {
-            RejectedRequest::Read(id) => self.reads.rejected(from, id, now),
+            RejectedRequest::Read(id) => {
+                if is_behind
+                    && let Some(part) = self.reads.refused(from, id, routing, outbox)
+                    && self.requests.peek(part.record).is_some_and(|it| self.is_causal(it.connection))
+                {
+                    return self.give_up(part);
+                }
+                self.reads.rejected(from, id, now);
+            }
             RejectedRequest::Tentative(id) => {
-                if let Some((part, group, again)) = self.tentative.rejected(from, id, now) {
+                if is_behind && let Some(part) = self.tentative.refused(from, id, routing, outbox) {
+                    self.give_up(part);
+                } else if let Some((part, group, again)) = self.tentative.rejected(from, id, now) {
                     self.record_retry(part, group, id, again);
                 }
             }
-            RejectedRequest::Write(number) => {
-                if let Some(channel) = self.channels.get_mut(&group) {
-                    channel.rejected(number, rejection);
-                    self.unsent.insert(group);
+            RejectedRequest::Write(number) if self.channels.get(group).is_some() => {
+                let channel = self.channels.open(group);
+                channel.rejected(number, rejection);
+                if let Some(part) = channel.waiter_of(number) {
+                    self.write_rejected(part.record);
                 }
             }
+            RejectedRequest::Write(_) => {}
         }
     }
 
     /// Records the new number of a rejected weak write. Fails the write if other writes of its
     /// connection were already sent, because a retry would reorder them.
     fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
-        self.promote(part.flight);
-        let Some(flight) = self.in_flight.get_mut(&part.flight) else { return impossible() };
-        flight.parts[part.part].what = PartOperation::Tentative(again);
-        let connection = self.connections.get_mut(&flight.connection);
+        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
+        record.attempt.parts[part.part].what = PartOperation::Tentative(again);
+        let connection = self.connections.get_mut(&record.connection);
         if connection.is_some_and(|connection| connection.is_overtaken(group, number, again)) {
             self.tentative.answered(again);
-            self.part_done(part, Outcome::Failed(overtaken()));
+            return self.part_done(part, Outcome::Failed(overtaken()));
         }
+        self.write_rejected(part.record);
     }
 
     /// Lets this node's later weak writes follow the state behind a reply. They follow that of the
@@ -372,178 +376,5 @@ impl Coordinator {
         if certificate.served_by != self.me.node() && !self.planted.is(Planted::RepliesNotHeard) {
             self.heard.share(group, certificate.as_of);
         }
-    }
-
-    pub(crate) fn part_done(&mut self, id: PartId, outcome: Outcome) {
-        if let (Some(flight), Outcome::Done { certificate, .. }) = (self.in_flight.get(&id.flight), &outcome)
-            && flight.parts[id.part].group != SEQUENCER_CHANNEL
-        {
-            self.hear(flight.parts[id.part].group, certificate);
-        }
-        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return impossible() };
-        let part = &mut flight.parts[id.part];
-        if part.outcome.is_some() {
-            return;
-        }
-        let (group, as_of) = (part.group, as_of(&outcome));
-        (part.outcome, part.early) = (Some(outcome), None);
-        flight.missing -= 1;
-        let (is_last, connection) = (flight.missing == 0, flight.connection);
-        let may_continue = flight.atomic_read.is_some() || !flight.later.is_empty();
-        if flight.ordering == OrderingClass::Read && flight.atomic_read.is_none() {
-            self.advance_read_queue(connection, group, id, as_of);
-        }
-        let continues =
-            |this: &mut Coordinator| this.continue_scan(id.flight) || this.repeat_atomic_read(id.flight);
-        if is_last && !(may_continue && continues(self)) {
-            self.finish(id.flight);
-        }
-    }
-
-    /// Completes a request whose parts all have an outcome, or holds it until the observed dots fit
-    /// in its session.
-    pub(crate) fn finish(&mut self, id: u64) {
-        let limit = self.fold_limit_of(id);
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        self.deadlines.remove(&(flight.timer, id));
-        let level = flight.ladder_position.level();
-        let connection = self.connections.get_mut(&flight.connection);
-        let mut connection_session =
-            connection.filter(|_| !flight.has_own_session).map(|connection| &mut connection.session);
-        let before = connection_session.as_deref().unwrap_or(&flight.session);
-        let mut session = flight.session_after(before);
-        self.watermarks.fold_session_until(&mut session, limit);
-        if session.is_too_wide() {
-            self.watermarks.fold_session(&mut session);
-        }
-        if session.is_too_wide() {
-            self.deadlines.insert((flight.wait_until(flight.deadline, self.excused), id));
-            reached(Mark::SessionTooWide);
-            self.too_wide.insert(id);
-            return self.limit_wait_of(id, self.now.mono);
-        }
-        // The position of a sequential read depends on what it observed, not on watermarks that
-        // arrived in the meantime.
-        let place = flight.session_after(&flight.session).hlc;
-        // A linearizable step may have replaced dots by a time that the connection has not seen.
-        if level == Level::Sequential {
-            session.see(place);
-        }
-        if let Some(kept) = &mut connection_session {
-            (**kept).clone_from(&session);
-        }
-        let Some(mut flight) = self.in_flight.swap_remove(&id) else { return impossible() };
-        let mut outcomes = Vec::with_capacity(flight.parts.len());
-        let mut connection = self.connections.get_mut(&flight.connection);
-        let (mut writes, mut commits) = (false, std::mem::take(&mut flight.observed.commits));
-        let is_batched = flight.parts.first().is_some_and(|part| part.group == SEQUENCER_CHANNEL);
-        for part in flight.parts {
-            writes |= !part.is_read();
-            if self.reports_commits && !is_batched && matches!(part.what, PartOperation::Write(_)) {
-                commits.extend(part.outcome.as_ref().and_then(as_of).map(|at| (part.group, at)));
-            }
-            if let Some(connection) = connection.as_deref_mut() {
-                self.ready_reads.extend(connection.end(part.group, part.ordering(flight.ordering)));
-            }
-            outcomes.push(part.outcome.expect("all parts are done"));
-        }
-        if let Some(connection) = connection {
-            self.ready_reads
-                .extend(flight.later.iter().filter_map(|part| connection.end(part.group, flight.ordering)));
-            if let OrderingClass::Sequenced(kind) = flight.ordering {
-                connection.sequenced.end(kind);
-            }
-        }
-        let mut outcome = plan::gather(flight.gather, writes, outcomes);
-        if let Outcome::Failed(failure) = &mut outcome {
-            self.explain(failure, &flight.session);
-        }
-        let script_reads = match &flight.body {
-            Body::Whole(body) if flight.lists_reads => Some(Box::new(read_lists::take(body, &mut outcome))),
-            _ => None,
-        };
-        if let (Some(scripts), Outcome::Done { .. }) = (flight.scripts, &outcome) {
-            self.homes.observe(scripts, true);
-        }
-        if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
-            certificate.as_of = place;
-        }
-        let Observed { session: mut observed, state, dot, age_ms, mut lookups, batched_keys, .. } =
-            flight.observed;
-        if let (true, Outcome::Done { reply, .. }) = (flight.returns_old_value, &outcome)
-            && !reply.is_error()
-        {
-            lookups.add(*reply != Reply::Nil);
-        }
-        self.lookups.join(lookups);
-        self.watermarks.fold_session(&mut observed);
-        if let Some(dot) = dot {
-            // For its own origin, the write depends only on the session's earlier dot.
-            observed.dots.retain(|seen| seen.origin != dot.origin);
-            observed.dots.add(Dot { number: flight.session.dots.of(dot.origin), ..dot });
-        }
-        let token = flight.wants_token.then(|| self.key.seal(&session));
-        let dots = observed.dots;
-        self.answered(ClientReply {
-            connection: flight.connection,
-            request: flight.request,
-            outcome,
-            achieved: Achieved {
-                level,
-                state,
-                dot,
-                dots,
-                age_ms,
-                token,
-                commits,
-                is_batched,
-                batched_keys: batched_keys.into(),
-                script_reads,
-            },
-        });
-    }
-
-    /// Fails a request whose observed dots still do not fit in its session at the deadline. A read
-    /// can be retried. A write was applied or accepted, but success must not be reported without
-    /// the matching session, so its outcome is unknown.
-    pub(crate) fn fail_oversized_session(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        self.too_wide.remove(&id);
-        flight.observed = Observed::default();
-        let level = flight.ladder_position.level();
-        for part in &mut flight.parts {
-            let failure = match part.what {
-                PartOperation::Read { .. } if level < Level::Linearizable => behind(),
-                PartOperation::Read { .. } | PartOperation::Placed(_) => no_quorum(),
-                PartOperation::Write(_) | PartOperation::Tentative(_) => Failure::unknown(),
-            };
-            part.outcome = Some(Outcome::Failed(failure));
-        }
-        self.finish(id);
-    }
-
-    /// Returns the completed replies and starts the requests that were queued behind them.
-    pub fn take_replies(&mut self, now: Mono, routing: &Routing) -> std::vec::Drain<'_, ClientReply> {
-        // A request that starts here can complete immediately and extend the list.
-        let mut next = 0;
-        while let Some(answer) = self.answers.get(next) {
-            next += 1;
-            if let (Outcome::Done { .. }, Some(connection)) =
-                (&answer.outcome, self.connections.get_mut(&answer.connection))
-            {
-                connection.served = (now, self.excused);
-                connection.returned.iter_mut().for_each(|returned| returned.note_success());
-            }
-            self.advance(answer.connection, now, routing);
-        }
-        self.answers.drain(..)
-    }
-}
-
-/// The timestamp of the state that a reply reflects. `None` for a failure.
-fn as_of(outcome: &Outcome) -> Option<Timestamp> {
-    match outcome {
-        Outcome::Done { certificate, .. } => Some(certificate.as_of),
-        Outcome::Failed(_) => None,
     }
 }

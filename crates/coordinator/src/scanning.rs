@@ -10,8 +10,9 @@
 
 use crate::Coordinator;
 use crate::connections::OrderingClass;
+use crate::life_cycle::RecordId;
+use crate::life_cycle::attempt::{PartId, PartOperation};
 use crate::plan::Gather;
-use crate::write_channel::PartId;
 use instruments::impossible;
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
@@ -24,30 +25,31 @@ const GROWTH: usize = 4;
 impl Coordinator {
     /// Called when all sent parts of a request have completed. Sends more parts if the request is a
     /// scan that has examined too few keys. Returns whether it did.
-    pub(crate) fn continue_scan(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let Gather::Scan { count } = flight.gather else { return false };
-        let asked = flight.parts.len();
+    pub(crate) fn continue_scan(&mut self, id: RecordId) -> bool {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let Gather::Scan { count } = record.plan.gather else { return false };
+        let asked = record.attempt.parts.len();
         let looked: Option<usize> =
-            flight.parts.iter().map(|part| part.outcome.as_ref().and_then(looked_at)).sum();
+            record.attempt.parts.iter().map(|part| part.outcome.as_ref().and_then(looked_at)).sum();
         let missing = looked.map_or(0, |looked| (count as usize).saturating_sub(looked));
-        let next = shards_to_ask(missing, looked.unwrap_or(0), asked).min(flight.later.len());
+        let next = shards_to_ask(missing, looked.unwrap_or(0), asked).min(record.attempt.later.len());
         if next > 0 {
-            flight.parts.extend(flight.later.drain(..next));
-            for part in &mut flight.parts[asked..] {
-                if let Some(Read::Key(KeyRead::Scan { count, .. })) = part.what.read_mut() {
+            record.attempt.parts.extend(record.attempt.later.drain(..next));
+            for part in &mut record.attempt.parts[asked..] {
+                if let PartOperation::Read { read: Read::Key(KeyRead::Scan { count, .. }), .. } =
+                    &mut part.what
+                {
                     *count = u32::try_from(missing).unwrap_or(u32::MAX);
                 }
             }
-            flight.missing = next;
-            self.begin_reads(id, asked..usize::MAX);
+            self.send_reads(id, asked..usize::MAX);
             return true;
         }
-        if flight.ordering == OrderingClass::Read {
-            let connection = flight.connection;
-            let unasked: Vec<_> = flight.later.iter().map(|part| part.group).collect();
+        if record.plan.ordering == OrderingClass::Read {
+            let connection = record.connection;
+            let unasked: Vec<_> = record.attempt.later.iter().map(|part| part.group).collect();
             for (at, group) in unasked.into_iter().enumerate() {
-                self.advance_read_queue(connection, group, PartId { flight: id, part: asked + at }, None);
+                self.advance_read_queue(connection, group, PartId { record: id, part: asked + at }, None);
             }
         }
         false

@@ -3,13 +3,15 @@
 //! A script may turn out to need keys that it has not declared. It then goes to the sequencer, and
 //! would run after the requests that have started in other shards meanwhile.
 
+use crate::life_cycle::RecordId;
 use crate::plan::Operation;
 use proto::ids::GroupId;
 
 /// How a request whose scripts may turn out to need other shards is ordered with later ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ScriptOrder {
     /// Requests to other shards may start beside it.
+    #[default]
     Concurrent,
     /// They wait until it has completed.
     HoldsOtherShards,
@@ -24,8 +26,8 @@ pub(crate) struct ScriptsInFlight(Vec<AtGroup>);
 struct AtGroup {
     group: GroupId,
     holds_other_shards: bool,
-    /// The number of the newest request that has started at another group.
-    overtaken_by: u64,
+    /// The newest request that has started at another group.
+    overtaken_by: RecordId,
 }
 
 impl ScriptsInFlight {
@@ -39,7 +41,7 @@ impl ScriptsInFlight {
         let holds_other_shards = order == ScriptOrder::HoldsOtherShards;
         match self.0.iter_mut().find(|known| known.group == group) {
             Some(known) => known.holds_other_shards |= holds_other_shards,
-            None => self.0.push(AtGroup { group, holds_other_shards, overtaken_by: 0 }),
+            None => self.0.push(AtGroup { group, holds_other_shards, overtaken_by: RecordId::default() }),
         }
     }
 
@@ -51,14 +53,14 @@ impl ScriptsInFlight {
         }
     }
 
-    /// Records that the request with this number has started at a group.
-    pub(crate) fn overtake(&mut self, group: GroupId, flight: u64) {
-        self.0.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = flight);
+    /// Records that the request with this ID has started at a group.
+    pub(crate) fn overtake(&mut self, group: GroupId, id: RecordId) {
+        self.0.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = id);
     }
 
-    /// Whether a request to another shard has started after the script with this number.
-    pub(crate) fn is_overtaken(&self, group: GroupId, flight: u64) -> bool {
-        self.0.iter().any(|known| known.group == group && known.overtaken_by > flight)
+    /// Whether a request to another shard has started after the script with this ID.
+    pub(crate) fn is_overtaken(&self, group: GroupId, id: RecordId) -> bool {
+        self.0.iter().any(|known| known.group == group && known.overtaken_by > id)
     }
 
     /// Whether these operations must wait for a script in another shard.

@@ -14,7 +14,7 @@ use proto::tentative::{Dot, Dots, Watermark};
 
 /// The newest such writes, by shard.
 #[derive(Debug, Default)]
-pub struct SteppedDown(SmallMap<GroupId, Dots>);
+pub(crate) struct SteppedDown(SmallMap<GroupId, Dots>);
 
 impl SteppedDown {
     /// Records a write of any worker.
@@ -31,7 +31,7 @@ impl SteppedDown {
     }
 
     /// Forgets the writes that an unreachable node has accepted, because they may be stranded.
-    pub fn link_down(&mut self, node: NodeId) {
+    pub(crate) fn link_down(&mut self, node: NodeId) {
         self.forget(|dot| dot.origin.node == node);
     }
 
@@ -43,7 +43,7 @@ impl SteppedDown {
     }
 
     /// Whether a read of this shard may have to wait.
-    pub fn has(&self, group: GroupId) -> bool {
+    pub(crate) fn has(&self, group: GroupId) -> bool {
         self.0.contains_key(&group)
     }
 

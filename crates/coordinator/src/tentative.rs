@@ -23,10 +23,9 @@
 //! Invariants: at most one node has a write at a time. The writes of one group are sent to a node
 //! in the order in which the clients sent them.
 
-use crate::nearest::next_replica;
-use crate::out_of_reach::Rejections;
+use crate::life_cycle::attempt::PartId;
+use crate::nearest::{Rejections, next_replica};
 use crate::precedence::{Precedence, WaitLimit};
-use crate::write_channel::PartId;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use metadata::routing::Routing;
@@ -136,7 +135,7 @@ impl Entry {
 
 /// The pending weak writes of this node's clients.
 #[derive(Debug, Default)]
-pub struct PendingWeakWrites {
+pub(crate) struct PendingWeakWrites {
     entries: BTreeMap<u64, Entry>,
     unsent: BTreeSet<u64>,
     newest: u64,
@@ -169,12 +168,12 @@ impl PendingWeakWrites {
     }
 
     /// Records that a node is reachable.
-    pub fn link_up(&mut self, node: NodeId) {
+    pub(crate) fn link_up(&mut self, node: NodeId) {
         self.down_since.remove(&node);
     }
 
     /// Records that a node is no longer reachable.
-    pub fn link_down(&mut self, node: NodeId, now: Mono) {
+    pub(crate) fn link_down(&mut self, node: NodeId, now: Mono) {
         self.down_since.entry(node).or_insert(now);
     }
 
@@ -435,7 +434,7 @@ mod tests {
 
     fn asked() -> WeakWrite {
         WeakWrite {
-            part: PartId { flight: 1, part: 0 },
+            part: PartId::default(),
             connection: ConnectionId(1),
             group: ShardId(0).group(),
             action: WeakAction::Command(Write::String(StringWrite::IncrBy {

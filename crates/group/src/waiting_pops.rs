@@ -11,7 +11,7 @@
 //! `MAX_TURN`. The first client keeps its position even then, so at worst one of the two finds
 //! nothing.
 //!
-//! The clients' own nodes track them (`coordinator::blocking`), so a leader can drop this state
+//! The clients' own nodes track them (`coordinator::tasks`), so a leader can drop this state
 //! when it loses leadership. Its successor wakes no client until they have registered again
 //! (`registration_round`).
 

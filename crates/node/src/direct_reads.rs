@@ -27,8 +27,7 @@
 use crate::env::Env;
 use crate::prefetch::prefetch_queued;
 use bytes::Bytes;
-use coordinator::Coordinator;
-use coordinator::stop_waiting::clear_timeout;
+use coordinator::{Coordinator, clear_timeout};
 use datatypes::effort::effort;
 use group::Group;
 use group::leader_reads::PendingRead;
@@ -40,7 +39,7 @@ use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
-use proto::ops::{KeyRead, Read, ReadScope, keys_of_read, scope_of};
+use proto::ops::{KeyRead, Read, ReadScope, scope_of};
 use proto::outcome::{Achieved, Certificate, Outcome, State};
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
@@ -186,9 +185,7 @@ impl DirectReads {
         let is_plain = is_here
             && env.config.fast_paths.has(FastPath::DirectReads)
             && body.session == InSession::Connection
-            && (body.ladder.steps().len() == 1 || !coordinator.stepped_down.has(group))
-            && !(level == Level::Linearizable
-                && coordinator.precedence.may_delay(group, || keys_of_read(read)))
+            && !coordinator.may_delay(group, read, &body.ladder)
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
             && !read.is_keyspace_read()
@@ -236,7 +233,7 @@ impl DirectReads {
                 return remote.behind.push((request, body));
             }
         }
-        coordinator.request(connection, request, body, env.now.mono, &env.routing);
+        coordinator.request(connection, request, body, &env.routing);
     }
 
     fn ask_sibling(
@@ -295,7 +292,7 @@ impl DirectReads {
                 }
                 None => {
                     reached(Mark::SiblingReadSentBack);
-                    coordinator.request(connection, request, body, env.now.mono, &env.routing);
+                    coordinator.request(connection, request, body, &env.routing);
                 }
             }
             if is_last {
@@ -313,7 +310,7 @@ impl DirectReads {
     ) {
         let Some(remote) = self.connections.remove(&connection) else { return };
         for (request, body) in remote.behind {
-            coordinator.request(connection, request, body, env.now.mono, &env.routing);
+            coordinator.request(connection, request, body, &env.routing);
         }
     }
 

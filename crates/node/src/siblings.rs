@@ -17,7 +17,7 @@ use std::sync::Arc;
 use weak::tentative::Tentative;
 use worker::io::Output;
 use worker::siblings::Layout;
-use worker::siblings::messages::{NodeView, Precedents, Report, WorkerBatch, WorkerMessage};
+use worker::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};
 
 /// The parts of a view for which requests may be waiting.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -144,7 +144,8 @@ impl Siblings {
             }
         }
         tentative.tell_siblings(&mut env.outbox);
-        let (from, clock, precedents) = (env.layout.me, env.clock, take_precedents(coordinator));
+        let (from, clock, precedents) =
+            (env.layout.me, env.clock, coordinator.take_precedents().map(Arc::new));
         let batch = env.layout.siblings().filter_map(|to| {
             let worker_messages =
                 env.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
@@ -179,17 +180,4 @@ impl Siblings {
     pub(crate) fn have_stopped(&self) -> bool {
         self.running == 0
     }
-}
-
-/// Takes what this worker has learned since its last flush, if anything.
-fn take_precedents(coordinator: &mut Coordinator) -> Option<Arc<Precedents>> {
-    let (heard, writes) = (coordinator.heard.take_unshared(), coordinator.precedence.take_unshared());
-    (!heard.is_empty() || !writes.is_empty()).then(|| Arc::new(Precedents { heard, writes }))
-}
-
-pub(crate) fn learn_precedents(coordinator: &mut Coordinator, Precedents { heard, writes }: &Precedents) {
-    for &(group, at) in heard {
-        coordinator.heard.note(group, at);
-    }
-    writes.iter().for_each(|write| coordinator.add_own_write(*write));
 }

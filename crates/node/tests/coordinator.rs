@@ -5,9 +5,7 @@
 //! messages from the loopback and reply in place of the shards.
 
 use bytes::Bytes;
-use coordinator::reads::ReadReply;
-use coordinator::write_channel::Rejection;
-use coordinator::{ClientReply, Coordinator};
+use coordinator::{ClientReply, Coordinator, Options, ReadReply, Rejection};
 use metadata::address::Address;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::routing::Routing;
@@ -23,7 +21,7 @@ use proto::peer::{Message, ReadRequirement, RejectReason, RejectedRequest};
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dot, Dots, Origin, Watermark};
-use proto::time::Mono;
+use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use worker::outbox::Outbox;
 
@@ -82,8 +80,8 @@ impl Alone {
             routing.learn_leader(ShardId(0).group(), Term(1), leader);
         }
         Alone {
-            now: Mono(1_000_000_000),
-            coordinator: Coordinator::new(CoordinatorId(ME.0), START, 1, key()),
+            now: Mono(0),
+            coordinator: Coordinator::new(CoordinatorId(ME.0), START, key(), Options::default()),
             outbox: Outbox::new(ME),
             routing,
             messages: Vec::new(),
@@ -94,13 +92,13 @@ impl Alone {
 
     fn settle(&mut self) {
         loop {
-            self.coordinator.send(self.now, &self.routing, &mut self.outbox);
+            self.coordinator.send(Timestamp::ZERO, &self.routing, &mut self.outbox);
             let before = self.messages.len();
             while let Some(message) = self.outbox.next_loopback() {
                 self.messages.push(message);
             }
-            self.coordinator.accept_ready_reads();
-            let answers: Vec<_> = self.coordinator.take_replies(self.now, &self.routing).collect();
+            self.coordinator.resume(&self.routing);
+            let answers: Vec<_> = self.coordinator.take_replies(&self.routing).collect();
             let is_still = answers.is_empty() && before == self.messages.len();
             self.answers.extend(answers.into_iter().map(|answer| (answer.request.0, answer)));
             if is_still {
@@ -114,7 +112,7 @@ impl Alone {
         let body = proto::commands::parse_request(&argv).expect("a data command").request;
         let request = self.next;
         self.next += 1;
-        self.coordinator.request(CLIENT, RequestId(request), body, self.now, &self.routing);
+        self.coordinator.request(CLIENT, RequestId(request), body, &self.routing);
         self.settle();
         request
     }
@@ -122,7 +120,8 @@ impl Alone {
     fn pass(&mut self, ms: u64) {
         for _ in 0..ms {
             self.now.0 += 1_000_000;
-            self.coordinator.timers(self.now, &self.routing);
+            self.coordinator.set_now(Now { mono: self.now, wall_ms: 0 });
+            self.coordinator.timers(&self.routing);
             self.settle();
         }
     }
@@ -189,7 +188,7 @@ impl Alone {
 
     fn fold(&mut self, node: u64, number: u64, at: u64) {
         let watermark = Watermark { origin: Origin::first_of(NodeId(node)), number, at: Timestamp(at) };
-        self.coordinator.folded(watermark, self.now, &self.routing);
+        self.coordinator.folded(watermark, &self.routing);
         self.settle();
     }
 
@@ -244,14 +243,7 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     let certificate = Certificate { as_of: Timestamp(30), ..Certificate::default() };
     let outcome = Outcome::Done { reply: Reply::OK, certificate };
     let dots: Dots = [dot(3, 4)].into_iter().collect();
-    alone.coordinator.handle_write_reply(
-        group,
-        START,
-        number,
-        outcome,
-        (&dots, Lookups::default()),
-        alone.now,
-    );
+    alone.coordinator.handle_write_reply(group, START, number, outcome, (&dots, Lookups::default()));
     alone.settle();
     assert!(alone.answers.contains_key(&write) && !alone.answers.contains_key(&behind));
     assert!(alone.messages.iter().any(|message| matches!(

@@ -1,16 +1,21 @@
 //! Passes replies, watermarks and ticks to `Precedence`, and resumes the requests that it releases.
 
-use super::{PROBE, remove_covered};
 use crate::Coordinator;
-use crate::in_flight::PartOperation;
+use crate::life_cycle::attempt::PartOperation;
+use crate::life_cycle::ending::Ending;
+use crate::life_cycle::schedule::Clock;
+use crate::life_cycle::{Reason, Record, RecordId};
+use crate::precedence::{PROBE, Precedence, remove_covered};
+use crate::reads::PendingReads;
 use crate::tentative::WeakWrite;
-use instruments::Planted;
+use instruments::{Planted, impossible};
 use maps::GroupSet;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use proto::ops::{KeyRead, Read, single_key};
 use proto::outcome::Outcome;
 use proto::peer::ReadRequirement;
+use proto::session::Session;
 use proto::tentative::{Dot, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
@@ -18,9 +23,44 @@ use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::outbox::Outbox;
 use worker::siblings::messages::OwnWrite;
+use worker::siblings::messages::Precedents;
 
 /// A probe is dropped after this long, and repeated if a request still needs it.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(DEFAULT_DEADLINE_MS);
+
+impl Precedence {
+    /// Drops what a new watermark covers.
+    pub(crate) fn folded(&mut self, &Watermark { origin, number, .. }: &Watermark, reads: &mut PendingReads) {
+        let is_covered = |dot: &Dot| dot.origin == origin && dot.number <= number;
+        self.missed.retain(|dot| !is_covered(dot));
+        self.writes.groups().for_each(|group| self.writes.resolve(group, Dot { origin, number }));
+        self.probes.retain(|id, (_, dot, _)| {
+            if is_covered(dot) {
+                reads.forget(*id);
+            }
+            !is_covered(dot)
+        });
+    }
+
+    /// Queues the new probes. Each is a linearizable read of no keys that depends on its dot.
+    pub(crate) fn queue_probes(&mut self, reads: &mut PendingReads, now: Mono) {
+        while let Some((group, dot)) = self.unsent_probes.pop_first() {
+            let demand = ReadRequirement::Everything { after_write: 0, dots: [dot].into_iter().collect() };
+            let (read, deadline) = (Read::Key(KeyRead::Exists { keys: Vec::new() }), now + PROBE_TIMEOUT);
+            let id = reads.ask(PROBE, group, read, demand, Deadline::fixed(deadline));
+            self.probes.insert(id, (group, dot, deadline));
+        }
+    }
+}
+
+impl Record {
+    /// When a request in flight stops waiting for the dots of its session, at a replica or because
+    /// they do not fit in a token. A causal session has asked for that wait, so it has no such end.
+    pub(crate) fn end_of_wait_for_dots(&mut self, clock: Clock, planted: Planted) -> Option<Mono> {
+        (self.attempt.awaits_dots && !self.session.is_causal && !planted.is(Planted::StrongSessionWaits))
+            .then(|| self.attempt.wait_limit.ends(clock.now, self.schedule.step_due(clock)))
+    }
+}
 
 impl Coordinator {
     /// Records a weak write of this worker's client, before its reply.
@@ -29,7 +69,7 @@ impl Coordinator {
             connection.horizon = None;
         }
         let mut record = |key: &bytes::Bytes| {
-            let write = self.precedence.describe(asked.group, dot, key);
+            let write = self.describe_write(asked.group, dot, key);
             self.precedence.unshared.iter_mut().for_each(|unshared| unshared.push(write));
             self.add_own_write(write);
         };
@@ -41,13 +81,33 @@ impl Coordinator {
         }
     }
 
+    /// Describes one key of a weak write that this node has acknowledged.
+    pub fn describe_write(&self, group: GroupId, dot: Dot, key: &[u8]) -> OwnWrite {
+        self.precedence.writes.describe(group, dot, key)
+    }
+
+    /// Takes what the other workers must learn before a client gets its reply, if anything.
+    pub fn take_precedents(&mut self) -> Option<Precedents> {
+        let heard = self.heard.take_unshared();
+        let writes = self.precedence.unshared.as_mut().map(std::mem::take).unwrap_or_default();
+        (!heard.is_empty() || !writes.is_empty()).then_some(Precedents { heard, writes })
+    }
+
+    /// Learns that from another worker, or from the journal.
+    pub fn learn_precedents(&mut self, Precedents { heard, writes }: &Precedents) {
+        for &(group, at) in heard {
+            self.heard.note(group, at);
+        }
+        writes.iter().for_each(|write| self.add_own_write(*write));
+    }
+
     /// Records a weak write of any worker's client.
-    pub fn add_own_write(&mut self, write: OwnWrite) {
+    fn add_own_write(&mut self, write: OwnWrite) {
         let resolved = match write.dot.origin.is_hints() {
             true => self.precedence.resolved_hints.get(&write.group).copied().unwrap_or(0),
             false => self.watermarks.newest_of(write.dot.origin),
         };
-        if self.mixes_levels && !self.planted.is(Planted::StrongOvertakesWeak) {
+        if self.conditions.mixes_levels() && !self.planted.is(Planted::StrongOvertakesWeak) {
             self.precedence.writes.add(write, resolved);
         }
     }
@@ -57,30 +117,6 @@ impl Coordinator {
         *self.precedence.resolved_hints.get_or_insert_with(group, || 0) = dot.number;
         self.precedence.writes.resolve(group, dot);
         self.precedence.has_news = true;
-    }
-
-    /// Drops what a new watermark covers.
-    pub(crate) fn resolve_own_writes(&mut self, &Watermark { origin, number, .. }: &Watermark) {
-        let precedence = &mut self.precedence;
-        let is_covered = |dot: &Dot| dot.origin == origin && dot.number <= number;
-        precedence.missed.retain(|dot| !is_covered(dot));
-        precedence.writes.groups().for_each(|group| precedence.writes.resolve(group, Dot { origin, number }));
-        precedence.probes.retain(|id, (_, dot, _)| {
-            if is_covered(dot) {
-                self.reads.forget(*id);
-            }
-            !is_covered(dot)
-        });
-    }
-
-    /// Queues the new probes. Each is a linearizable read of no keys that depends on its dot.
-    pub(crate) fn queue_probes(&mut self, now: Mono) {
-        while let Some((group, dot)) = self.precedence.unsent_probes.pop_first() {
-            let demand = ReadRequirement::Everything { after_write: 0, dots: [dot].into_iter().collect() };
-            let (read, deadline) = (Read::Key(KeyRead::Exists { keys: Vec::new() }), now + PROBE_TIMEOUT);
-            let id = self.reads.ask(PROBE, group, read, demand, Deadline::fixed(deadline));
-            self.precedence.probes.insert(id, (group, dot, deadline));
-        }
     }
 
     /// Ends the probe with this number, with its outcome unless it has timed out.
@@ -97,8 +133,8 @@ impl Coordinator {
     }
 
     /// Updates which origins and shards are worth waiting for. Called once per tick.
-    pub fn follow_reach(&mut self, now: Mono, routing: &Routing, outbox: &Outbox) {
-        let overdue = self.precedence.probes.iter().filter(|(_, (.., deadline))| *deadline <= now);
+    pub fn follow_reach(&mut self, routing: &Routing, outbox: &Outbox) {
+        let overdue = self.precedence.probes.iter().filter(|(_, (.., deadline))| *deadline <= self.clock.now);
         overdue.map(|(id, _)| *id).collect::<Vec<_>>().into_iter().for_each(|id| self.end_probe(id, None));
         let precedence = &mut self.precedence;
         let unreachable: Vec<NodeId> =
@@ -116,66 +152,41 @@ impl Coordinator {
     /// Examines the waiting requests if something has changed for them. Returns whether there is
     /// anything to send.
     #[inline]
-    pub fn follow_precedence(&mut self, now: Mono, routing: &Routing) -> bool {
+    pub(crate) fn follow_precedence(&mut self, routing: &Routing) -> bool {
         let has_news = std::mem::take(&mut self.precedence.has_news);
         if has_news {
-            self.resume_waiting(now, routing);
+            self.wake(Reason::WEAK_WRITES, routing);
         }
         has_news || !self.precedence.unsent_probes.is_empty()
     }
 
-    /// Limits how long a request in flight waits for the dots of its session, at a replica or
-    /// because they do not fit in a token. A causal session has asked for that wait.
-    pub(crate) fn limit_wait_of(&mut self, id: u64, now: Mono) {
-        if let Some(flight) = self.in_flight.get_mut(&id).filter(|flight| !flight.session.is_causal)
-            && !self.planted.is(Planted::StrongSessionWaits)
-        {
-            self.precedence.flights.insert((flight.wait_limit.ends(now, flight.until.due(self.excused)), id));
+    /// Lets a request in flight forget the dots for which it waits, if its time for that is over.
+    pub(crate) fn end_wait_for_dots(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        if record.end_of_wait_for_dots(self.clock, self.planted).is_none_or(|end| self.clock.now < end) {
+            return;
         }
-    }
-
-    /// Lets those requests forget their dots when their time has come.
-    #[inline]
-    pub(crate) fn end_due_waits(&mut self, now: Mono) {
-        while let Some(&(due, id)) = self.precedence.flights.first()
-            && (due <= now || !self.in_flight.contains_key(&id))
-        {
-            self.precedence.flights.pop_first();
-            match self
-                .in_flight
-                .get_mut(&id)
-                .map(|flight| flight.wait_limit.ends(now, flight.until.due(self.excused)))
-            {
-                Some(ends) if ends <= now => self.forget_dots_of(id),
-                Some(_) => self.limit_wait_of(id, now),
-                None => {}
-            }
+        record.attempt.awaits_dots = false;
+        let (is_done, limit) = (record.attempt.missing == 0, Some(record.attempt.wait_limit));
+        let mut forget =
+            |session: &mut Session| self.precedence.forget(&mut session.dots, &self.watermarks, limit);
+        let mut forgotten = forget(&mut record.session);
+        if is_done {
+            forgotten.join(&forget(&mut record.attempt.observed.session));
         }
-    }
-
-    fn forget_dots_of(&mut self, id: u64) {
-        let (flight, watermarks) = (&mut self.in_flight[&id], &self.watermarks);
-        let mut forgotten =
-            self.precedence.forget(&mut flight.session.dots, watermarks, Some(flight.wait_limit));
-        if flight.missing == 0 {
-            forgotten.join(&self.precedence.forget(
-                &mut flight.observed.session.dots,
-                watermarks,
-                Some(flight.wait_limit),
-            ));
-        }
-        if let Some(connection) = self.connections.get_mut(&flight.connection)
-            && !(flight.has_own_session || connection.session.is_causal)
+        if let Some(connection) =
+            self.connections.get_mut(&record.connection).filter(|_| record.shares_session())
+            && !connection.session.is_causal
         {
             remove_covered(&mut connection.session.dots, &forgotten);
         }
-        for part in &flight.parts {
+        for part in &record.attempt.parts {
             if let PartOperation::Read { id, .. } = part.what {
                 self.reads.forget_dots(id, &forgotten);
             }
         }
-        if self.too_wide.remove(&id) {
-            self.finish(id);
+        if is_done {
+            self.decide(id, Ending::Done);
         }
     }
 }

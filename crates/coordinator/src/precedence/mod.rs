@@ -17,8 +17,9 @@ mod events;
 mod keys;
 mod own_writes;
 
+use crate::life_cycle::RecordId;
+use crate::life_cycle::attempt::PartId;
 use crate::plan::Operation;
-use crate::write_channel::PartId;
 use instruments::marks::{Mark, reached};
 use keys::Access;
 use maps::{GroupMap, GroupSet, IdMap};
@@ -35,7 +36,7 @@ use worker::watermarks::Watermarks;
 use worker::weak_action::WeakAction;
 
 /// Stands for the request of a probe. No request has this number.
-pub(super) const PROBE: PartId = PartId { flight: 0, part: 0 };
+pub(super) const PROBE: PartId = PartId { record: RecordId(0), part: 0 };
 /// A shorter wait can fail on a healthy cluster, so it does not end the waits of other requests.
 const CONCLUSIVE_WAIT: Duration = Duration::from_millis(500);
 
@@ -78,7 +79,7 @@ pub(crate) struct Horizon {
 
 /// One worker's knowledge of the weak writes that requests may have to follow.
 #[derive(Debug, Default)]
-pub struct Precedence {
+pub(crate) struct Precedence {
     writes: OwnWrites,
     /// Those of this worker's clients that its siblings lack. `None` if it has no siblings.
     unshared: Option<Vec<OwnWrite>>,
@@ -89,8 +90,6 @@ pub struct Precedence {
     probes: IdMap<u64, (GroupId, Dot, Mono)>,
     /// The dots for which sessions have waited in vain, until watermarks cover them.
     missed: Dots,
-    /// The requests in flight that may have to forget their dots, each with the time to check.
-    flights: BTreeSet<(Mono, u64)>,
     /// As of the last tick: the unreachable members, and the shards in `writes` that cannot commit.
     unreachable: Vec<NodeId>,
     unavailable: GroupSet,
@@ -102,7 +101,7 @@ pub struct Precedence {
 
 impl Precedence {
     /// All workers of a node must have the same seed.
-    pub fn new(seed: u64, has_siblings: bool) -> Precedence {
+    pub(crate) fn new(seed: u64, has_siblings: bool) -> Precedence {
         Precedence {
             writes: OwnWrites::new(seed),
             unshared: has_siblings.then(Vec::new),
@@ -111,28 +110,18 @@ impl Precedence {
     }
 
     /// The number of keys with recorded writes.
-    pub fn ordered_keys(&self) -> usize {
+    pub(crate) fn ordered_keys(&self) -> usize {
         self.writes.len()
     }
 
-    pub fn passed(&self) -> u64 {
+    pub(crate) fn passed(&self) -> u64 {
         self.passed
-    }
-
-    /// Describes a write that a restart has found.
-    pub fn describe(&self, group: GroupId, dot: Dot, key: &[u8]) -> OwnWrite {
-        self.writes.describe(group, dot, key)
-    }
-
-    /// Takes the writes that the siblings lack.
-    pub fn take_unshared(&mut self) -> Vec<OwnWrite> {
-        self.unshared.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Whether a strong request for these keys of a shard, or with `None` for all, may have to
     /// wait.
     #[inline]
-    pub fn may_delay<'a>(
+    pub(crate) fn may_delay<'a>(
         &self,
         group: GroupId,
         keys: impl FnOnce() -> Option<Vec<&'a bytes::Bytes>>,
@@ -278,10 +267,6 @@ impl Precedence {
             }
         }
         forgotten
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.flights.first().map(|(due, _)| *due)
     }
 
     /// Returns the number of probes among the pending reads.

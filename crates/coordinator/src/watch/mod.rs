@@ -5,7 +5,7 @@
 //! with the shards' leaders, where `source` serves it from `shard::history`. Idle `feeds`
 //! leave that to the `lookouts`.
 //!
-//! This file attaches readers to probes and feeds. `coordinator::watching` connects it to
+//! This file attaches readers to probes and feeds. `coordinator::tasks` connects it to
 //! connections and sessions.
 //!
 //! Invariant: a reader that is attached to a feed has read all its merged changes.

@@ -17,16 +17,20 @@
 //! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
 //! until it and all earlier entries have a reply.
 
+mod channels;
 mod merging;
+mod open_returns;
 mod withdrawals;
 
+pub(crate) use channels::WriteChannels;
 pub(crate) use withdrawals::script_withdrawn;
 
+use crate::life_cycle::attempt::PartId;
 use crate::limits::MAX_WRITE_CHANNEL_BYTES;
-use crate::open_returns::OpenReturns;
 use crate::transactions::cross_shard::timed_out;
 use instruments::marks::{Mark, reached};
 use merging::OpenMerge;
+use open_returns::OpenReturns;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
@@ -47,15 +51,6 @@ use worker::resend_timer::ResendTimer;
 
 /// The shortest delay before retrying after a rejection.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
-
-/// Identifies one part of a client's request (`in_flight`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PartId {
-    /// The number of the request in flight.
-    pub flight: u64,
-    /// The index of the part.
-    pub part: usize,
-}
 
 /// A node's rejection of a forwarded request.
 #[derive(Clone, Copy)]
@@ -103,7 +98,7 @@ fn is_command(action: &EntryAction) -> bool {
 
 /// The write channel to one group.
 #[derive(Debug)]
-pub struct WriteChannel {
+pub(crate) struct WriteChannel {
     group: GroupId,
     next_number: u64,
     /// The highest number that has a reply, along with all lower ones.
@@ -133,7 +128,7 @@ pub struct WriteChannel {
 
 impl WriteChannel {
     /// Creates an empty channel to a group, or to the sequencer for `SEQUENCER_CHANNEL`.
-    pub fn new(group: GroupId) -> WriteChannel {
+    pub(crate) fn new(group: GroupId) -> WriteChannel {
         WriteChannel {
             group,
             next_number: 1,
@@ -156,17 +151,17 @@ impl WriteChannel {
     }
 
     /// The group whose leader receives the entries.
-    pub fn destination(&self) -> GroupId {
+    pub(crate) fn destination(&self) -> GroupId {
         if self.group == SEQUENCER_CHANNEL { HOME } else { self.group }
     }
 
     /// Whether no entry is pending.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
     /// Whether any entry is unsent.
-    pub fn has_unsent(&self) -> bool {
+    pub(crate) fn has_unsent(&self) -> bool {
         self.sent < self.pending.len()
     }
 
@@ -196,7 +191,7 @@ impl WriteChannel {
 
     /// Queues a write, or a read that must follow the earlier writes, for the next `send`. Returns
     /// its sequence number.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         waiter: PartId,
         action: EntryAction,
@@ -228,7 +223,13 @@ impl WriteChannel {
     }
 
     /// Sends the leader all entries that it has not been sent yet.
-    pub fn send(&mut self, leader: Option<NodeId>, incarnation: Incarnation, now: Mono, outbox: &mut Outbox) {
+    pub(crate) fn send(
+        &mut self,
+        leader: Option<NodeId>,
+        incarnation: Incarnation,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) {
         self.withdraw_abandoned(leader);
         if self.target != leader {
             self.withdraw_scripts();
@@ -352,7 +353,7 @@ impl WriteChannel {
     }
 
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
-    pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
+    pub(crate) fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
         self.probe.start(now, self.timeout);
         self.withdrawals.target_replied();
         let at = self.at(number)?;
@@ -420,7 +421,7 @@ impl WriteChannel {
 
     /// Expires an entry at its deadline. Withdraws it if no node has it; otherwise its number stays
     /// in use. Returns the error for the client.
-    pub fn expire(&mut self, number: u64) -> Option<Failure> {
+    pub(crate) fn expire(&mut self, number: u64) -> Option<Failure> {
         let at = self.at(number)?;
         self.pending[at].waiter?;
         if self.pending[at].sent_to.is_empty() {
@@ -438,10 +439,15 @@ impl WriteChannel {
         pending.waiter.filter(|_| pending.action != EntryAction::Nothing)
     }
 
-    /// The entries behind the last one that any node has, the newest first.
-    pub(crate) fn never_sent(&self) -> impl Iterator<Item = (u64, PartId)> {
+    /// The parts behind the last entry that any node has, the newest first.
+    pub(crate) fn never_sent(&self) -> impl Iterator<Item = PartId> {
         let unsent = self.pending.iter().rev().take_while(|pending| pending.sent_to.is_empty());
-        unsent.filter_map(|pending| Some((pending.number, pending.waiter?)))
+        unsent.filter_map(|pending| pending.waiter)
+    }
+
+    /// The part that waits for a pending number.
+    pub(crate) fn waiter_of(&self, number: u64) -> Option<PartId> {
+        self.pending[self.at(number)?].waiter
     }
 
     /// The action of a pending number.
@@ -450,12 +456,12 @@ impl WriteChannel {
     }
 
     /// Whether this number is a pending read.
-    pub fn is_read(&self, number: u64) -> bool {
+    pub(crate) fn is_read(&self, number: u64) -> bool {
         matches!(self.action(number), Some(EntryAction::Read(_)))
     }
 
     /// Whether this number is a write that no node has.
-    pub fn can_withdraw(&self, number: u64) -> bool {
+    pub(crate) fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
             let may_be_weak =
@@ -466,7 +472,7 @@ impl WriteChannel {
 
     /// Withdraws a write that no node has, so that it can be retried at another level. Its number
     /// is not reused.
-    pub fn withdraw(&mut self, number: u64) -> Option<EntryAction> {
+    pub(crate) fn withdraw(&mut self, number: u64) -> Option<EntryAction> {
         let at = self.at(number).filter(|_| self.can_withdraw(number))?;
         reached(Mark::WriteTakenBack);
         let action = self.pending[at].action.clone();
@@ -524,10 +530,6 @@ pub(crate) fn channel_full() -> Failure {
 
 #[cfg(debug_assertions)]
 impl WriteChannel {
-    pub(super) fn waiter_of(&self, number: u64) -> Option<PartId> {
-        self.pending[self.at(number)?].waiter
-    }
-
     /// Returns the number of parts that wait.
     pub(super) fn check_invariants(&self) -> usize {
         assert!(self.before_pending <= self.acknowledged, "a write names an unacknowledged predecessor");
@@ -567,7 +569,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let mut add = |part| {
-            let waiter = PartId { flight: 1, part };
+            let waiter = PartId { part, ..PartId::default() };
             channel
                 .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, DEADLINE)
                 .expect("there is room")
@@ -589,7 +591,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let number = channel
-            .add(PartId { flight: 1, part: 0 }, EntryAction::Apply(write), None, Timestamp::ZERO, DEADLINE)
+            .add(PartId::default(), EntryAction::Apply(write), None, Timestamp::ZERO, DEADLINE)
             .expect("there is room");
         channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = RejectReason::NotLeader { leader: NodeId(0) };
@@ -605,7 +607,7 @@ mod tests {
             key: Bytes::from_static(b"k"),
             delta: 1,
         }));
-        let waiter = PartId { flight: 1, part: 0 };
+        let waiter = PartId::default();
         let number =
             channel.add(waiter, write.clone(), None, Timestamp::ZERO, DEADLINE).expect("there is room");
         let at = |ms| Mono(0) + Duration::from_millis(ms);
@@ -632,7 +634,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let add = |channel: &mut WriteChannel| {
             let action = EntryAction::Apply(Write::String(StringWrite::GetDel { key: Bytes::new() }));
-            channel.add(PartId { flight: 1, part: 0 }, action, None, Timestamp::ZERO, DEADLINE).expect("room")
+            channel.add(PartId::default(), action, None, Timestamp::ZERO, DEADLINE).expect("room")
         };
         let [first, second, third] = [(); 3].map(|()| add(&mut channel));
         channel.answered(first, Mono(0));
@@ -652,7 +654,7 @@ mod tests {
         let mut outbox = Outbox::new(NodeId(1));
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let waiter = PartId { flight: 1, part: 0 };
+        let waiter = PartId::default();
         let number = channel
             .add(waiter, EntryAction::Apply(write), None, Timestamp(99), DEADLINE)
             .expect("there is room");

@@ -64,7 +64,7 @@ impl Core {
                 }
                 self.hold_elections(node);
                 self.env.outbox.note_held_up(node, now);
-                self.coordinator.target_is_busy(node, now);
+                self.coordinator.target_is_busy(node);
             }
             Busy::Sending(node) => self.hold_elections(node),
             Busy::Receiving(node) => {
@@ -75,7 +75,7 @@ impl Core {
             Busy::Core(core) => {
                 self.busy.is_own_new = true;
                 self.env.outbox.note_held_up(self.env.me, now);
-                self.coordinator.target_is_busy(self.env.me, now);
+                self.coordinator.target_is_busy(self.env.me);
                 if core == CoreId::FIRST && !self.env.layout.is_first() {
                     // The first worker has the links, so this one receives no heartbeats either.
                     let peers: Vec<NodeId> = self.env.outbox.reachable().collect();

@@ -68,7 +68,7 @@ impl Core {
             outbox: &mut env.outbox,
             scripts: &mut self.scripts,
             subscribers: self.pubsub.subscriber_counts(),
-            watermarks: &self.coordinator.watermarks,
+            watermarks: self.coordinator.watermarks(),
             knows_time: env.time.is_known_for_logs(),
             stats: &mut env.batch_stats,
             events: &mut env.events,
@@ -120,12 +120,12 @@ impl Core {
             dirty: &mut env.dirty,
             snapshots: &self.snapshots,
             stable: &mut self.stable,
-            heard: &mut self.coordinator.heard,
+            heard: self.coordinator.heard_mut(),
             learnt: Vec::new(),
         };
         let result = body(&mut self.tentative, &mut ctx);
         for watermark in ctx.learnt {
-            self.coordinator.folded(watermark, env.now.mono, &env.routing);
+            self.coordinator.folded(watermark, &env.routing);
         }
         result
     }

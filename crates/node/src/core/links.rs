@@ -59,12 +59,11 @@ impl Core {
                 self.lost_frames(node);
             }
             RouteChange::Lost => {
-                self.coordinator.tentative.link_down(node, self.env.now.mono);
-                self.coordinator.stepped_down.link_down(node);
+                self.coordinator.link_down(node);
                 self.lost_frames(node);
             }
             RouteChange::Gained => {
-                self.coordinator.tentative.link_up(node);
+                self.coordinator.link_up(node);
                 self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
                 self.budgets.repeat_memory_reports(&mut self.env);
                 self.timers.announce_soon();

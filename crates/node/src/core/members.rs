@@ -218,11 +218,7 @@ impl Core {
             propose_migration(&mut self.env);
             self.configure_memory();
             self.stable.configure(&self.env.metadata, self.env.config.expects_causal);
-            self.coordinator.await_protocol(
-                self.env.routing.awaits_protocol(),
-                self.env.now.mono,
-                &self.env.routing,
-            );
+            self.coordinator.await_protocol(self.env.routing.awaits_protocol(), &self.env.routing);
             if self.env.layout.is_first() {
                 self.env.housekeeping(metadata_copy::store_ops(index, &self.env.metadata.encode()));
                 self.env.out.push(Output::MembersChanged);

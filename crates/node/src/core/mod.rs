@@ -157,12 +157,12 @@ impl Core {
             }
             Input::Unblock { connection, with_error } => {
                 self.reads.forward_queued_requests(env, &mut self.coordinator);
-                self.coordinator.unblock(connection, with_error, now.mono);
+                self.coordinator.unblock(connection, with_error);
             }
             Input::StopWaiting { connection } => {
                 self.reads.forward_queued_requests(env, &mut self.coordinator);
                 let is_held_back = self.reads.stop_waiting(connection);
-                self.coordinator.stop_waiting(connection, is_held_back, now.mono);
+                self.coordinator.stop_waiting(connection, is_held_back);
             }
             Input::Subscribe { connection, subscription, is_on } => {
                 self.pubsub.subscribe(env, connection, subscription, is_on);
@@ -181,7 +181,7 @@ impl Core {
             Input::Change { change } => request_change(env, &change),
             Input::FollowChanges { is_on } => {
                 env.outbox.post_to_all(|| WorkerMessage::Follows(is_on));
-                self.coordinator.reports_commits = is_on;
+                self.coordinator.report_commits(is_on);
                 self.tracking.follow_changes(env, env.layout.me, is_on);
             }
             Input::AwaitChanges { group, up_to } => self.tracking.await_changes(env, group, up_to),
@@ -289,18 +289,17 @@ impl Core {
         let adjusted = env.time.adjust(now, env.clock.newest());
         env.clock.set_wall_guessed(!env.time.is_known_for_logs());
         env.now = if env.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
-        self.coordinator.now = env.now;
+        self.coordinator.set_now(env.now);
     }
 
     /// Repeats until no component makes progress.
     fn settle(&mut self) {
         loop {
-            self.coordinator.newest_stamp = self.env.clock.newest_stamp();
-            self.coordinator.send(self.env.now.mono, &self.env.routing, &mut self.env.outbox);
+            self.coordinator.send(self.env.clock.newest_stamp(), &self.env.routing, &mut self.env.outbox);
             let mut moved = false;
             while let Some(message) = self.env.outbox.next_loopback() {
                 moved = true;
-                self.message(self.coordinator.me, message);
+                self.message(self.env.outbox.coordinator(), message);
             }
             if self.sequencer.is_active() {
                 moved |= self.with_sequencer(Sequencer::advance);
@@ -321,16 +320,13 @@ impl Core {
                 }
             }
             self.begin_received_snapshots();
-            moved |= self.coordinator.accept_ready_reads();
-            moved |= self.coordinator.resume_connections(self.env.now.mono, &self.env.routing);
-            moved |= self.coordinator.resume_blocked(self.env.now.mono, &self.env.routing);
-            moved |= self.coordinator.follow_precedence(self.env.now.mono, &self.env.routing);
+            moved |= self.coordinator.resume(&self.env.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
                 let requester = Some((self.env.layout.me, connection, request));
                 self.pubsub.broadcast(&mut self.env, &mut self.coordinator, order, requester);
             }
-            let answers = self.coordinator.take_replies(self.env.now.mono, &self.env.routing);
+            let answers = self.coordinator.take_replies(&self.env.routing);
             self.env.out.reserve(answers.len());
             for answer in answers {
                 moved = true;
@@ -344,12 +340,9 @@ impl Core {
             if !moved && self.participant.has_early_messages() {
                 moved = self.handle_early_messages();
             }
-            if !moved && self.coordinator.watching.is_active {
-                moved = self.coordinator.advance_watches(
-                    self.env.now.mono,
-                    &self.env.routing,
-                    &mut self.env.outbox,
-                ) || self.env.outbox.has_loopback();
+            if !moved && self.coordinator.has_watches() {
+                moved = self.coordinator.advance_watches(&self.env.routing, &mut self.env.outbox)
+                    || self.env.outbox.has_loopback();
             }
             if !moved && self.tentative.has_unannounced_progress() {
                 self.with_tentative(Tentative::announce_progress);

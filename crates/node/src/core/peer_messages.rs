@@ -13,8 +13,7 @@ use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
 use crate::watches::pull_arrived;
 use bytes::Bytes;
-use coordinator::reads::ReadReply;
-use coordinator::write_channel::Rejection;
+use coordinator::{ReadReply, Rejection};
 use group::leader_reads::PendingRead;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -135,7 +134,7 @@ impl Core {
             Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
                 if !self.can_serve_locally(from, group, number, &outcome) {
                     let seen = (&dots, lookups);
-                    self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen, now);
+                    self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen);
                 }
             }
             Message::NotTaken { group, incarnation, what, why } => {
@@ -312,7 +311,7 @@ impl Core {
                 env.dirty.insert(id);
             }
             Message::SequencerReplies { incarnation, replies } => {
-                self.coordinator.handle_sequencer_replies(incarnation, replies, now);
+                self.coordinator.handle_sequencer_replies(incarnation, replies);
             }
             Message::Subscribers { incarnation, number, step } => {
                 self.pubsub.step(env, &mut self.coordinator, from, incarnation, number, step);

@@ -208,13 +208,7 @@ impl Core {
             self.learn_leader(id, term, from.node());
         }
         if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
-            return self.coordinator.waiting_step(
-                from.node(),
-                id,
-                &step,
-                self.env.now.mono,
-                &self.env.routing,
-            );
+            return self.coordinator.waiting_step(from.node(), id, &step, &self.env.routing);
         }
         // The client's node retries once it has learned the leader.
         let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.still_leads()) else { return };
@@ -245,7 +239,9 @@ impl Core {
         match demand {
             // The fast path has just rejected this worker's own reads, or will not run again in
             // this flush.
-            ReadRequirement::Everything { after_write, dots } if read.coordinator == self.coordinator.me => {
+            ReadRequirement::Everything { after_write, dots }
+                if read.coordinator == env.outbox.coordinator() =>
+            {
                 forwarded_read(env, id, PendingRead { after_write, dots, ..read });
             }
             ReadRequirement::Everything { after_write, dots } => {

@@ -19,11 +19,10 @@ use crate::disk::start_error::StartError;
 use crate::env::Env;
 use crate::members::local_metadata::LocalMetadata;
 use crate::members::replica_changes::ReplicaChanges;
-use crate::siblings::{Siblings, learn_precedents};
+use crate::siblings::Siblings;
 use crate::timers::Timers;
 use crate::transfers::Transfers;
 use coordinator::Coordinator;
-use coordinator::precedence::Precedence;
 use group::eviction::Eviction;
 use group::snapshot_transfer::SnapshotTransfers;
 use group::snapshots::Snapshots;
@@ -103,11 +102,16 @@ impl Core {
         let mut outbox = Outbox::of_core(me, layout);
         outbox.set_version(metadata.1.protocol());
         let seed = config.seed.wrapping_add(layout.me.0.into());
-        let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
-        coordinator.planted = config.planted;
-        coordinator.fast_paths = config.fast_paths;
-        coordinator.shards = layout.shards;
-        coordinator.precedence = Precedence::new(config.seed, !layout.is_alone());
+        let options = coordinator::Options {
+            seed,
+            node_seed: config.seed,
+            has_siblings: !layout.is_alone(),
+            shards: layout.shards,
+            fast_paths: config.fast_paths,
+            planted: config.planted,
+        };
+        let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, key, options);
+        coordinator.set_now(now);
         coordinator.follow_protocol(metadata.1.protocol());
         let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
         let worker = (layout, tentative.own().origin);
@@ -170,7 +174,7 @@ impl Core {
         core.configure_memory();
         core.stable.configure(&core.env.metadata, core.env.config.expects_causal);
         core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
-        core.coordinator.await_protocol(core.awaits_protocol(), now.mono, &core.env.routing);
+        core.coordinator.await_protocol(core.awaits_protocol(), &core.env.routing);
         core
     }
 
@@ -181,11 +185,10 @@ impl Core {
             all.heard.extend(tentative.journaled_times());
             for (group, write) in tentative.writes().filter(|(_, write)| write.dot.origin.node == env.me) {
                 all.writes.extend(
-                    single_key(&write.write)
-                        .map(|key| coordinator.precedence.describe(group, write.dot, key)),
+                    single_key(&write.write).map(|key| coordinator.describe_write(group, write.dot, key)),
                 );
             }
         }
-        cores.iter_mut().for_each(|core| learn_precedents(&mut core.coordinator, &all));
+        cores.iter_mut().for_each(|core| core.coordinator.learn_precedents(&all));
     }
 }

@@ -152,11 +152,11 @@ impl Core {
         }
         InfoStats {
             superseded_writes: self.replicas.superseded_writes(env),
-            step_downs: coordinator.step_downs,
+            step_downs: coordinator.stats().step_downs,
             oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.tentative.delayed_replies() as u64,
-            ordered_keys: coordinator.precedence.ordered_keys() as u64,
-            passed_weak_writes: coordinator.precedence.passed(),
+            ordered_keys: coordinator.stats().ordered_keys,
+            passed_weak_writes: coordinator.stats().passed_weak_writes,
             log_memory_bytes: env.tail_bytes() as u64,
             lazy_free_bytes: env.remains.bytes(),
             replay_work: self.snapshots.replay_work(&env.groups),
@@ -166,7 +166,7 @@ impl Core {
                 .map(|shard| shard.independent_replies.len() as u64)
                 .max()
                 .unwrap_or(0),
-            lookups: coordinator.lookups,
+            lookups: coordinator.stats().lookups,
             batches: self.batch_stats(),
             watches: self.watch_stats(),
             expired_keys: self.replicas.expired_keys(env),
@@ -174,9 +174,7 @@ impl Core {
             dropped_replies: env.memory.dropped_replies,
             expiring_keys,
             mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
-            waiting_clients: coordinator.waits.count()
-                + coordinator.blocked.count()
-                + coordinator.watching.count(),
+            waiting_clients: coordinator.waiting_clients(),
             subscriptions: self.pubsub.channels_and_patterns(),
             numbered_keys,
             linked_nodes: self.mesh.linked().len(),
@@ -400,15 +398,15 @@ impl Core {
     /// This worker's counts.
     fn batch_stats(&self) -> BatchStats {
         BatchStats {
-            returns: self.coordinator.returns.counts(),
-            held: self.coordinator.held_requests() as u64,
+            returns: self.coordinator.stats().returns,
+            held: self.coordinator.returned_requests() as u64,
             ..self.sequencer.with_sizes(self.env.batch_stats)
         }
     }
 
     fn watch_stats(&self) -> WatchStats {
         let histories = || self.env.groups.values().filter_map(|group| group.machine.history());
-        let usage = self.coordinator.watching.usage();
+        let usage = self.coordinator.watch_usage();
         WatchStats {
             history_bytes: histories().map(|history| history.bytes()).sum(),
             backlog_bytes: histories().map(|history| history.backlog_bytes()).sum(),

@@ -36,7 +36,7 @@ impl Core {
     pub(super) fn run_timers(&mut self) {
         let now = self.env.now.mono;
         if self.coordinator.next_deadline().is_some_and(|deadline| deadline <= now) {
-            self.coordinator.timers(now, &self.env.routing);
+            self.coordinator.timers(&self.env.routing);
         }
         if self.participant.next_deadline().is_some_and(|due| due <= now) {
             self.participant.release_outcomes(&mut self.env);
@@ -62,11 +62,11 @@ impl Core {
         self.env.outbox.follow_absences(self.env.routing.members().keys().copied(), now);
         self.with_stable(|stable, ctx| stable.tick(ctx));
         self.follow_partitions();
-        self.coordinator.follow_sequencer(self.env.outbox.is_available(HOME, &self.env.routing), now);
+        self.coordinator.follow_sequencer(self.env.outbox.is_available(HOME, &self.env.routing));
         self.pubsub.expire_broadcasts(&mut self.env, &mut self.coordinator);
         self.tracking.poll_changes(&mut self.env);
         self.watch_sources.retain(|id| self.env.groups.contains_key(id));
-        self.coordinator.timers(now, &self.env.routing);
+        self.coordinator.timers(&self.env.routing);
         self.transfers.tick(&mut self.env, &self.planner);
         if !self.env.rebuilding.is_empty()
             || self.sequencer.is_active()
@@ -177,11 +177,10 @@ impl Core {
 
     /// Called once per tick.
     fn follow_partitions(&mut self) {
-        self.coordinator.resume_held_ladders(self.env.now.mono);
-        self.coordinator.follow_reach(self.env.now.mono, &self.env.routing, &self.env.outbox);
+        self.coordinator.follow_reach(&self.env.routing, &self.env.outbox);
         let mut stranded: Vec<NodeId> = Vec::new();
         if self.env.outbox.has_absences() {
-            self.coordinator.give_up_unreachable(self.env.now.mono, &self.env.routing, &self.env.outbox);
+            self.coordinator.give_up_unreachable(&self.env.routing, &self.env.outbox);
             if self.has_lost_majority_for(BLOCKED_TIMEOUT) {
                 self.coordinator.fail_blocked();
             } else if !self.has_lost_majority() {
@@ -189,7 +188,7 @@ impl Core {
                 stranded.extend(members.filter(|node| self.env.outbox.is_absent_for(*node, STRANDED_AFTER)));
             }
         }
-        self.coordinator.stranded.follow(stranded);
+        self.coordinator.follow_stranded(stranded, &self.env.routing);
     }
 
     /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
@@ -298,6 +297,6 @@ impl Core {
             self.timers.announce_soon();
         }
         // As long as another node can lead, it can accept the writes that this one cannot.
-        self.coordinator.has_no_room = env.disk_health.is_out() && env.peers.eligible().is_empty();
+        self.coordinator.follow_disks(env.disk_health.is_out() && env.peers.eligible().is_empty());
     }
 }

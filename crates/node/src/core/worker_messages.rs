@@ -2,7 +2,6 @@
 
 use crate::core::Core;
 use crate::pubsub::reply_to_requester;
-use crate::siblings::learn_precedents;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::Now;
 use worker::io::{Input, Output};
@@ -16,7 +15,7 @@ impl Core {
     ) {
         self.env.clock.merge_sibling(&clock);
         if let Some(precedents) = precedents {
-            learn_precedents(&mut self.coordinator, &precedents);
+            self.coordinator.learn_precedents(&precedents);
         }
 
         for worker_message in worker_messages {

@@ -100,7 +100,7 @@ impl Revocations {
     #[inline]
     pub(crate) fn enforce_users(&mut self, env: &mut Env, coordinator: &mut Coordinator) {
         if std::mem::take(&mut self.has_unauthorized_writes) {
-            coordinator.fail_strong_writes(env.now.mono, &env.routing);
+            coordinator.fail_strong_writes(&env.routing);
         }
         env.outbox.set_users_revision(revision_of(&env.metadata.users));
     }

@@ -245,7 +245,7 @@ pub(super) fn not_taken(
     ctx.outbox.answer(request.coordinator, Message::NotTaken { group: id, incarnation, what, why });
 }
 
-/// Whether this read is WAIT's check for replicated writes (`coordinator::wait_command`).
+/// Whether this read is WAIT's check for replicated writes (`coordinator::tasks`).
 pub(super) fn is_wait_query(what: &Weak) -> bool {
     matches!(what, Weak::Read(Read::Key(KeyRead::Exists { keys })) if keys.is_empty())
 }

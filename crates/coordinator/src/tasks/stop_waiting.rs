@@ -8,13 +8,12 @@
 //! * An attempt that is in flight is not sent to another leader.
 
 use crate::Coordinator;
-use crate::in_flight::PartOperation;
+use crate::connections::Connection;
 use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, RequestId};
+use proto::ids::ConnectionId;
 use proto::ops::{Step, Write};
 use proto::reply::Reply;
-use proto::time::Mono;
 
 /// Clears the timeout of a queued request so that it does not block. Returns whether it is a
 /// blocking command that would have blocked.
@@ -58,42 +57,26 @@ pub(super) fn predates(step: &Step, versions: &[Reply], stopped: Timestamp, sess
 }
 
 impl Coordinator {
-    /// See `Input::StopWaiting`. `is_held_back`: the core still holds a blocking command of this
+    /// See `Input::StopWaiting`. `has_unstarted`: the core still has a blocking command of this
     /// client, and has just cleared its timeout.
-    pub fn stop_waiting(&mut self, id: ConnectionId, mut is_held_back: bool, now: Mono) {
-        self.unblock_watch(id, Reply::NilArray);
+    pub fn stop_waiting(&mut self, id: ConnectionId, mut has_unstarted: bool) {
         // The end of this millisecond: the order of events within it is unknown.
-        let stopped = Timestamp(Timestamp::from_wall_ms(self.now.wall_ms + 1).0 - 1);
-        if let Some(request) = self.blocked.stop(id, stopped) {
-            self.abandon_attempt(id, request);
-            self.expire_blocked(id, now);
+        let stopped = Timestamp(Timestamp::from_wall_ms(self.wall_ms + 1).0 - 1);
+        let connection = self.connections.entry(id).or_default();
+        for queued in &connection.queue {
+            has_unstarted |= self.requests.get_mut(*queued).is_some_and(|it| clear_timeout(&mut it.body));
         }
-        if let Some(connection) = self.connections.get_mut(&id) {
-            connection
-                .waiting
-                .iter_mut()
-                .for_each(|waiting| is_held_back |= clear_timeout(&mut waiting.body));
-            if let Some(wait) = connection.wait {
-                self.expire_wait(wait);
-            }
+        if has_unstarted {
+            connection.stopped = Some(stopped);
         }
-        if is_held_back {
-            self.blocked.stop_next(id, stopped);
+        let Connection { blocked_by, wait, .. } = **connection;
+        if let Some(id) = blocked_by {
+            self.unblock_watch(id, Reply::NilArray);
+            self.stop_blocking(id, stopped);
         }
-    }
-
-    fn abandon_attempt(&mut self, id: ConnectionId, request: RequestId) {
-        if !self.blocked.is_trying(id) {
-            return;
-        }
-        let flights =
-            self.in_flight.values().filter(|flight| (flight.connection, flight.request) == (id, request));
-        for part in flights.flat_map(|flight| &flight.parts) {
-            if let (PartOperation::Write(number), Some(channel)) =
-                (&part.what, self.channels.get_mut(&part.group))
-            {
-                channel.abandon(*number);
-            }
+        if let Some(id) = wait {
+            self.requests.get_mut(id).into_iter().for_each(|record| record.schedule.expire(self.clock));
+            self.count_replicas(id);
         }
     }
 }

@@ -20,23 +20,23 @@
 //!
 //! Invariant: the reply never exceeds the guaranteed count.
 
+use crate::Coordinator;
+use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::schedule::Schedule;
+use crate::life_cycle::{Reason, Record, RecordId, Task};
 use crate::limits::MAX_WRITTEN_SHARDS;
-use crate::write_channel::PartId;
-use crate::{ClientReply, Coordinator};
+use crate::reads::PendingReads;
 use instruments::impossible;
 use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, NodeId, RequestId, ShardId};
+use proto::ids::{GroupId, NodeId, ShardId};
 use proto::ops::{KeyRead, Read};
-use proto::outcome::Outcome;
+use proto::outcome::{Achieved, Outcome};
 use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
-use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
-use worker::deadline::Deadline;
 use worker::outcomes::plain;
 use worker::watermarks::Watermarks;
 
@@ -106,20 +106,17 @@ impl ShardQuery {
     }
 }
 
-/// One WAIT.
+/// The progress of a WAIT.
 #[derive(Debug)]
-pub(crate) struct Wait {
-    connection: ConnectionId,
-    request: RequestId,
+pub(crate) struct WaitTask {
     wanted: usize,
-    until: Mono,
     shards: Vec<ShardQuery>,
     unplaced: Option<Dots>,
     /// The smallest quorum of all shards.
     quorum: usize,
 }
 
-impl Wait {
+impl WaitTask {
     /// The number of nodes guaranteed to hold each write, besides the one that accepted it.
     fn guaranteed(&self, watermarks: &Watermarks) -> usize {
         let of_shards = self.shards.iter().map(|asked| asked.guaranteed(watermarks)).min();
@@ -127,43 +124,20 @@ impl Wait {
             self.unplaced.as_ref().map(|dots| if watermarks.cover(dots) { self.quorum } else { 1 });
         of_shards.into_iter().chain(of_others).min().unwrap_or(1).saturating_sub(1)
     }
-}
 
-/// All WAITs in progress.
-#[derive(Debug, Default)]
-pub struct Waits {
-    waits: BTreeMap<u64, Wait>,
-    deadlines: BTreeSet<(Mono, u64)>,
-}
-
-impl Waits {
-    /// Whether a WAIT has this number.
-    pub(crate) fn contains(&self, id: u64) -> bool {
-        self.waits.contains_key(&id)
-    }
-
-    /// The number of WAITs in progress.
-    pub fn count(&self) -> usize {
-        self.waits.len()
-    }
-
-    /// The earliest timeout of a WAIT.
-    pub(crate) fn next_deadline(&self) -> Option<Mono> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+    /// Ends its queries.
+    pub(crate) fn cancel(&self, reads: &mut PendingReads) {
+        for asking in self.shards.iter().flat_map(|asked| &asked.replicas) {
+            reads.forget(asking.read);
+        }
     }
 }
 
 impl Coordinator {
-    /// Starts a WAIT. No other request of its connection is in flight.
-    pub(crate) fn begin_wait(
-        &mut self,
-        id: ConnectionId,
-        request: RequestId,
-        wanted: usize,
-        until: Mono,
-        routing: &Routing,
-    ) {
-        let Some(connection) = self.connections.get_mut(&id) else { return impossible() };
+    /// Starts a WAIT.
+    pub(crate) fn begin_wait(&mut self, id: RecordId, wanted: usize, timeout_ms: u64, routing: &Routing) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let connection = self.connections.entry(record.connection).or_default();
         let no_writes = connection.written.is_empty().then(|| (ShardId(0).group(), Session::default()));
         let written = connection.written.shards.iter().map(|(group, session)| (*group, session.clone()));
         let shards = written.chain(no_writes).map(|(group, session)| {
@@ -171,22 +145,10 @@ impl Coordinator {
             let replicas = routing.replicas(group).iter().map(asking).collect();
             ShardQuery { group, session, replicas, quorum: routing.committed_copies(group) }
         });
-        let mut wait = Wait {
-            connection: id,
-            request,
-            wanted,
-            until,
-            shards: shards.collect(),
-            unplaced: connection.written.unplaced.clone(),
-            quorum: routing.fewest_committed_copies(),
-        };
-        let guaranteed = wait.guaranteed(&self.watermarks);
-        if guaranteed >= wanted {
-            return self.reply_immediately(id, request, count_reply(guaranteed));
-        }
-        let number = self.next_flight;
-        self.next_flight += 1;
-        let mut part = 0;
+        let (unplaced, quorum) = (connection.written.unplaced.clone(), routing.fewest_committed_copies());
+        let mut wait = WaitTask { wanted, shards: shards.collect(), unplaced, quorum };
+        record.schedule = Schedule::fixed(timeout_ms, self.clock);
+        let (mut waiter, until) = (PartId { record: id, part: 0 }, record.schedule.deadline());
         for asked in &mut wait.shards {
             let is_enough = asked.guaranteed(&self.watermarks) > wanted;
             for asking in &mut asked.replicas {
@@ -194,106 +156,55 @@ impl Coordinator {
                     let demand =
                         ReadRequirement::Session { session: asked.session.clone(), max_staleness_ms: None };
                     let nothing = Read::Key(KeyRead::Exists { keys: Vec::new() });
-                    let waiter = PartId { flight: number, part };
-                    asking.read = self.reads.ask_of(
-                        asking.node,
-                        waiter,
-                        asked.group,
-                        nothing,
-                        demand,
-                        Deadline::fixed(until),
-                    );
+                    asking.read = self.reads.ask(waiter, asked.group, nothing, demand, until);
+                    self.reads.restrict(asking.read, asking.node);
                 }
-                part += 1;
+                waiter.part += 1;
             }
         }
-        if let Some(connection) = self.connections.get_mut(&id) {
-            connection.wait = Some(number);
-        }
-        self.waits.deadlines.insert((until, number));
-        self.waits.waits.insert(number, wait);
+        connection.wait = Some(id);
+        record.task = Some(Task::Wait(Box::new(wait)));
+        self.requests.park(id, Reason::Replicas, until.due(self.clock.excused));
+        self.count_replicas(id);
     }
 
-    /// Handles a replica's reply. Success means that it holds the queried writes.
-    pub(crate) fn handle_wait_reply(&mut self, part: PartId, outcome: &Outcome) {
-        let Some(wait) = self.waits.waits.get_mut(&part.flight) else { return impossible() };
+    /// Handles a read's outcome if it is the query of a WAIT, and returns whether it is. Success
+    /// means that the replica holds the writes.
+    pub(crate) fn handle_wait_reply(&mut self, part: PartId, outcome: &Outcome) -> bool {
+        let Some(Record { task: Some(Task::Wait(wait)), .. }) = self.requests.get_mut(part.record) else {
+            return false;
+        };
         let mut replicas = wait.shards.iter_mut().flat_map(|asked| &mut asked.replicas);
         if let (Some(asking), Outcome::Done { .. }) = (replicas.nth(part.part), outcome) {
             asking.holds = true;
-            self.recount_wait(part.flight);
+            self.count_replicas(part.record);
         }
+        true
     }
 
     /// Recounts all WAITs after a new watermark, which may have resolved some writes.
     pub(crate) fn recount_waits(&mut self, routing: &Routing) {
-        // Fewer voters than at the start of a WAIT may have resolved them.
-        for wait in self.waits.waits.values_mut() {
+        for id in self.requests.parked_for(Reason::Replicas) {
+            let Some(Record { task: Some(Task::Wait(wait)), .. }) = self.requests.get_mut(id) else {
+                continue;
+            };
+            // Fewer voters than at the start of a WAIT may have resolved them.
             wait.quorum = wait.quorum.min(routing.fewest_committed_copies());
             for asked in &mut wait.shards {
                 asked.quorum = asked.quorum.min(routing.committed_copies(asked.group));
             }
+            self.count_replicas(id);
         }
-        let all: Vec<u64> = self.waits.waits.keys().copied().collect();
-        all.into_iter().for_each(|id| self.recount_wait(id));
     }
 
-    fn recount_wait(&mut self, id: u64) {
-        let Some(wait) = self.waits.waits.get(&id) else { return impossible() };
+    /// Completes a WAIT if enough replicas have the writes, or if its time is over.
+    pub(crate) fn count_replicas(&mut self, id: RecordId) {
+        let Some(Record { task: Some(Task::Wait(wait)), schedule, .. }) = self.requests.peek(id) else {
+            return impossible();
+        };
         let guaranteed = wait.guaranteed(&self.watermarks);
-        if guaranteed >= wait.wanted {
-            self.complete_wait(id, guaranteed);
-        }
-    }
-
-    /// Completes every WAIT that has timed out.
-    pub(crate) fn time_out_waits(&mut self, now: Mono) {
-        while let Some((until, id)) = self.waits.deadlines.first().copied() {
-            if now < until {
-                return;
-            }
-            self.expire_wait(id);
-        }
-    }
-
-    /// Completes a WAIT with the currently guaranteed count.
-    pub(super) fn expire_wait(&mut self, id: u64) {
-        let guaranteed = self.waits.waits.get(&id).map_or(0, |wait| wait.guaranteed(&self.watermarks));
-        self.complete_wait(id, guaranteed);
-    }
-
-    fn complete_wait(&mut self, id: u64, guaranteed: usize) {
-        if let Some(wait) = self.end_wait(id) {
-            if let Some(connection) = self.connections.get_mut(&wait.connection) {
-                connection.wait = None;
-            }
-            self.answers.push(ClientReply::at_once(wait.connection, wait.request, count_reply(guaranteed)));
-        }
-    }
-
-    /// Ends a WAIT and its reads.
-    pub(crate) fn end_wait(&mut self, id: u64) -> Option<Wait> {
-        let wait = self.waits.waits.remove(&id)?;
-        self.waits.deadlines.remove(&(wait.until, id));
-        for asking in wait.shards.iter().flat_map(|asked| &asked.replicas) {
-            self.reads.forget(asking.read);
-        }
-        Some(wait)
-    }
-}
-
-fn count_reply(nodes: usize) -> Outcome {
-    plain(Reply::Int(i64::try_from(nodes).unwrap_or(i64::MAX)))
-}
-
-#[cfg(debug_assertions)]
-impl Coordinator {
-    pub(super) fn check_waits(&self) {
-        let Waits { waits, deadlines } = &self.waits;
-        assert_eq!(waits.len(), deadlines.len(), "a timeout has outlived its WAIT");
-        for (id, wait) in waits {
-            assert!(deadlines.contains(&(wait.until, *id)), "a WAIT has no timeout");
-            let connection = self.connections.get(&wait.connection);
-            assert!(connection.is_some_and(|it| it.wait == Some(*id)), "a WAIT has no connection");
+        if guaranteed >= wait.wanted || schedule.is_late(self.clock) {
+            self.reply(id, plain(Reply::Int(guaranteed as i64)), Achieved::default());
         }
     }
 }

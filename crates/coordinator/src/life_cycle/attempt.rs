@@ -1,0 +1,407 @@
+//! An attempt: the parts of a request at one ladder step, and the transports that carry them.
+//!
+//! Strong writes go through a `write_channel`, weak ones through `tentative`, and reads through
+//! `reads`. Each part gets one outcome, from `replies` or when it expires.
+//!
+//! Invariant: a part without an outcome is in exactly one transport, or has a buffered reply.
+
+use crate::atomic_reads::{AtomicRead, linearizable};
+use crate::connections::OrderingClass;
+use crate::life_cycle::ending::Ending;
+use crate::life_cycle::{Record, RecordId, State, Wakeup};
+use crate::plan::{Gather, Operation};
+use crate::precedence::WaitLimit;
+use crate::reads::ReadReply;
+use crate::tentative::WeakWrite;
+use crate::transactions::read_lists;
+use crate::{Coordinator, pipelining};
+use instruments::impossible;
+use proto::error::Failure;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::level::Level;
+use proto::log_entry::EntryAction;
+use proto::ops::{Read, Step};
+use proto::outcome;
+use proto::outcome::{Lookups, Outcome, WrittenKey};
+use proto::peer::ReadRequirement;
+use proto::returned::Series;
+use proto::sequencer::{CrossShardRequest, SEQUENCER_CHANNEL};
+use proto::session::Session;
+use proto::tentative::Dot;
+use std::ops::Range;
+use worker::disk_health::no_room;
+use worker::outcomes::{behind, no_quorum};
+use worker::weak_action::WeakAction;
+
+/// Identifies one part of a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PartId {
+    pub(crate) record: RecordId,
+    /// The index of the part.
+    pub(crate) part: usize,
+}
+
+/// A part of a request, at one group.
+#[derive(Debug)]
+pub(crate) struct Part {
+    pub(crate) group: GroupId,
+    pub(crate) what: PartOperation,
+    pub(crate) outcome: Option<Outcome>,
+    /// A reply that arrived before those of earlier reads.
+    pub(crate) early: Option<Box<ReadReply>>,
+}
+
+/// The operation of a part.
+#[derive(Debug)]
+pub(crate) enum PartOperation {
+    /// A write through the log, by its sequence number in the group's write channel. 0 if the
+    /// channel was full.
+    Write(u64),
+    /// A weak write, by the number of its newest forward.
+    Tentative(u64),
+    /// A read placed between its connection's writes, by its sequence number in the write channel.
+    Placed(u64),
+    /// A read, the write of its connection that it must see, and the number under which it was last
+    /// sent.
+    Read { read: Read, after_write: u64, id: u64 },
+}
+
+impl Part {
+    pub(crate) fn new(group: GroupId, what: PartOperation) -> Part {
+        Part { group, what, outcome: None, early: None }
+    }
+
+    /// The ordering class of this part, given that of its request. A placed read counts as a write.
+    pub(crate) fn ordering(&self, of_request: OrderingClass) -> OrderingClass {
+        if matches!(self.what, PartOperation::Placed(_)) { OrderingClass::Strong } else { of_request }
+    }
+
+    /// Whether it changes nothing.
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self.what, PartOperation::Read { .. } | PartOperation::Placed(_))
+    }
+
+    /// The timestamp of the state that its reply reflects, if it has succeeded.
+    pub(crate) fn as_of(&self) -> Option<Timestamp> {
+        self.outcome.as_ref().and_then(as_of)
+    }
+}
+
+/// The progress of a request in flight.
+#[derive(Debug, Default)]
+pub(crate) struct Attempt {
+    pub(crate) parts: Vec<Part>,
+    /// Parts of a SCAN that are not sent yet, or of a read that has gone to the sequencer instead.
+    pub(crate) later: Vec<Part>,
+    /// The number of parts without an outcome.
+    pub(crate) missing: usize,
+    pub(crate) observed: Observed,
+    /// Present if it is a read of several shards.
+    pub(crate) atomic_read: Option<Box<AtomicRead>>,
+    /// Whether it waits for the dots of a session that has made no causal request, and how long.
+    pub(crate) awaits_dots: bool,
+    pub(crate) wait_limit: WaitLimit,
+    /// Whether its reply ends with the keys that it has read.
+    pub(super) lists_reads: bool,
+    /// Whether it is a write that returns an old value. That counts as a lookup.
+    pub(super) returns_old_value: bool,
+}
+
+/// What the parts of a request have observed at the current ladder step.
+#[derive(Debug, Default)]
+pub(crate) struct Observed {
+    /// The commit timestamp and dots that the session joins.
+    pub(crate) session: Session,
+    pub(crate) state: outcome::State,
+    pub(crate) dot: Option<Dot>,
+    pub(crate) age_ms: u64,
+    pub(crate) lookups: Lookups,
+    /// The shards that a request has written through the sequencer, for `Achieved::commits`.
+    pub(crate) commits: Vec<(GroupId, Timestamp)>,
+    /// For `Achieved::batched_keys`.
+    pub(crate) batched_keys: Vec<WrittenKey>,
+}
+
+impl Coordinator {
+    /// Turns the operations of a request into parts, counts them at its connection, and sends them.
+    pub(super) fn begin_attempt(&mut self, id: RecordId) {
+        self.requests.set_state(id, State::Sent);
+        let Some(Record { connection, body, plan, session, attempt, .. }) = self.requests.get_mut(id) else {
+            return impossible();
+        };
+        let connection = self.connections.entry(*connection).or_default();
+        attempt.lists_reads = read_lists::ask(body, &mut plan.operations);
+        let is_record =
+            matches!(plan.ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_))
+                && !pipelining::announces(&plan.operations);
+        let mut writes = Vec::new();
+        attempt.parts.reserve_exact(plan.operations.len());
+        for (group, operation) in std::mem::take(&mut plan.operations) {
+            let mut what = PartOperation::Write(0);
+            match operation {
+                Operation::Write(write) => {
+                    attempt.returns_old_value |= write.returns_old_value();
+                    writes.push(EntryAction::Apply(write));
+                }
+                Operation::Together(action) => writes.push(action),
+                Operation::Read(read) => {
+                    what = PartOperation::Read { read, after_write: connection.write_before(group), id: 0 }
+                }
+            }
+            connection.begin(group, plan.ordering);
+            connection.scripts.overtake(group, id);
+            if plan.scripts.is_some() && plan.ordering == OrderingClass::Strong {
+                connection.scripts.begin(group, plan.script_order);
+            }
+            if is_record {
+                connection.note_record(group);
+            }
+            if plan.ordering == OrderingClass::Read {
+                connection.enqueue_read(group, PartId { record: id, part: attempt.parts.len() });
+            }
+            attempt.parts.push(Part::new(group, what));
+        }
+        if attempt.parts.is_empty() {
+            return self.decide(id, Ending::Done);
+        }
+        if matches!(plan.gather, Gather::Scan { .. }) {
+            attempt.later = attempt.parts.split_off(1);
+        }
+        attempt.atomic_read = AtomicRead::of(&body.command, &attempt.parts, &self.known_times);
+        attempt.awaits_dots = writes.is_empty() && !session.dots.is_empty();
+        self.send_parts(id, writes);
+    }
+
+    /// Sends all parts at the request's current ladder step. A read has no `writes`.
+    pub(super) fn send_parts(&mut self, id: RecordId, writes: Vec<EntryAction>) {
+        self.set_timer(id);
+        if writes.is_empty() { self.send_reads(id, 0..usize::MAX) } else { self.send_writes(id, writes) }
+    }
+
+    /// Sends one write for each part.
+    pub(crate) fn send_writes(&mut self, id: RecordId, mut writes: Vec<EntryAction>) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let level = record.schedule.level();
+        if let Some(EntryAction::Sequence { request, .. }) =
+            writes.pop_if(|write| matches!(write, EntryAction::Sequence { .. }) && level.is_weak())
+        {
+            writes = split_for_weak_step(record, *request);
+        }
+        // No later request can overtake an atomic read, so it is a series of its own.
+        let mut connection =
+            self.connections.get_mut(&record.connection).filter(|_| record.attempt.atomic_read.is_none());
+        let mut failed = Vec::new();
+        record.attempt.missing = writes.len();
+        for (at, (part, action)) in record.attempt.parts.iter_mut().zip(writes).enumerate() {
+            let (waiter, group) = (PartId { record: id, part: at }, part.group);
+            let client = record.body.client.clone();
+            match if level.is_weak() { WeakAction::try_from(action) } else { Err(action) } {
+                Ok(action) => {
+                    let number = self.tentative.ask(WeakWrite {
+                        part: waiter,
+                        connection: record.connection,
+                        group,
+                        action,
+                        session: (level == Level::Causal).then(|| record.session.clone()),
+                        client,
+                        acks: record.body.acks.unwrap_or(1),
+                        until: record.schedule.step_deadline(),
+                    });
+                    part.what = PartOperation::Tentative(number);
+                    connection.iter_mut().for_each(|it| it.record_weak_write(group, number));
+                }
+                Err(_) if self.conditions.has_no_room() => failed.push((waiter, no_room())),
+                Err(mut action) => {
+                    action.ask_for_keys(self.conditions.reports_commits());
+                    let channel = self.channels.open(group);
+                    match channel.add(waiter, action, client, record.session.hlc, record.schedule.deadline())
+                    {
+                        Ok(number) => {
+                            part.what = PartOperation::Write(number);
+                            match &mut connection {
+                                Some(connection) => channel.join_series(connection.wrote(group, number)),
+                                None => channel.join_series(&mut Series::default()),
+                            }
+                        }
+                        Err(failure) => failed.push((waiter, failure)),
+                    }
+                }
+            }
+        }
+        failed.into_iter().for_each(|(waiter, failure)| self.part_done(waiter, Outcome::Failed(failure)));
+    }
+
+    /// Sends these parts of a read, and counts them as missing.
+    pub(crate) fn send_reads(&mut self, id: RecordId, parts: Range<usize>) {
+        let Some(record) = self.requests.peek(id) else { return impossible() };
+        let (level, limit) = (record.schedule.level(), self.fold_limit_of(record));
+        let uses_cut = self.uses_cut(record.connection, level);
+        let Some(Record { body, schedule, session, attempt, .. }) = self.requests.get_mut(id) else { return };
+        self.watermarks.fold_session_until(session, limit);
+        let max_staleness_ms = body.max_staleness_ms;
+        for (at, part) in attempt.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
+            let PartOperation::Read { read, after_write, id: number } = &mut part.what else { continue };
+            part.outcome = None;
+            attempt.missing += 1;
+            let awaited = || {
+                let mut dots = session.dots.clone();
+                if schedule.ends_weak() {
+                    self.stepped_down.add_to(part.group, &mut dots);
+                }
+                dots
+            };
+            let demand = match level {
+                Level::Linearizable => linearizable(attempt.atomic_read.as_deref(), *after_write, &awaited()),
+                Level::Sequential if uses_cut => {
+                    ReadRequirement::AtCut { session: Session::new(session.hlc, awaited()), max_staleness_ms }
+                }
+                Level::Sequential => {
+                    ReadRequirement::UpTo { at: session.hlc, dots: awaited(), max_staleness_ms }
+                }
+                Level::Causal => ReadRequirement::Session { session: session.clone(), max_staleness_ms },
+                Level::Eventual => ReadRequirement::Nothing { max_staleness_ms },
+            };
+            let waiter = PartId { record: id, part: at };
+            *number = self.reads.ask(waiter, part.group, read.clone(), demand, schedule.step_deadline());
+        }
+    }
+
+    /// Sends an open part of a linearizable read anew, because its reply is or may be too old.
+    pub(crate) fn resend_read(&mut self, waiter: PartId) {
+        let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
+        let part = record.attempt.parts.get_mut(waiter.part).filter(|part| part.outcome.is_none());
+        let Some(Part { group, what: PartOperation::Read { read, after_write, id }, early, .. }) = part
+        else {
+            return;
+        };
+        self.watermarks.fold_session(&mut record.session);
+        self.reads.forget(*id);
+        *early = None;
+        let demand = linearizable(record.attempt.atomic_read.as_deref(), *after_write, &record.session.dots);
+        *id = self.reads.ask(waiter, *group, read.clone(), demand, record.schedule.step_deadline());
+    }
+
+    /// Whether no node may have any write of a request.
+    pub(super) fn can_withdraw(&mut self, id: RecordId) -> bool {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        record.attempt.parts.iter().all(|part| match part.what {
+            PartOperation::Read { .. } => true,
+            // Later writes may already be applied.
+            PartOperation::Placed(_) => false,
+            _ if part.outcome.is_some() => false,
+            PartOperation::Write(number) => {
+                self.channels.get(part.group).is_some_and(|it| it.can_withdraw(number))
+            }
+            PartOperation::Tentative(id) => self.tentative.can_withdraw(id),
+        })
+    }
+
+    /// Takes the parts of such a request out of their transports. Returns its writes.
+    pub(super) fn withdraw(&mut self, id: RecordId) -> Vec<EntryAction> {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let withdraw = |part: &Part| match part.what {
+            PartOperation::Read { id, .. } => self.reads.forget(id).and(None),
+            PartOperation::Write(number) => self.channels.get_mut(part.group)?.withdraw(number),
+            PartOperation::Tentative(id) => self.tentative.withdraw(id),
+            PartOperation::Placed(_) => None,
+        };
+        record.attempt.parts.iter().filter_map(withdraw).collect()
+    }
+
+    /// Fails those of these parts that have no outcome. Their transports know whether a node may
+    /// have them.
+    pub(super) fn expire_parts(&mut self, id: RecordId, parts: Range<usize>) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let parts = record.attempt.parts.iter().enumerate().take(parts.end).skip(parts.start);
+        let mut failed = Vec::new();
+        for (at, part) in parts.filter(|(_, part)| part.outcome.is_none()) {
+            let failure = match part.what {
+                PartOperation::Read { id, .. } => {
+                    self.reads.forget(id);
+                    read_timed_out(record.schedule.level())
+                }
+                PartOperation::Write(number) | PartOperation::Placed(number) => {
+                    let channel = self.channels.get_mut(part.group);
+                    channel.and_then(|it| it.expire(number)).unwrap_or_else(Failure::unknown)
+                }
+                PartOperation::Tentative(id) => self.tentative.expire(id),
+            };
+            failed.push((PartId { record: id, part: at }, failure));
+        }
+        failed.into_iter().for_each(|(waiter, failure)| self.part_done(waiter, Outcome::Failed(failure)));
+    }
+
+    /// Records the outcome of a part that has left its transport.
+    pub(crate) fn part_done(&mut self, id: PartId, outcome: Outcome) {
+        let Some(Record { connection, plan, attempt, .. }) = self.requests.get_mut(id.record) else {
+            return impossible();
+        };
+        let part = &mut attempt.parts[id.part];
+        if part.outcome.is_some() {
+            return;
+        }
+        let certificate =
+            if let Outcome::Done { certificate, .. } = outcome { Some(certificate) } else { None };
+        (part.outcome, part.early) = (Some(outcome), None);
+        attempt.missing -= 1;
+        let (connection, group, is_last) = (*connection, part.group, attempt.missing == 0);
+        let may_continue = attempt.atomic_read.is_some() || !attempt.later.is_empty();
+        if plan.ordering == OrderingClass::Read && attempt.atomic_read.is_none() {
+            self.advance_read_queue(connection, group, id, certificate.map(|it| it.as_of));
+        }
+        if let Some(certificate) = certificate.filter(|_| group != SEQUENCER_CHANNEL) {
+            self.hear(group, &certificate);
+        }
+        if is_last && !(may_continue && (self.continue_scan(id.record) || self.repeat_atomic_read(id.record)))
+        {
+            self.decide(id.record, Ending::Done);
+        }
+    }
+
+    /// Takes the attempt of a request, which its connection then no longer counts.
+    pub(super) fn take_attempt(&mut self, id: RecordId) -> Attempt {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let attempt = std::mem::take(&mut record.attempt);
+        match (self.connections.get_mut(&record.connection), record.plan.ordering) {
+            (Some(connection), OrderingClass::Sequenced(kind)) => connection.sequenced.end(kind),
+            (Some(connection), ordering) => {
+                for part in attempt.parts.iter().chain(&attempt.later) {
+                    self.wakeups
+                        .extend(connection.end(part.group, part.ordering(ordering)).map(Wakeup::Read));
+                }
+            }
+            (None, _) => {}
+        }
+        attempt
+    }
+}
+
+/// Splits a command that was meant for the sequencer by shard again. Returns the writes of its new
+/// parts.
+fn split_for_weak_step(record: &mut Record, request: CrossShardRequest) -> Vec<EntryAction> {
+    let CrossShardRequest::Steps { steps, .. } = request else { return impossible() };
+    if let Gather::Steps(replies) = &mut record.plan.gather {
+        record.plan.gather = replies.take_only();
+    }
+    let part = |(group, step)| match step {
+        Step::Write(write) => Some((Part::new(group, PartOperation::Write(0)), EntryAction::Apply(write))),
+        Step::Read(_) | Step::Publish(_) => None,
+    };
+    let writes;
+    (record.attempt.parts, writes) = steps.into_iter().filter_map(part).unzip();
+    writes
+}
+
+/// The error for a read that has no reply in time.
+pub(super) fn read_timed_out(level: Level) -> Failure {
+    if level < Level::Linearizable { behind() } else { no_quorum() }
+}
+
+/// The timestamp of the state that a reply reflects. `None` for a failure.
+pub(crate) fn as_of(outcome: &Outcome) -> Option<Timestamp> {
+    match outcome {
+        Outcome::Done { certificate, .. } => Some(certificate.as_of),
+        Outcome::Failed(_) => None,
+    }
+}

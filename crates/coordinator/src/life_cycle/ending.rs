@@ -1,0 +1,361 @@
+//! What becomes of a request when an attempt ends or cannot begin: see [`Coordinator::decide`].
+//!
+//! A request steps down its ladder with all its parts, so a reply has a single level. A write steps
+//! down only if no node can have any part of it, because it must not take two paths.
+//!
+//! A step ends early if it is *out of reach*: each reachable replica has reported that it cannot
+//! catch up, or there is none. That concerns connections that use the causal level. Others wait
+//! for their deadline, since they have not asked to stay available.
+//!
+//! When a request completes, its session joins what it has observed: commit timestamps and the dots
+//! of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2, 3 and 6). An
+//! eventual request does not change the session.
+//!
+//! Invariant: a connection's session always fits in a token.
+
+use crate::life_cycle::attempt::{Attempt, Observed, Part, PartId, PartOperation};
+use crate::life_cycle::readiness::session_of;
+use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
+use crate::transactions::read_lists;
+use crate::{ClientReply, Coordinator, plan};
+use instruments::impossible;
+use instruments::marks::{Mark, reached};
+use metadata::routing::Routing;
+use proto::error::{ErrorKind, Failure};
+use proto::level::Level;
+use proto::log_entry::EntryAction;
+use proto::outcome::{Achieved, Outcome};
+use proto::reply::Reply;
+use proto::returned::ReturnReason;
+use proto::sequencer::SEQUENCER_CHANNEL;
+use proto::session::Session;
+use proto::tentative::Dot;
+use proto::time::Mono;
+use worker::outbox::Outbox;
+use worker::outcomes::no_quorum;
+
+/// How an attempt has ended.
+pub(crate) enum Ending {
+    /// Every part has an outcome.
+    Done,
+    /// It has had no effect, and will have none.
+    NotApplied(Obstacle),
+    /// Its time is over, and some node may have one of its writes.
+    Unknown,
+}
+
+/// Why an attempt was not applied.
+pub(crate) enum Obstacle {
+    /// The request cannot start, and waiting would not help.
+    Rejected(Failure),
+    /// It cannot start yet, and must be examined again by this time.
+    Waits(Reason, Mono),
+    /// The time of its ladder step is over.
+    StepEnded,
+    /// No reachable replica can serve the part with this index.
+    OutOfReach(usize),
+    /// Its only part has left its write channel, with this action.
+    Returned(ReturnReason, EntryAction),
+}
+
+impl Coordinator {
+    /// Decides whether a request gets its reply, waits, or steps down its ladder.
+    pub(crate) fn decide(&mut self, id: RecordId, ending: Ending) {
+        use {Ending::*, Obstacle::*};
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let (schedule, now) = (&mut record.schedule, self.clock.now);
+        let (is_late, is_step_over) = (schedule.is_late(self.clock), now >= schedule.step_due(self.clock));
+        let may_step_down = !is_late && schedule.has_next_step();
+        let may_wait = |reason| !(is_late || is_step_over && Reason::WEAK_WRITES.contains(&reason));
+        match ending {
+            Done => match self.session_after(id) {
+                session if !session.is_too_wide() => self.finish(id, &session),
+                _ if is_late => self.discard_result(id),
+                _ => self.await_session_room(id),
+            },
+            NotApplied(Rejected(failure)) => self.fail(id, failure),
+            NotApplied(Waits(reason, until)) if may_wait(reason) => self.requests.park(id, reason, until),
+            NotApplied(Returned(_, action)) if may_step_down && schedule.next_step_at() <= Some(now) => {
+                self.step_down(id, vec![action]);
+            }
+            NotApplied(Returned(reason, _)) => self.back_off(id, reason),
+            NotApplied(Waits(..) | StepEnded | OutOfReach(_)) if may_step_down => {
+                let writes = self.withdraw(id);
+                self.step_down(id, writes);
+            }
+            NotApplied(Waits(reason, _)) => {
+                let failure = reason.failure(record);
+                self.fail(id, failure);
+            }
+            NotApplied(OutOfReach(part)) => self.expire_parts(id, part..part + 1),
+            // The node may still reply, or reject the write.
+            Unknown if may_step_down => {
+                reached(Mark::LadderIsHeld);
+                schedule.stay_at_step();
+                self.set_timer(id);
+            }
+            NotApplied(StepEnded) | Unknown => self.expire_parts(id, 0..usize::MAX),
+        }
+    }
+
+    /// Checks for reads and writes to resend, and for requests whose time has come.
+    pub fn timers(&mut self, routing: &Routing) {
+        self.channels.check_all();
+        self.reads.mark_for_resend();
+        for id in self.requests.take_due(self.clock.now) {
+            self.check_time(id, routing);
+            // Reads behind it may have the same deadline and a buffered reply.
+            self.handle_wakeups(routing);
+        }
+    }
+
+    /// Does what is due for a request, unless it has ended. Otherwise sets its timer again.
+    pub(crate) fn check_time(&mut self, id: RecordId, routing: &Routing) {
+        let Some(record) = self.requests.get_mut(id) else { return };
+        let connection = record.connection;
+        if let [Part { group, what: PartOperation::Write(_) | PartOperation::Placed(_), .. }] =
+            record.attempt.parts[..]
+            && let Some(channel) = self.channels.get(group)
+        {
+            record.schedule.follow(channel);
+        }
+        let is_due = self.clock.now >= record.schedule.step_due(self.clock);
+        match record.state() {
+            State::Queued => self.advance(connection, routing),
+            State::Parked(reason) if reason.is_in_queue() => self.advance(connection, routing),
+            _ if !is_due => {
+                self.end_wait_for_dots(id);
+                self.set_timer(id);
+            }
+            State::Sent => match self.can_withdraw(id) {
+                true => self.decide(id, Ending::NotApplied(Obstacle::StepEnded)),
+                false => self.decide(id, Ending::Unknown),
+            },
+            State::Parked(Reason::SessionRoom) => self.decide(id, Ending::Done),
+            State::Parked(Reason::Replicas) => self.count_replicas(id),
+            State::Parked(Reason::Element) => self.time_out_blocking(id),
+            // The sub-request or the watch determines the reply.
+            State::Parked(_) => {}
+        }
+    }
+
+    /// Sets the timer of a request that has started, unless it has ended.
+    pub(crate) fn set_timer(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return };
+        let due = record
+            .end_of_wait_for_dots(self.clock, self.planted)
+            .unwrap_or(record.schedule.step_due(self.clock));
+        self.requests.wake_by(id, due);
+    }
+
+    /// Ends every strong write that is in flight or queued, as at its deadline.
+    #[cold]
+    pub fn fail_strong_writes(&mut self, routing: &Routing) {
+        let is_strong = |part: &Part| part.outcome.is_none() && matches!(part.what, PartOperation::Write(_));
+        let mut ids: Vec<RecordId> = self.requests.ids().collect();
+        ids.retain(|id| {
+            let write = self.requests.get_mut(*id).filter(|record| match record.state().is_in_flight() {
+                true => record.attempt.parts.iter().any(is_strong),
+                false => record.task.is_none() && record.body.may_write_strongly(),
+            });
+            write.map(|record| record.schedule.expire(self.clock)).is_some()
+        });
+        ids.sort_unstable();
+        ids.into_iter().for_each(|id| self.check_time(id, routing));
+    }
+
+    /// Steps a request down if only the write that was just rejected had kept it at its step.
+    pub(crate) fn write_rejected(&mut self, id: RecordId) {
+        if self.requests.peek(id).is_some_and(|record| record.schedule.is_overdue()) && self.can_withdraw(id)
+        {
+            self.decide(id, Ending::NotApplied(Obstacle::StepEnded));
+        }
+    }
+
+    /// Gives up the parts whose replicas are all absent. Called once per tick.
+    pub fn give_up_unreachable(&mut self, routing: &Routing, outbox: &Outbox) {
+        if self.requests.is_idle() {
+            return;
+        }
+        let is_unreachable = |group| routing.replicas(group).iter().all(|node| outbox.is_absent(*node));
+        let hopeless_part = |id| {
+            let record = self.requests.peek(id)?;
+            let part = record.attempt.parts.iter().position(|part| {
+                let level = record.schedule.level();
+                let may_end = match part.what {
+                    PartOperation::Read { .. } => level < Level::Linearizable,
+                    PartOperation::Tentative(id) => level == Level::Causal && self.tentative.can_withdraw(id),
+                    PartOperation::Write(_) | PartOperation::Placed(_) => false,
+                };
+                may_end && part.outcome.is_none() && is_unreachable(part.group)
+            })?;
+            self.is_causal(record.connection).then_some(PartId { record: id, part })
+        };
+        let hopeless: Vec<PartId> = self.requests.ids().filter_map(hopeless_part).collect();
+        hopeless.into_iter().for_each(|part| self.give_up(part));
+    }
+
+    /// Gives up a part that is out of reach. The attempt goes on if a node may have another part.
+    pub(crate) fn give_up(&mut self, PartId { record, part }: PartId) {
+        match self.can_withdraw(record) {
+            true => self.decide(record, Ending::NotApplied(Obstacle::OutOfReach(part))),
+            false => self.expire_parts(record, part..part + 1),
+        }
+    }
+
+    /// Moves a request to its next ladder step. No transport has any of its parts.
+    fn step_down(&mut self, id: RecordId, writes: Vec<EntryAction>) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        reached(Mark::LadderStepsDown);
+        self.stats.step_downs += 1;
+        record.schedule.begin_next_step(self.clock);
+        if record.state() != State::Sent {
+            return self.requests.set_state(id, State::Queued);
+        }
+        (record.attempt.missing, record.attempt.observed) = (0, Observed::default());
+        record.attempt.atomic_read.iter_mut().for_each(|read| read.restart());
+        self.send_parts(id, writes);
+    }
+
+    /// The session that a request leaves behind if it completes now.
+    fn session_after(&self, id: RecordId) -> Session {
+        let Some(record) = self.requests.peek(id) else { return impossible() };
+        let connection = self.connections.get(&record.connection).filter(|_| record.shares_session());
+        let mut session = connection.map_or(&record.session, |it| &it.session).clone();
+        if record.schedule.level() != Level::Eventual {
+            session.join(&record.attempt.observed.session);
+        }
+        // A linearizable step may have replaced dots by a time that the connection has not seen.
+        if record.schedule.level() == Level::Sequential {
+            session.see(record.session.hlc);
+        }
+        self.watermarks.fold_session_until(&mut session, self.fold_limit_of(record));
+        if session.is_too_wide() {
+            self.watermarks.fold_session(&mut session);
+        }
+        session
+    }
+
+    fn await_session_room(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        reached(Mark::SessionTooWide);
+        record.schedule.stay_at_step();
+        record.attempt.awaits_dots = true;
+        self.requests.set_state(id, State::Parked(Reason::SessionRoom));
+        self.set_timer(id);
+    }
+
+    /// Fails a request whose observed dots still do not fit in its session.
+    fn discard_result(&mut self, id: RecordId) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let failed = Outcome::Failed(Reason::SessionRoom.failure(record));
+        record.attempt.parts.iter_mut().for_each(|part| part.outcome = Some(failed.clone()));
+        record.attempt.observed = Observed::default();
+        self.finish(id, &self.session_after(id));
+    }
+
+    /// Builds the reply from the outcomes of all parts, and stores the resulting session.
+    fn finish(&mut self, id: RecordId, session: &Session) {
+        let Attempt { parts, mut observed, lists_reads, returns_old_value, .. } = self.take_attempt(id);
+        let Some(mut record) = self.requests.remove(id) else { return impossible() };
+        if let Some(connection) =
+            self.connections.get_mut(&record.connection).filter(|_| record.shares_session())
+        {
+            connection.session.clone_from(session);
+        }
+        let (level, writes) = (record.schedule.level(), !parts.iter().all(Part::is_read));
+        let is_batched = parts.first().is_some_and(|part| part.group == SEQUENCER_CHANNEL);
+        if self.conditions.reports_commits() && !is_batched {
+            let logged = parts.iter().filter(|part| matches!(part.what, PartOperation::Write(_)));
+            observed.commits.extend(logged.filter_map(|part| Some((part.group, part.as_of()?))));
+        }
+        let outcomes = parts.into_iter().map(|part| part.outcome.expect("all parts are done")).collect();
+        let mut outcome = plan::gather(std::mem::take(&mut record.plan.gather), writes, outcomes);
+        let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
+        match &mut outcome {
+            Outcome::Failed(failure) => {
+                // A read has no effect, even if it has travelled in a write channel.
+                if record.plan.is_read && failure.kind == ErrorKind::Unknown {
+                    *failure = no_quorum();
+                }
+                self.explain(failure, &record.session);
+            }
+            Outcome::Done { reply, certificate } => {
+                record.plan.scripts.into_iter().for_each(|scripts| self.script_paths.observe(scripts, true));
+                // The position of a sequential read depends on what it observed, not on watermarks
+                // that arrived in the meantime.
+                if !writes && level == Level::Sequential {
+                    certificate.as_of = record.session.hlc.max(observed.session.hlc);
+                }
+                if returns_old_value && !reply.is_error() {
+                    observed.lookups.add(*reply != Reply::Nil);
+                }
+            }
+        }
+        self.stats.lookups.join(observed.lookups);
+        self.watermarks.fold_session(&mut observed.session);
+        let Observed { session: Session { mut dots, .. }, state, dot, age_ms, commits, .. } = observed;
+        if let Some(dot) = dot {
+            // For its own origin, the write depends only on the session's earlier dot.
+            dots.retain(|seen| seen.origin != dot.origin);
+            dots.add(Dot { number: record.session.dots.of(dot.origin), ..dot });
+        }
+        let token = record.body.wants_token.then(|| self.key.seal(session));
+        let batched_keys = observed.batched_keys.into();
+        let achieved = Achieved {
+            level,
+            state,
+            dot,
+            dots,
+            age_ms,
+            token,
+            commits,
+            is_batched,
+            batched_keys,
+            script_reads,
+        };
+        self.deliver(&record, outcome, achieved);
+    }
+
+    /// Fails the first request of a queue.
+    fn fail(&mut self, id: RecordId, mut failure: Failure) {
+        if let Some(record) = self.requests.peek(id)
+            && let Some(connection) = self.connections.get(&record.connection)
+            && let Ok(session) = session_of(&record.body, &connection.session, &self.key)
+        {
+            self.explain(&mut failure, &session);
+        }
+        self.reply(id, Outcome::Failed(failure), Achieved::default());
+    }
+
+    /// Ends a request that is not in flight with this reply.
+    pub(crate) fn reply(&mut self, id: RecordId, outcome: Outcome, achieved: Achieved) {
+        let Some(record) = self.end(id) else { return impossible() };
+        self.deliver(&record, outcome, achieved);
+    }
+
+    fn deliver(&mut self, record: &Record, outcome: Outcome, achieved: Achieved) {
+        let reply = ClientReply { connection: record.connection, request: record.request, outcome, achieved };
+        match record.parent.filter(|parent| self.requests.peek(*parent).is_some()) {
+            Some(parent) => self.wakeups.push_back(Wakeup::Parent(parent, Box::new(reply))),
+            None => self.replies.push(reply),
+        }
+    }
+
+    /// Removes a request that is not in flight, and everything that refers to it.
+    pub(crate) fn end(&mut self, id: RecordId) -> Option<Box<Record>> {
+        let record = self.requests.remove(id)?;
+        if let Some(connection) = self.connections.get_mut(&record.connection) {
+            connection.queue.pop_front_if(|first| *first == id);
+            connection.blocked_by.take_if(|it| *it == id);
+            connection.wait.take_if(|it| *it == id);
+        }
+        match &record.task {
+            Some(Task::Blocking(task)) => self.registrations.cancel(id, task),
+            Some(Task::Wait(task)) => task.cancel(&mut self.reads),
+            Some(Task::Watch(_)) => self.watches.cancel(record.connection),
+            None => {}
+        }
+        Some(record)
+    }
+}

@@ -1,0 +1,265 @@
+//! Queues returned requests again (`docs/internals/transactions.md`, *Returned requests*).
+//!
+//! A returned request goes back to its place in its connection's queue, and the connection *backs
+//! off*: until nothing of it is in flight, and until the cause may have passed. Its requests are
+//! then planned again. One starts, and each success allows one more in flight.
+//!
+//! Invariant: the reads behind a returned write go back with it, because they would miss it.
+
+use crate::Coordinator;
+use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::ending::{Ending, Obstacle};
+use crate::life_cycle::schedule::Clock;
+use crate::life_cycle::{Reason, Record, RecordId, State, Wakeup};
+use instruments::marks::{Mark, reached};
+use instruments::{Planted, impossible};
+use proto::error::{ErrorKind, Failure};
+use proto::ids::{ConnectionId, GroupId, NodeId};
+use proto::log_entry::EntryAction;
+use proto::outcome::{Achieved, Outcome};
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::returned::ReturnReason;
+use proto::sequencer::SEQUENCER_CHANNEL;
+use proto::time::Mono;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
+use worker::outbox::Outbox;
+use worker::outcomes::{failure_for, plain};
+
+/// The delay before a request for an unavailable shard is sent again.
+const UNAVAILABLE_DELAY: Duration = Duration::from_millis(50);
+/// The same for a locked key, unless the leader reports its release earlier.
+const LOCKED_DELAY: Duration = Duration::from_millis(300);
+
+/// What a request keeps from its earlier attempts.
+#[derive(Debug, Default)]
+pub(crate) struct Retry {
+    pub(crate) needs_sequencer: bool,
+    /// Whether it is a script that a later request to another shard has passed.
+    pub(crate) is_overtaken: bool,
+}
+
+/// The state of a connection from a return until its queue is empty.
+#[derive(Debug, Default)]
+pub(crate) struct Backoff {
+    /// The number of returned requests. While there are any, the first is parked as `Returned`.
+    returned: usize,
+    /// The latest reason other than `Follows`, until a request succeeds.
+    cause: ReturnReason,
+    retry_at: Mono,
+    /// The shard whose `Message::Unlocked` ends the wait.
+    locked_shard: Option<GroupId>,
+    /// How many operations may be in flight.
+    window: usize,
+}
+
+impl Backoff {
+    /// Whether another request may start beside this many operations.
+    pub(crate) fn admits(&self, in_flight: usize) -> bool {
+        in_flight < self.window
+    }
+
+    pub(crate) fn note_success(&mut self) {
+        self.window += 1;
+        if self.returned == 0 {
+            self.cause = ReturnReason::Follows;
+        }
+    }
+
+    /// The error for a request that is not sent again, if it has less than an eighth of its time
+    /// left. Its outcome would be unknown at its deadline.
+    pub(super) fn failure_if_late(&self, record: &Record, clock: Clock) -> Option<Failure> {
+        (self.has_obstacle() && clock.now >= record.schedule.last_share(8, clock))
+            .then(|| failure_for(self.cause))
+    }
+
+    fn has_obstacle(&self) -> bool {
+        matches!(self.cause, ReturnReason::Locked | ReturnReason::Unavailable | ReturnReason::Busy)
+    }
+
+    fn note(&mut self, reason: ReturnReason, group: GroupId, now: Mono) {
+        let delay = match reason {
+            ReturnReason::Follows => return,
+            ReturnReason::Locked => {
+                self.locked_shard = Some(group);
+                LOCKED_DELAY
+            }
+            ReturnReason::Unavailable => UNAVAILABLE_DELAY,
+            ReturnReason::NeedsSequencer | ReturnReason::Busy => Duration::ZERO,
+        };
+        (self.cause, self.window, self.retry_at) = (reason, 1, self.retry_at.max(now + delay));
+    }
+}
+
+/// The error for an overtaken script that needs the sequencer.
+fn out_of_order() -> Failure {
+    Failure::new(
+        ErrorKind::Retry,
+        "this script accessed an undeclared key in another shard after later commands of its pipeline had started; nothing was applied: retry it",
+    )
+}
+
+impl Coordinator {
+    /// Handles a failure in a write channel if it is a return. Returns whether it was one.
+    #[cold]
+    pub(crate) fn handle_return(&mut self, group: GroupId, number: u64, kind: ErrorKind) -> bool {
+        let Some(channel) = self.channels.get_mut(group) else { return false };
+        let record = channel.retryable(number).and_then(|waiter| self.requests.get_mut(waiter.record));
+        let connection = record.as_ref().and_then(|record| self.connections.get(&record.connection));
+        let is_alone = connection.is_some_and(|connection| connection.sequenced.len() <= 1);
+        let reason = match kind {
+            ErrorKind::Returned(returned) => returned.reason,
+            // Without a series, a later request may have been executed.
+            ErrorKind::NoQuorum if group == SEQUENCER_CHANNEL && is_alone => ReturnReason::Unavailable,
+            _ => return false,
+        };
+        self.stats.returns[reason as usize] += 1;
+        match (channel.returned(number, self.clock.now), record) {
+            (Some((part, action)), Some(record)) => {
+                record.schedule.follow(channel);
+                self.take_back(part, action, reason);
+            }
+            (Some((part, _)), None) => self.part_done(part, Outcome::Failed(failure_for(reason))),
+            (None, _) => {}
+        }
+        true
+    }
+
+    /// Handles a request whose only part has left its channel without effect.
+    fn take_back(&mut self, part: PartId, action: EntryAction, reason: ReturnReason) {
+        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
+        if !self.connections.contains_key(&record.connection) {
+            self.part_done(part, Outcome::Failed(failure_for(reason)));
+        } else if record.attempt.atomic_read.is_some() {
+            self.read_directly_again(part.record);
+        } else {
+            self.decide(part.record, Ending::NotApplied(Obstacle::Returned(reason, action)));
+        }
+    }
+
+    /// Queues a returned request again, unless it can no longer run in its connection's order.
+    pub(super) fn back_off(&mut self, id: RecordId, reason: ReturnReason) {
+        let Some(record) = self.requests.get_mut(id) else { return impossible() };
+        let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
+        let (group, retry) = (record.attempt.parts[0].group, &mut record.retry);
+        retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
+        retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
+        if let Some(scripts) = record.plan.scripts.filter(|_| retry.needs_sequencer) {
+            self.script_paths.observe(scripts, false);
+        }
+        if retry.needs_sequencer && retry.is_overtaken {
+            return self.part_done(PartId { record: id, part: 0 }, Outcome::Failed(out_of_order()));
+        }
+        let reads = match self.planted.is(Planted::ReadPassesReturnedWrite) {
+            true => Vec::new(),
+            false => connection.take_queued_reads(group),
+        };
+        let unlimited = || Box::new(Backoff { window: MAX_WRITE_CHANNEL_WINDOW, ..Backoff::default() });
+        let backoff = connection.backoff.get_or_insert_with(unlimited);
+        backoff.note(reason, group, self.clock.now);
+        backoff.retry_at = record.schedule.next_step_at().into_iter().fold(backoff.retry_at, Mono::min);
+        backoff.returned += 1 + reads.len();
+        self.wakeups.push_back(Wakeup::Queue(record.connection));
+        self.queue_again(id);
+        for read in reads {
+            reached(Mark::ReadTakenBack);
+            self.withdraw(read.record);
+            self.queue_again(read.record);
+        }
+    }
+
+    /// Puts a request in flight back at its place in the queue, and parks the first of that queue.
+    fn queue_again(&mut self, id: RecordId) {
+        let attempt = self.take_attempt(id);
+        debug_assert_eq!(attempt.parts.len(), 1, "a request is queued again although some parts are done");
+        let Some(record) = self.requests.peek(id) else { return impossible() };
+        let queue = &mut self.connections.entry(record.connection).or_default().queue;
+        let at = if record.parent.is_some() { 0 } else { queue.partition_point(|other| *other < id) };
+        for changed in queue.front().copied().into_iter().chain([id]) {
+            self.requests.get_mut(changed).into_iter().for_each(|record| record.schedule.rewind());
+            self.requests.set_state(changed, State::Queued);
+        }
+        queue.insert(at, id);
+        self.requests.set_state(queue[0], State::Parked(Reason::Returned));
+    }
+
+    /// Ends the backoff for which this request is parked, if that is due.
+    #[cold]
+    pub(super) fn end_backoff(&mut self, id: RecordId) {
+        let Some(record) = self.requests.peek(id) else { return impossible() };
+        let Some(connection) = self.connections.get_mut(&record.connection).filter(|it| it.is_quiet()) else {
+            return;
+        };
+        let Some(backoff) = &mut connection.backoff else { return impossible() };
+        // It fails early, so that the requests behind it can still run.
+        let makes_way = connection.queue.len() > 1 || backoff.cause == ReturnReason::Busy;
+        let gives_up_at = record.schedule.last_share(if makes_way { 4 } else { 8 }, self.clock);
+        let ends = if backoff.has_obstacle() { gives_up_at.min(backoff.retry_at) } else { backoff.retry_at };
+        if self.clock.now < ends {
+            return self.requests.wake_by(id, ends);
+        }
+        (backoff.returned, backoff.locked_shard) = (0, None);
+        if backoff.has_obstacle() && self.clock.now >= gives_up_at {
+            let failure = failure_for(backoff.cause);
+            self.decide(id, Ending::NotApplied(Obstacle::Rejected(failure)));
+        } else if record.parent.is_some_and(|parent| self.has_stopped_waiting(parent)) {
+            // It could take an element that was pushed after its client had gone.
+            self.reply(id, plain(Reply::NilArray), Achieved::default());
+        } else {
+            self.requests.set_state(id, State::Queued);
+        }
+    }
+
+    fn backoffs(&self) -> impl Iterator<Item = &Backoff> {
+        let parked = self.requests.parked(Reason::Returned..=Reason::Returned);
+        parked.filter_map(|(_, record)| self.connections.get(&record.connection)?.backoff.as_deref())
+    }
+
+    /// How many returned requests wait for the end of a backoff.
+    pub fn returned_requests(&self) -> usize {
+        self.backoffs().map(|backoff| backoff.returned).sum()
+    }
+
+    /// Handles a leader's notice that the locks for which it has returned writes are released.
+    pub fn keys_unlocked(&mut self, leader: NodeId, group: GroupId) {
+        for (_, record) in self.requests.parked(Reason::Returned..=Reason::Returned) {
+            let backoff = self.connections.get_mut(&record.connection).and_then(|it| it.backoff.as_mut());
+            if let Some(backoff) = backoff.filter(|it| it.locked_shard == Some(group)) {
+                (backoff.retry_at, backoff.window) = (Mono::default(), MAX_WRITE_CHANNEL_WINDOW);
+                self.wakeups.push_back(Wakeup::Queue(record.connection));
+            }
+        }
+        self.unlocked.retain(|(other, _)| *other != group);
+        self.unlocked.push((group, leader));
+    }
+
+    /// Confirms the notices whose writes have all been sent again.
+    #[inline]
+    pub(crate) fn confirm_resent(&mut self, outbox: &mut Outbox) {
+        if self.unlocked.is_empty() {
+            return;
+        }
+        let awaiting: BTreeSet<GroupId> = self.backoffs().filter_map(|it| it.locked_shard).collect();
+        for (group, leader) in self.unlocked.extract_if(.., |(group, _)| !awaiting.contains(group)) {
+            outbox.send(leader, Message::Resent { group });
+        }
+    }
+
+    /// Takes back what a connection has not yet sent to the sequencer, if any of it is optionally
+    /// sequenced.
+    pub(crate) fn avoid_sequencer(&mut self) {
+        let Some(channel) = self.channels.get(SEQUENCER_CHANNEL) else { return };
+        let unsent =
+            || channel.never_sent().filter_map(|part| Some((part, self.requests.peek(part.record)?)));
+        let optional = unsent().filter(|(_, record)| record.plan.is_optionally_sequenced);
+        let connections: BTreeSet<ConnectionId> = optional.map(|(_, record)| record.connection).collect();
+        let affected = unsent().filter(|(_, record)| connections.contains(&record.connection));
+        for part in affected.map(|(part, _)| part).collect::<Vec<_>>() {
+            if let Some(action) = self.withdraw(part.record).pop() {
+                self.take_back(part, action, ReturnReason::Follows);
+            }
+        }
+    }
+}

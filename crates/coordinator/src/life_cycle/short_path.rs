@@ -1,0 +1,307 @@
+//! The short path for the most common requests: a strong or eventual write or a linearizable read
+//! within one shard, without options, that need not wait for its connection or its session.
+//!
+//! Such a request is sent at once, without a plan, a timer or an allocation, and the `table` keeps
+//! its record in a compact form. This file handles only the usual reply. In any other case the
+//! table expands the record, as if the request had taken the general path.
+//!
+//! Invariant: its connection and its channel treat it exactly like any other request.
+//! `node/tests/fast_paths.rs` compares the two paths.
+
+use crate::connections::{OrderingClass, ReplyOrder};
+use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::schedule::Clock;
+use crate::life_cycle::{Record, RecordId, Wakeup};
+use crate::reads::ReadReply;
+use crate::tentative::WeakWrite;
+use crate::{ClientReply, Coordinator};
+use instruments::fast_paths::FastPath;
+use instruments::marks::{Mark, reached};
+use metadata::routing::Routing;
+use proto::command::{Command, InSession, Request};
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::level::{Ladder, LadderStep, Level};
+use proto::limits::MAX_DEADLINE_MS;
+use proto::log_entry::EntryAction;
+use proto::ops::{keys_of_read, keys_of_write};
+use proto::outcome;
+use proto::outcome::{Achieved, Outcome};
+use proto::peer::ReadRequirement;
+use proto::reply::Reply;
+use proto::session::Session;
+use proto::tentative::{Dot, Dots};
+use proto::time::Mono;
+use std::num::NonZeroU32;
+use std::time::Duration;
+use worker::deadline::Deadline;
+use worker::limits::DEFAULT_DEADLINE_MS;
+use worker::weak_action::WeakAction;
+
+/// A request with a shorter deadline could miss it before it has a timer. The frontend leaves a
+/// command that it has queued at least this much of the default deadline.
+const MIN_DEADLINE_MS: u64 = DEFAULT_DEADLINE_MS / 2;
+/// The class of an eventual write at the local replica.
+const EVENTUAL: OrderingClass = OrderingClass::Weak(Some(Level::Eventual));
+
+/// The compact form of a `Record` in the state `Sent`.
+#[derive(Debug)]
+pub(super) struct ShortRecord {
+    connection: ConnectionId,
+    request: RequestId,
+    command: Command,
+    orders_writes: bool,
+    sent: ShortAttempt,
+}
+
+/// How such a request was sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ShortAttempt {
+    clock: Clock,
+    deadline_ms: Option<NonZeroU32>,
+    group: GroupId,
+    level: Level,
+    /// Its session at the start, which had no dots.
+    session_time: Timestamp,
+    is_causal: bool,
+    seed: u64,
+    /// Its number in its transport.
+    number: u64,
+    /// For a read, the write that it must see.
+    after_write: u64,
+}
+
+impl ShortRecord {
+    #[inline]
+    pub(super) fn new(
+        connection: ConnectionId,
+        request: RequestId,
+        body: Request,
+        sent: ShortAttempt,
+    ) -> Self {
+        ShortRecord { connection, request, command: body.command, orders_writes: body.orders_writes, sent }
+    }
+
+    #[inline]
+    fn returns_old_value(&self) -> bool {
+        matches!(&self.command, Command::Write { write, .. } if write.returns_old_value())
+    }
+
+    /// The full record, and the earliest time at which it can be due.
+    #[cold]
+    pub(super) fn expand(&self) -> (Box<Record>, Mono) {
+        let ShortAttempt { clock, group, level, is_causal, seed, number, after_write, .. } = self.sent;
+        let (what, ordering) = match &self.command {
+            Command::Read { read, .. } => {
+                let read = read.clone().seeded(seed);
+                (PartOperation::Read { read, after_write, id: number }, OrderingClass::Read)
+            }
+            _ if level.is_weak() => (PartOperation::Tentative(number), EVENTUAL),
+            _ => (PartOperation::Write(number), OrderingClass::Strong),
+        };
+        let body = Request {
+            ladder: Ladder::of(level),
+            orders_writes: self.orders_writes,
+            deadline_ms: self.sent.deadline_ms.map(|ms| ms.get().into()),
+            ..Request::new(self.command.clone())
+        };
+        let mut record = Record::new(self.connection, self.request, body, clock);
+        (record.plan.ordering, record.plan.is_read) = (ordering, ordering == OrderingClass::Read);
+        record.schedule.set_steps(&record.body.ladder, &self.command, record.plan.is_read);
+        record.schedule.begin(clock);
+        record.session = Session { is_causal, ..Session::at(self.sent.session_time) };
+        (record.attempt.parts, record.attempt.missing) = (vec![Part::new(group, what)], 1);
+        record.attempt.returns_old_value = self.returns_old_value();
+        let due = record.schedule.due(clock);
+        (record, due)
+    }
+}
+
+impl Coordinator {
+    /// Sends a request on the short path if it qualifies.
+    pub(super) fn send_short(
+        &mut self,
+        id: RecordId,
+        of: ConnectionId,
+        body: &Request,
+        routing: &Routing,
+    ) -> Option<ShortAttempt> {
+        let (Command::Write { slot, .. } | Command::Read { slot, .. }) = body.command else { return None };
+        let &[LadderStep { level, patience_ms: None }] = body.ladder.steps() else { return None };
+        let timeout_ms = body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS);
+        let connection = self.connections.entry(of).or_default();
+        let is_plain = self.fast_paths.has(FastPath::ShortPath)
+            && body.session == InSession::Connection
+            && (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&timeout_ms)
+            && body.client.is_none()
+            && !body.wants_token
+            && body.command.protocol() <= routing.protocol()
+            && !self.conditions.awaits_protocol()
+            && connection.is_plain()
+            && connection.sequenced.is_idle();
+        if !is_plain {
+            return None;
+        }
+        let (group, part) = (routing.shard_of(slot).group(), PartId { record: id, part: 0 });
+        let Coordinator { clock, seed, .. } = *self;
+        let Session { hlc: session_time, is_causal, .. } = connection.session;
+        let due = clock.now + Duration::from_millis(timeout_ms);
+        let until = Deadline::of_request(body.deadline_ms.is_none(), due, clock.excused);
+        let (number, after_write) = match &body.command {
+            Command::Write { write, .. } if !level.is_weak() => {
+                let is_announcement = write.announces();
+                let channel = self.channels.open(group);
+                if (body.orders_writes || is_announcement)
+                    && connection.is_writing_beside(group, body.orders_writes)
+                    || !connection.allows(group, OrderingClass::Strong)
+                    || self.precedence.may_delay(group, || keys_of_write(write))
+                    || self.conditions.has_no_room()
+                    || channel.pushes_back()
+                {
+                    return None;
+                }
+                let action = EntryAction::Apply(write.clone().seeded(seed));
+                let number = channel.add(part, action, None, session_time, until).ok()?;
+                let series = connection.begin_write(group, number, !is_announcement);
+                // Client-side caching recognizes a connection's own writes by their commit times.
+                if !self.conditions.reports_commits() && self.fast_paths.has(FastPath::MergedSets) {
+                    channel.merge_newest(slot, series);
+                } else {
+                    channel.join_series(series);
+                }
+                (number, 0)
+            }
+            Command::Write { write, .. }
+                if level == Level::Eventual
+                    && body.acks.is_none()
+                    && body.command.has(level)
+                    && !write.returns_old_value()
+                    && routing.replicas(group).contains(&self.me.node())
+                    && connection.allows(group, EVENTUAL) =>
+            {
+                let action = WeakAction::Command(write.clone().seeded(seed));
+                let asked = WeakWrite {
+                    part,
+                    connection: of,
+                    group,
+                    action,
+                    session: None,
+                    client: None,
+                    acks: 1,
+                    until,
+                };
+                let number = self.tentative.ask(asked);
+                connection.begin(group, EVENTUAL);
+                connection.record_weak_write(group, number);
+                if !write.announces() {
+                    connection.note_record(group);
+                }
+                (number, 0)
+            }
+            Command::Read { read, .. }
+                if level == Level::Linearizable
+                    && !self.precedence.may_delay(group, || keys_of_read(read))
+                    && connection.allows(group, OrderingClass::Read) =>
+            {
+                let after_write = connection.write_before(group);
+                connection.begin(group, OrderingClass::Read);
+                connection.enqueue_read(group, part);
+                let demand = ReadRequirement::Everything { after_write, dots: Dots::NONE };
+                (self.reads.ask(part, group, read.clone().seeded(seed), demand, until), after_write)
+            }
+            _ => return None,
+        };
+        self.next_seed();
+        let deadline_ms = body.deadline_ms.and_then(|ms| NonZeroU32::new(ms as u32));
+        Some(ShortAttempt {
+            clock,
+            deadline_ms,
+            group,
+            level,
+            session_time,
+            is_causal,
+            seed,
+            number,
+            after_write,
+        })
+    }
+
+    /// Completes a strong write if it is on the short path and its reply is a usual one. Otherwise
+    /// returns the outcome.
+    pub(crate) fn finish_short_write(
+        &mut self,
+        id: RecordId,
+        outcome: Outcome,
+        dots: &Dots,
+    ) -> Option<Outcome> {
+        let is_usual = dots.is_empty() && !self.conditions.reports_commits();
+        let (Outcome::Done { reply, certificate }, true) = (&outcome, is_usual) else { return Some(outcome) };
+        let Some(short) = self.requests.remove_short(id) else { return Some(outcome) };
+        let group = short.sent.group;
+        self.known_times.note(group, certificate.as_of);
+        self.hear(group, certificate);
+        if short.returns_old_value() && !reply.is_error() {
+            self.stats.lookups.add(*reply != Reply::Nil);
+        }
+        if let Some(connection) = self.connections.get_mut(&short.connection) {
+            connection.written.committed(group, certificate.as_of);
+            connection.session.see(certificate.as_of);
+            if let Some(read) = connection.end(group, OrderingClass::Strong) {
+                self.wakeups.push_back(Wakeup::Read(read));
+            }
+        }
+        self.reply_to_short(&short, outcome, Achieved::default());
+        None
+    }
+
+    /// The same for an eventual write, which the replica has accepted if it has a dot.
+    pub(crate) fn finish_short_eventual(
+        &mut self,
+        id: RecordId,
+        outcome: Outcome,
+        dot: Option<Dot>,
+    ) -> Option<Outcome> {
+        let Some(own) = dot else { return Some(outcome) };
+        let Some(short) = self.requests.remove_short(id) else { return Some(outcome) };
+        if let Some(connection) = self.connections.get_mut(&short.connection) {
+            connection.written.tentative(short.sent.group, own);
+            connection.end(short.sent.group, EVENTUAL);
+        }
+        let achieved = Achieved { state: outcome::State::Tentative, dot, ..Achieved::default() };
+        self.reply_to_short(&short, outcome, achieved);
+        None
+    }
+
+    /// The same for a read.
+    pub(crate) fn finish_short_read(&mut self, waiter: PartId, answered: ReadReply) -> Option<ReadReply> {
+        let is_usual = answered.observed.dots.is_empty() && answered.state == outcome::State::Committed;
+        let (Outcome::Done { certificate, .. }, true) = (&answered.outcome, is_usual) else {
+            return Some(answered);
+        };
+        let Some(short) = self.requests.remove_short(waiter.record) else { return Some(answered) };
+        let (group, as_of) = (short.sent.group, certificate.as_of);
+        if let Some(connection) = self.connections.get_mut(&short.connection) {
+            if connection.order_of_reply(group, waiter, as_of) != ReplyOrder::Now {
+                self.requests.insert_short(waiter.record, short);
+                return Some(answered);
+            }
+            connection.session.see(answered.observed.hlc);
+            let update = connection.dequeue_read(group, waiter, Some(as_of));
+            connection.end(group, OrderingClass::Read);
+            self.update_read_queue(update);
+        }
+        self.known_times.note(group, as_of);
+        self.hear(group, certificate);
+        self.stats.lookups.join(answered.lookups);
+        let achieved = Achieved { age_ms: answered.age_ms, ..Achieved::default() };
+        self.reply_to_short(&short, answered.outcome, achieved);
+        None
+    }
+
+    fn reply_to_short(&mut self, short: &ShortRecord, outcome: Outcome, mut achieved: Achieved) {
+        reached(Mark::RequestCompletesOnShortPath);
+        let ShortRecord { connection, request, .. } = *short;
+        achieved.level = short.sent.level;
+        self.replies.push(ClientReply { connection, request, outcome, achieved });
+    }
+}

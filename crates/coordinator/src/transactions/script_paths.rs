@@ -1,0 +1,100 @@
+//! Chooses the path of a script whose declared keys are in one shard.
+//!
+//! It starts in that shard, and is returned if it accesses another. Until it has completed, it
+//! holds back its connection's requests to other shards, which it might then have to precede.
+//!
+//! Cluster clients pipeline scripts to many shards. So on ports without one order of all writes, a
+//! script that has always stayed holds back nothing. If it does leave after a later request has
+//! started in another shard, it fails without effect.
+//!
+//! A script that has left before goes straight to the sequencer, which changes only its speed. That
+//! excludes numbered databases, because listing one at the sequencer locks all shards.
+
+use crate::life_cycle::Record;
+use crate::limits::MAX_OBSERVED_SCRIPTS;
+use crate::plan::Gather;
+use crate::script_order::ScriptOrder;
+use crate::transactions::cross_shard;
+use crate::transactions::hot_keys::HotKeys;
+use metadata::routing::Routing;
+use proto::command::{Command, Request};
+use proto::database::Database;
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Stands for the texts of a request's scripts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ScriptHash {
+    /// Scripts of which one starts in database 0.
+    Main(u64),
+    /// Scripts that start in numbered databases.
+    Numbered(u64),
+}
+
+impl ScriptHash {
+    /// `None` if the request has no script that may go on over several shards.
+    pub(crate) fn of(request: &Request, routing: &Routing) -> Option<ScriptHash> {
+        if request.client.is_some() || routing.map().shards.len() == 1 {
+            return None;
+        }
+        let (mut hash, mut has_main) = (None, false);
+        for command in super::plan::commands(&request.command) {
+            let Command::Script(script) = command else { continue };
+            if script.database != Database::SCRIPTS {
+                has_main |= script.database == Database::MAIN;
+                hash = Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)));
+            }
+        }
+        hash.map(if has_main { ScriptHash::Main } else { ScriptHash::Numbered })
+    }
+}
+
+/// What earlier scripts suggest about the path of the next one.
+#[derive(Debug, Default)]
+pub(crate) struct ScriptPaths {
+    /// Whether each script that was observed has always stayed in its shard.
+    stays: BTreeMap<ScriptHash, bool>,
+    hot_keys: HotKeys,
+}
+
+impl ScriptPaths {
+    /// Records a run of the script in the shard of its declared keys.
+    pub(crate) fn observe(&mut self, script: ScriptHash, has_stayed: bool) {
+        if self.stays.len() >= MAX_OBSERVED_SCRIPTS {
+            self.stays.clear();
+        }
+        *self.stays.entry(script).or_insert(true) &= has_stayed;
+    }
+
+    /// Records the keys of a newly planned request, if it needs the sequencer.
+    pub(crate) fn note_planned(&mut self, record: &Record, now: Mono) {
+        if cross_shard::request_in(&record.plan.operations).is_some() {
+            self.hot_keys.record(&record.body.command, now);
+        }
+    }
+
+    pub(crate) fn sequencer_replied(&mut self, now: Mono) {
+        self.hot_keys.sequencer_replied(now);
+    }
+
+    /// Completes the plan of a request that has scripts.
+    pub(crate) fn route(&self, record: &mut Record, is_sequencer_available: bool, now: Mono) {
+        let Record { body, retry, plan, .. } = record;
+        let Some(scripts) = plan.scripts else { return };
+        let stays = self.stays.get(&scripts).copied();
+        plan.script_order = match stays {
+            Some(true) if !body.orders_writes => ScriptOrder::Concurrent,
+            _ => ScriptOrder::HoldsOtherShards,
+        };
+        let prefers_sequencer = matches!(scripts, ScriptHash::Main(_))
+            && (stays == Some(false) || self.hot_keys.are_used_by(&body.command, now));
+        if (retry.needs_sequencer || prefers_sequencer && is_sequencer_available && !retry.is_overtaken)
+            && let Ok(sequenced) =
+                cross_shard::of_plan(&body.command, (Gather::Single, plan.operations.clone()))
+        {
+            plan.send_to_sequencer(sequenced);
+            plan.is_optionally_sequenced = !retry.needs_sequencer;
+        }
+    }
+}
