@@ -10,16 +10,13 @@ use crate::env::Env;
 use group::Group;
 use instruments::impossible;
 use maps::{GroupMap, GroupSet, SmallMap};
-use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, HOME};
 use proto::time::Mono;
-use sequencer::Sequencer;
-use sequencer::answering::Answering;
-use sequencer::lending::Lender;
+use sequencer::{KeySource, Sequencer};
 use std::mem::discriminant;
-use worker::siblings::messages::LendingMessage;
+use worker::siblings::messages::KeySourceMessage;
 
 /// The groups whose leader here delays an outcome, and the earliest time at which one is due.
 #[derive(Debug, Default)]
@@ -38,8 +35,7 @@ impl DelayedOutcomes {
 /// See the module documentation.
 #[derive(Default)]
 pub(crate) struct Participant {
-    lender: Lender,
-    answering: Answering,
+    key_source: KeySource,
     delayed_outcomes: DelayedOutcomes,
     /// For each shard, with their senders and in the order of arrival.
     early_messages: SmallMap<GroupId, Vec<(NodeId, BatchMessage)>>,
@@ -72,15 +68,15 @@ impl Participant {
     }
 
     /// Handles a message between the sequencer and another worker.
-    pub(crate) fn lending_message(
+    pub(crate) fn key_source_message(
         &mut self,
         sequencer: &mut Sequencer,
         from: CoreId,
-        message: LendingMessage,
+        message: KeySourceMessage,
     ) {
         match message {
-            LendingMessage::Wanted { group, since } => self.lender.want(from, group, since),
-            LendingMessage::Lent { group, image } => sequencer.image_lent(group, image),
+            KeySourceMessage::Wanted { group, since } => self.key_source.want_shard(from, group, since),
+            KeySourceMessage::Shared { group, copy } => sequencer.shard_shared(group, copy),
         }
     }
 
@@ -98,7 +94,7 @@ impl Participant {
     /// Frees unused values, and asks for overdue outcomes. Called once per tick.
     pub(crate) fn tick(&mut self, env: &mut Env) {
         let tick = env.config.tick;
-        self.lender.unpin_unused(env.now.mono, &mut env.remains);
+        self.key_source.unpin_unused(env.now.mono, &mut env.remains);
         let Some((_, home_leader)) = env.routing.group_leader(HOME) else { return };
         // The replies show the leader that the sequencer still works, so they must stay frequent.
         let timeout = env.outbox.round_trips().minimum(home_leader).min(4 * tick);
@@ -111,11 +107,8 @@ impl Participant {
 
     /// Handles a message for a serving leader that adds nothing to its log.
     pub(crate) fn serve(&mut self, env: &mut Env, from: NodeId, id: GroupId, message: BatchMessage) {
-        let (now, chunk_bytes) = (env.now.mono, env.config.value_chunk_bytes);
         let Some(group) = env.groups.get_mut(&id) else { return impossible() };
-        let at_least =
-            |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
-        let reply = match message {
+        match message {
             BatchMessage::Running(batch) => {
                 return group.batch_is_running(batch, env.now.mono, env.outbox.excused());
             }
@@ -123,21 +116,14 @@ impl Participant {
                 group.replica().broadcast_commit();
                 return env.dirty.insert(id);
             }
-            BatchMessage::CallsWanted(wanted) => {
-                group.end_outcome_delay(now);
+            BatchMessage::CallsWanted(_) => {
+                group.end_outcome_delay(env.now.mono);
                 env.dirty.insert(id);
-                return self.answering.want(id, from, wanted);
             }
-            BatchMessage::ItemsWanted { since, keys } => {
-                at_least(since).map(|shard| self.lender.supplier(id, chunk_bytes, now).items(shard, keys))
-            }
-            BatchMessage::PageWanted { since, cursor, all_databases } => at_least(since).and_then(|shard| {
-                self.lender.supplier(id, chunk_bytes, now).page(shard, cursor, all_databases)
-            }),
-            BatchMessage::ChunkWanted(chunk) => Some(self.lender.supplier(id, chunk_bytes, now).chunk(chunk)),
-            _ => None,
-        };
-        if let Some(message) = reply {
+            _ => {}
+        }
+        let Some(shard) = group.machine.as_shard() else { return };
+        if let Some(message) = self.key_source.receive(from, id, shard, message, &env.config, env.now.mono) {
             env.outbox.send(from, Message::Batch { group: HOME, message });
         }
     }
@@ -167,12 +153,11 @@ impl Participant {
     /// Answers the requests for which the replicas have now applied enough.
     #[inline]
     pub(crate) fn answer_waiting(&mut self, env: &mut Env) {
-        self.lender.lend(&env.groups, &mut env.outbox);
-        self.answering.answer(&env.groups, &env.config, &mut env.outbox);
+        self.key_source.advance(&env.groups, &env.config, &mut env.outbox);
     }
 
     #[cfg(debug_assertions)]
     pub(crate) fn check_invariants(&self) {
-        self.lender.check_invariants();
+        self.key_source.check_invariants();
     }
 }

@@ -4,7 +4,7 @@
 //! it has lost that majority or let a batch time out, it stays unavailable until its log has
 //! advanced: nodes that return still need an election.
 
-use super::SequencerContext;
+use crate::SequencerContext;
 use instruments::Planted;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
@@ -15,14 +15,14 @@ use std::time::Duration;
 
 /// A batch is aborted if a shard has not responded for this long, and for the time that slow links
 /// and disks add to two commits and to the transfer of large parts. That outlasts an election.
-pub(super) const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// A shard's timeout doubles each time that it exceeds it in a row, this many times at most. So
 /// batches still commit on a very slow network.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 
 /// What the sequencer knows about the shards. Each table has at most one entry for each shard.
 #[derive(Debug, Default)]
-pub(super) struct Availability {
+pub(crate) struct Availability {
     /// In ascending order.
     unreachable: Vec<GroupId>,
     /// Whether that was determined since the last tick.
@@ -34,23 +34,23 @@ pub(super) struct Availability {
 
 impl Availability {
     /// Whether all shards are available.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.unreachable.is_empty() && self.excluded.is_empty()
     }
 
-    pub(super) fn lacks(&self, group: GroupId) -> bool {
+    pub(crate) fn lacks(&self, group: GroupId) -> bool {
         self.unreachable.binary_search(&group).is_ok() || self.excluded.contains_key(&group)
     }
 
     /// The number of unavailable shards.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         let is_reachable = |group: &&GroupId| self.unreachable.binary_search(group).is_err();
         self.unreachable.len() + self.excluded.keys().filter(is_reachable).count()
     }
 
     /// Finds the unreachable shards, unless all were reachable during this tick.
-    pub(super) fn refresh(&mut self, ctx: &mut SequencerContext<'_>) {
-        if ctx.planted.is(Planted::LostShardAwaited) {
+    pub(crate) fn refresh(&mut self, ctx: &mut SequencerContext<'_>) {
+        if ctx.config.planted.is(Planted::LostShardAwaited) {
             return;
         }
         if !std::mem::replace(&mut self.is_fresh, true) || !self.unreachable.is_empty() {
@@ -65,12 +65,12 @@ impl Availability {
     }
 
     /// Leaves a shard out until its log has passed the present.
-    pub(super) fn exclude(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn exclude(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
         self.excluded.insert(group, ctx.clock.next(ctx.now.wall_ms));
     }
 
     /// Excludes a shard for which a batch has `waited` too long. Returns whether it did.
-    pub(super) fn time_out(
+    pub(crate) fn time_out(
         &mut self,
         group: GroupId,
         waited: Duration,
@@ -86,17 +86,17 @@ impl Availability {
     }
 
     /// A batch with these shards has committed quickly.
-    pub(super) fn responded(&mut self, took_part: impl Fn(&GroupId) -> bool) {
+    pub(crate) fn responded(&mut self, took_part: impl Fn(&GroupId) -> bool) {
         self.doublings.retain(|group, _| !took_part(group));
     }
 
     /// A shard has sent a state of this time.
-    pub(super) fn has_reached(&mut self, shard: GroupId, as_of: Timestamp) {
+    pub(crate) fn has_reached(&mut self, shard: GroupId, as_of: Timestamp) {
         self.excluded.retain(|group, until| *group != shard || as_of < *until);
     }
 
     /// Probes the excluded shards that are reachable. Called once per tick.
-    pub(super) fn tick(&mut self, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut SequencerContext<'_>) {
         self.is_fresh = false;
         if !self.unreachable.is_empty() {
             self.refresh(ctx);

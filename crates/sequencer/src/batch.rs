@@ -3,16 +3,16 @@
 //! A batch alternates between running and voting until the votes confirm a run. Locked keys do not
 //! change, and from the third round on whole shards are locked, so this ends.
 
-use super::availability::Availability;
-use super::cache::CopyCache;
-use super::copies::Copies;
-use super::fetch::Fetcher;
-use super::parts::Participant;
-use super::programs::Run;
-use super::queue::{Queue, Queued};
-use super::shipping::Shipping;
-use super::watches::ContendedKeys;
-use super::{SequencerContext, group_of};
+use crate::availability::Availability;
+use crate::cache::CopyCache;
+use crate::copies::Copies;
+use crate::fetch::Fetcher;
+use crate::parts::Participant;
+use crate::programs::Run;
+use crate::queue::{Queue, Queued};
+use crate::shipping::Shipping;
+use crate::watches::ContendedKeys;
+use crate::{SequencerContext, group_of};
 use bytes::Bytes;
 use maps::SmallMap;
 use proto::batch::BatchId;
@@ -29,7 +29,7 @@ use worker::outcomes::no_quorum;
 
 /// What a batch waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// For the copies that its next run needs.
     Fetching,
     /// For the votes.
@@ -39,7 +39,7 @@ pub(super) enum Stage {
 }
 
 /// The result of `Batch::advance`.
-pub(super) enum Progress {
+pub(crate) enum Progress {
     Waits,
     Moved,
     /// The batch cannot commit. The next one needs an ID above this one.
@@ -52,52 +52,52 @@ pub(super) enum Progress {
 
 /// A batch in progress.
 #[derive(Debug)]
-pub(super) struct Batch {
-    pub(super) id: BatchId,
+pub(crate) struct Batch {
+    pub(crate) id: BatchId,
     /// The time at which its requests run.
-    pub(super) time: Timestamp,
+    pub(crate) time: Timestamp,
     /// Whether a program may read a key that was written after that time.
-    pub(super) needs_later_time: bool,
-    pub(super) stage: Stage,
-    pub(super) started: Mono,
+    pub(crate) needs_later_time: bool,
+    pub(crate) stage: Stage,
+    pub(crate) started: Mono,
     /// How long it has waited since a shard last responded.
-    pub(super) waited: Duration,
+    pub(crate) waited: Duration,
     /// The bytes of chunks and pages since `announces_until` was last set.
-    pub(super) transferred_bytes: usize,
+    pub(crate) transferred_bytes: usize,
     /// Until this time, it tells all nodes that a transfer is making progress.
-    pub(super) announces_until: Mono,
+    pub(crate) announces_until: Mono,
     /// In the order of the queue.
-    pub(super) requests: Vec<Queued>,
-    pub(super) copies: Copies,
-    pub(super) fetcher: Fetcher,
+    pub(crate) requests: Vec<Queued>,
+    pub(crate) copies: Copies,
+    pub(crate) fetcher: Fetcher,
     /// The keys of this node that its last run has lacked.
-    pub(super) borrowed: Vec<Bytes>,
-    pub(super) shipping: Shipping,
+    pub(crate) borrowed: Vec<Bytes>,
+    pub(crate) shipping: Shipping,
     /// The result of the last run of its programs.
-    pub(super) run: Run,
+    pub(crate) run: Run,
     /// For each request, whether the parts contain it. A live request that they do not contain has
     /// a changed watched key.
-    pub(super) executed: Vec<bool>,
-    pub(super) participants: SmallMap<GroupId, Participant>,
+    pub(crate) executed: Vec<bool>,
+    pub(crate) participants: SmallMap<GroupId, Participant>,
     /// The shards that have rejected a part at the memory limit, and accept the scripts that may
     /// pass it.
-    pub(super) full_shards: Vec<GroupId>,
+    pub(crate) full_shards: Vec<GroupId>,
     /// How often parts were sent, apart from those that only take locks.
-    pub(super) rounds: u32,
+    pub(crate) rounds: u32,
     /// How often the present votes were checked.
-    pub(super) checks: u32,
+    pub(crate) checks: u32,
     /// Whether its only request reads the whole key space.
-    pub(super) needs_all_shards: bool,
+    pub(crate) needs_all_shards: bool,
     /// Whether its only request shows versions, so that it uses no copy that a batch has left.
-    pub(super) has_stored_versions: bool,
+    pub(crate) has_stored_versions: bool,
     /// The tentative writes on which the keys that its programs have read depend.
-    pub(super) sources: Dots,
+    pub(crate) sources: Dots,
     /// The reply to each request, once the commit is queued.
-    pub(super) replies: Vec<SequencerReply>,
+    pub(crate) replies: Vec<SequencerReply>,
 }
 
 impl Batch {
-    pub(super) fn new(
+    pub(crate) fn new(
         id: BatchId,
         time: Timestamp,
         requests: Vec<Queued>,
@@ -134,7 +134,7 @@ impl Batch {
     }
 
     /// Takes the next step, if what it waits for has arrived.
-    pub(super) fn advance(
+    pub(crate) fn advance(
         &mut self,
         queue: &mut Queue,
         cache: &mut CopyCache,
@@ -179,7 +179,7 @@ impl Batch {
     }
 
     /// Handles a shard's reply.
-    pub(super) fn receive(&mut self, message: BatchMessage, cache: &mut CopyCache) {
+    pub(crate) fn receive(&mut self, message: BatchMessage, cache: &mut CopyCache) {
         let is_news = match message {
             BatchMessage::Vote { shard, id, attempt, vote } if id == self.id => {
                 self.participants.get_mut(&shard).is_some_and(|participant| participant.voted(attempt, vote))
@@ -200,7 +200,7 @@ impl Batch {
     }
 
     /// The shards whose reply is missing.
-    pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
         let silent = self.participants.iter().filter(|(_, participant)| !participant.has_replied());
         silent
             .map(|(group, _)| *group)
@@ -209,7 +209,7 @@ impl Batch {
     }
 
     /// Leaves the requests from this index on to later batches.
-    pub(super) fn truncate(&mut self, len: usize, queue: &mut Queue) {
+    pub(crate) fn truncate(&mut self, len: usize, queue: &mut Queue) {
         if len < self.requests.len() {
             queue.put_back(self.requests.split_off(len), true);
         }
@@ -217,7 +217,7 @@ impl Batch {
 }
 
 /// Ends a request whose outcome is clear without any shard's vote.
-pub(super) fn screen(
+pub(crate) fn screen(
     queued: &mut Queued,
     contended: &ContendedKeys,
     availability: &Availability,
@@ -253,7 +253,7 @@ pub(super) fn screen(
 
 #[cfg(debug_assertions)]
 impl Batch {
-    pub(super) fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let requests = self.requests.len();
         let replies = if self.stage == Stage::Committing { requests } else { 0 };
         assert_eq!(self.replies.len(), replies, "a batch's replies are not those of its commit");

@@ -13,7 +13,7 @@ use proto::ids::GroupId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(super) struct Charges {
+pub(crate) struct Charges {
     by_key: BTreeMap<Bytes, Charge>,
     /// For each shard, the last batch that has written such keys, until the shard has applied it.
     written: SmallMap<GroupId, (BatchId, Vec<Bytes>)>,
@@ -28,25 +28,25 @@ struct Charge {
 }
 
 impl Charges {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_key.len()
     }
 
     /// The size of a key at its last answer, if it was large.
-    pub(super) fn size_of(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn size_of(&self, key: &[u8]) -> Option<u64> {
         self.by_key.get(key).map(|charge| charge.size_bytes)
     }
 
-    pub(super) fn cost_of(&self, key: &[u8]) -> u64 {
+    pub(crate) fn cost_of(&self, key: &[u8]) -> u64 {
         self.by_key.get(key).map_or(0, |charge| charge.cost_bytes)
     }
 
     /// Records an answer for this version of a key.
-    pub(super) fn add(&mut self, key: &[u8], version: Timestamp, size_bytes: u64, mut cost_bytes: u64) {
+    pub(crate) fn add(&mut self, key: &[u8], version: Timestamp, size_bytes: u64, mut cost_bytes: u64) {
         match self.by_key.get(key) {
             Some(known) if version <= known.explained_until => cost_bytes += known.cost_bytes,
             None if self.by_key.len() >= MAX_CHARGED_KEYS => *self = Charges::default(),
@@ -57,12 +57,12 @@ impl Charges {
             .insert(Bytes::copy_from_slice(key), Charge { cost_bytes, size_bytes, explained_until: version });
     }
 
-    pub(super) fn remove(&mut self, key: &[u8]) {
+    pub(crate) fn remove(&mut self, key: &[u8]) {
         self.by_key.remove(key);
     }
 
     /// A batch that has written this key is committed.
-    pub(super) fn note_written(&mut self, key: &[u8], group: GroupId, id: BatchId) {
+    pub(crate) fn note_written(&mut self, key: &[u8], group: GroupId, id: BatchId) {
         let Some((key, _)) = self.by_key.get_key_value(key) else { return };
         let (batch, keys) = self.written.entry(group).or_default();
         if std::mem::replace(batch, id) != id {
@@ -72,7 +72,7 @@ impl Charges {
     }
 
     /// Learns the last batch that a shard has applied, and when it did.
-    pub(super) fn resolve(&mut self, group: GroupId, previous: Option<(BatchId, Timestamp)>) {
+    pub(crate) fn resolve(&mut self, group: GroupId, previous: Option<(BatchId, Timestamp)>) {
         let Some((_, at)) =
             previous.filter(|(id, _)| self.written.get(&group).is_some_and(|(of, _)| of == id))
         else {

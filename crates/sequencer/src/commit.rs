@@ -4,11 +4,11 @@
 //! Clients get their replies before the other shards have the outcome. A later request for the same
 //! keys waits for their locks, so it cannot miss the batch.
 
-use super::batch::Batch;
-use super::cache::CopyCache;
-use super::copies::{KeyCopy, Source};
-use super::{SequencerContext, group_of};
+use crate::batch::Batch;
+use crate::cache::CopyCache;
+use crate::copies::{CopySource, KeyCopy};
 use crate::limits::MAX_BATCH_BYTES;
+use crate::{SequencerContext, group_of};
 use bytes::Bytes;
 use group::scripts::Sandbox;
 use instruments::Planted;
@@ -35,7 +35,7 @@ type ShardReplies = SmallMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
 
 impl Batch {
     /// Builds the replies, and queues the commit entry at the home shard.
-    pub(super) fn queue_commit(&mut self, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn queue_commit(&mut self, ctx: &mut SequencerContext<'_>) {
         let dots_read = self.dots_read();
         let mut shards = ShardReplies::new();
         for (&group, participant) in &mut self.participants {
@@ -144,7 +144,7 @@ impl Batch {
     }
 
     /// Distributes the results of a batch that was committed at this time.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         mut self,
         committed: Timestamp,
         cache: &mut CopyCache,
@@ -156,7 +156,7 @@ impl Batch {
     }
 
     /// Sends the outcome to the participants. A shard that does not receive it asks for it.
-    pub(super) fn send_outcome(&self, committed: Option<Timestamp>, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn send_outcome(&self, committed: Option<Timestamp>, ctx: &mut SequencerContext<'_>) {
         let has_it = |group: GroupId| group == HOME && committed.is_some();
         for group in self.participants.keys().copied().filter(|group| !has_it(*group)) {
             ctx.send_to_leader(group, BatchMessage::Outcome { id: self.id, committed });
@@ -202,7 +202,7 @@ impl Batch {
             cache.charges.note_written(key, group_of(ctx.routing, key), self.id);
         }
         let left = |sandbox: &Sandbox, key: &[u8]| {
-            KeyCopy::new(sandbox.state().get(key).map(|item| item.to_item()), Source::LeftBy(self.id))
+            KeyCopy::new(sandbox.state().get(key).map(|item| item.to_item()), CopySource::LeftBy(self.id))
         };
         for (group, key) in &self.run.overwritten {
             if let (Some(sandbox), Some(key)) = (&self.run.sandbox, key) {
@@ -219,7 +219,8 @@ impl Batch {
                 _ => {}
             }
         }
-        let parts = self.participants.values().filter(|_| !ctx.planted.is(Planted::OverwrittenCopyKept));
+        let parts =
+            self.participants.values().filter(|_| !ctx.config.planted.is(Planted::OverwrittenCopyKept));
         let later = parts.flat_map(|known| &known.part.steps).filter_map(Step::as_write).map(keys_of);
         let mut is_flushed = self.needs_all_shards;
         for keys in later {

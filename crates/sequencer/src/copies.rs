@@ -3,7 +3,7 @@
 //! A copy comes from a replica of this node, however stale, from the cache, or from the shard's
 //! leader. Any source is safe, because the shard's vote shows whether the copy is current.
 
-use super::cache::CopyCache;
+use crate::cache::CopyCache;
 use bytes::Bytes;
 use group::Group;
 use group::scripts::Sandbox;
@@ -16,17 +16,17 @@ use proto::sequencer::HOME;
 use shard::ShardMachine;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
-use worker::siblings::messages::Image;
+use worker::siblings::messages::ShardCopy;
 
 /// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
 /// metadata may be old. A shard that still differs finds the copy of an overdue key not current.
-pub(super) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
+pub(crate) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
     groups.get(&HOME).and_then(|group| group.machine.as_shard()).is_some_and(|home| home.state.holds_expiry())
 }
 
 /// Where a copy comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum CopySource {
     /// A replica whose state had this time. The item has its real version.
     Replica(Timestamp),
     /// The programs of this batch have written it. Its shard has not reported the outcome yet.
@@ -37,34 +37,34 @@ pub(super) enum Source {
 
 /// A key as some state of its shard had it.
 #[derive(Clone, Debug)]
-pub(super) struct KeyCopy {
-    pub(super) item: Option<Item>,
-    pub(super) source: Source,
+pub(crate) struct KeyCopy {
+    pub(crate) item: Option<Item>,
+    pub(crate) source: CopySource,
 }
 
 impl KeyCopy {
-    pub(super) fn new(item: Option<Item>, source: Source) -> KeyCopy {
+    pub(crate) fn new(item: Option<Item>, source: CopySource) -> KeyCopy {
         KeyCopy { item, source }
     }
 
     /// The assumption that a key is absent.
-    pub(super) fn guess() -> KeyCopy {
-        KeyCopy::new(None, Source::Replica(Timestamp::ZERO))
+    pub(crate) fn guess() -> KeyCopy {
+        KeyCopy::new(None, CopySource::Replica(Timestamp::ZERO))
     }
 
-    pub(super) fn is_guess(&self) -> bool {
-        self.item.is_none() && self.source == Source::Replica(Timestamp::ZERO)
+    pub(crate) fn is_guess(&self) -> bool {
+        self.item.is_none() && self.source == CopySource::Replica(Timestamp::ZERO)
     }
 
-    /// Replaces `Source::LeftBy` if the vote shows when that batch was applied.
-    pub(super) fn resolve(&mut self, vote: &Vote) {
-        if let Some((_, at)) = vote.previous.filter(|(id, _)| self.source == Source::LeftBy(*id)) {
-            self.source = Source::Applied(at);
+    /// Replaces `CopySource::LeftBy` if the vote shows when that batch was applied.
+    pub(crate) fn resolve(&mut self, vote: &Vote) {
+        if let Some((_, at)) = vote.previous.filter(|(id, _)| self.source == CopySource::LeftBy(*id)) {
+            self.source = CopySource::Applied(at);
         }
     }
 
     /// Whether this is the key's state at `time`, at which the shard reports this `version`.
-    pub(super) fn is_current(
+    pub(crate) fn is_current(
         &self,
         version: Option<Timestamp>,
         time: Timestamp,
@@ -76,8 +76,8 @@ impl KeyCopy {
             .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms() || holds_expiry(groups)));
         match (live, version, self.source) {
             (None, None, _) => true,
-            (Some(item), Some(version), Source::Replica(_)) => item.version == version,
-            (Some(_), Some(version), Source::Applied(at)) => version <= at,
+            (Some(item), Some(version), CopySource::Replica(_)) => item.version == version,
+            (Some(_), Some(version), CopySource::Applied(at)) => version <= at,
             _ => false,
         }
     }
@@ -85,95 +85,95 @@ impl KeyCopy {
 
 /// A state of a shard that this worker can read without waiting.
 #[derive(Clone, Copy)]
-pub(super) enum Local<'a> {
+pub(crate) enum LocalShard<'a> {
     Replica(&'a ShardMachine),
-    Image(&'a Image),
+    Copy(&'a ShardCopy),
 }
 
-impl Local<'_> {
+impl LocalShard<'_> {
     /// A sandbox with all its keys, as they are at this time.
-    pub(super) fn sandbox(self, at: Timestamp, protocol: u8, groups: &GroupMap<Group>) -> Sandbox {
-        let image = match self {
-            Local::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
-            Local::Image(image) => &image.state,
+    pub(crate) fn sandbox(self, at: Timestamp, protocol: u8, groups: &GroupMap<Group>) -> Sandbox {
+        let copy = match self {
+            LocalShard::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
+            LocalShard::Copy(copy) => &copy.state,
         };
-        // A lent image has no index of expiries.
-        let mut state = ShardState::new(image.first_slot(), image.slot_count());
+        // A shared copy has no index of expiries.
+        let mut state = ShardState::new(copy.first_slot(), copy.slot_count());
         state.hold_expiry(holds_expiry(groups));
-        image.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
-        state.advance(at.max(image.last()));
+        copy.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        state.advance(at.max(copy.last()));
         state.sweep_fields(usize::MAX);
         Sandbox::on(state, protocol)
     }
 
     fn as_of(self) -> Timestamp {
         match self {
-            Local::Replica(shard) => shard.state.last(),
-            Local::Image(image) => image.as_of,
+            LocalShard::Replica(shard) => shard.state.last(),
+            LocalShard::Copy(copy) => copy.as_of,
         }
     }
 
     /// A copy of a key. It shares the value, so it costs the same whatever its size.
-    pub(super) fn copy(self, key: &[u8]) -> KeyCopy {
+    pub(crate) fn copy(self, key: &[u8]) -> KeyCopy {
         let item = match self {
-            Local::Replica(shard) => shard.original(key),
-            Local::Image(image) => image.saved.get(key).map(Item::view).or_else(|| image.state.get(key)),
+            LocalShard::Replica(shard) => shard.original(key),
+            LocalShard::Copy(copy) => copy.saved.get(key).map(Item::view).or_else(|| copy.state.get(key)),
         };
-        KeyCopy::new(item.map(ItemRef::to_item), Source::Replica(self.as_of()))
+        KeyCopy::new(item.map(ItemRef::to_item), CopySource::Replica(self.as_of()))
     }
 
     /// Whether it is at least as new as a copy from this source.
-    fn has_reached(self, source: Source) -> bool {
+    fn has_reached(self, source: CopySource) -> bool {
         match (source, self) {
-            (Source::Replica(at) | Source::Applied(at), _) => self.as_of() >= at,
-            (Source::LeftBy(id), Local::Replica(shard)) => shard.batches.last_applied() >= id,
-            (Source::LeftBy(id), Local::Image(image)) => image.last_applied >= id,
+            (CopySource::Replica(at) | CopySource::Applied(at), _) => self.as_of() >= at,
+            (CopySource::LeftBy(id), LocalShard::Replica(shard)) => shard.batches.last_applied() >= id,
+            (CopySource::LeftBy(id), LocalShard::Copy(copy)) => copy.last_applied >= id,
         }
     }
 }
 
 /// A copy that belongs to a batch.
 #[derive(Debug)]
-pub(super) struct BatchCopy {
-    pub(super) copy: KeyCopy,
-    pub(super) group: GroupId,
+pub(crate) struct BatchCopy {
+    pub(crate) copy: KeyCopy,
+    pub(crate) group: GroupId,
     /// The last run that has used it; 0 if none has.
-    pub(super) used_in: u32,
+    pub(crate) used_in: u32,
 }
 
 /// The copies of one batch.
 #[derive(Debug, Default)]
-pub(super) struct Copies {
-    pub(super) keys: BTreeMap<Bytes, BatchCopy>,
-    pub(super) images: SmallMap<GroupId, Image>,
+pub(crate) struct Copies {
+    pub(crate) keys: BTreeMap<Bytes, BatchCopy>,
+    pub(crate) shards: SmallMap<GroupId, ShardCopy>,
     /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
     /// from that state or a later one is current.
-    pub(super) locked_since: SmallMap<GroupId, Timestamp>,
+    pub(crate) locked_since: SmallMap<GroupId, Timestamp>,
     /// The keys whose values are too large to fetch.
-    pub(super) too_large: BTreeSet<Bytes>,
+    pub(crate) too_large: BTreeSet<Bytes>,
 }
 
 impl Copies {
     /// A state of a shard that is at least as new as `since`.
-    pub(super) fn local<'a>(
+    pub(crate) fn local<'a>(
         &'a self,
         group: GroupId,
         since: Timestamp,
         groups: &'a GroupMap<Group>,
-    ) -> Option<Local<'a>> {
-        let replica = groups.get(&group).and_then(|group| group.machine.as_shard()).map(Local::Replica);
-        let image = || self.images.get(&group).map(Local::Image);
-        let is_new = |local: &Local<'_>| local.as_of() >= since;
-        replica.filter(is_new).or_else(|| image().filter(is_new))
+    ) -> Option<LocalShard<'a>> {
+        let replica = groups.get(&group).and_then(|group| group.machine.as_shard()).map(LocalShard::Replica);
+        let copy = || self.shards.get(&group).map(LocalShard::Copy);
+        let is_new = |local: &LocalShard<'_>| local.as_of() >= since;
+        replica.filter(is_new).or_else(|| copy().filter(is_new))
     }
 
     /// The time that a state of this shard must have reached to be worth copying.
-    pub(super) fn floor(&self, group: GroupId) -> Timestamp {
+    pub(crate) fn floor(&self, group: GroupId) -> Timestamp {
         self.locked_since.get(&group).copied().unwrap_or_default()
     }
 
     /// The newest copy of a key that is available without waiting.
-    pub(super) fn find(
+    pub(crate) fn find(
         &self,
         key: &[u8],
         group: GroupId,
@@ -185,7 +185,7 @@ impl Copies {
         let cached = cache.and_then(|cache| cache.get(key)).filter(|_| floor == Timestamp::ZERO);
         match cached.filter(|cached| local.is_none_or(|local| !local.has_reached(cached.source))) {
             Some(cached) => {
-                if !matches!(cached.source, Source::Replica(_)) {
+                if !matches!(cached.source, CopySource::Replica(_)) {
                     reached(Mark::LeftCopyUsed);
                 }
                 Some(cached.clone())
@@ -195,14 +195,14 @@ impl Copies {
     }
 
     /// The key with the largest value, and its size.
-    pub(super) fn largest(&self) -> Option<(&Bytes, usize)> {
+    pub(crate) fn largest(&self) -> Option<(&Bytes, usize)> {
         let sizes =
             self.keys.iter().filter_map(|(key, known)| Some((key, known.copy.item.as_ref()?.heap_bytes())));
         sizes.max_by_key(|(_, bytes)| *bytes)
     }
 
     /// Adds or replaces the copy of a key.
-    pub(super) fn put(&mut self, key: Bytes, group: GroupId, copy: KeyCopy) {
+    pub(crate) fn put(&mut self, key: Bytes, group: GroupId, copy: KeyCopy) {
         match self.keys.get_mut(&key) {
             Some(known) => known.copy = copy,
             None => drop(self.keys.insert(key, BatchCopy { copy, group, used_in: 0 })),

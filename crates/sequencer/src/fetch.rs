@@ -2,11 +2,10 @@
 //!
 //! If the node has a replica, the sequencer waits briefly for it to catch up, or borrows it from
 //! its worker: values are then shared and not transferred. Otherwise it asks the shard's leader.
-//! `lending` is the other side.
+//! `key_source` is the other side.
 
-use super::SequencerContext;
-use super::copies::{Copies, KeyCopy, Source};
-use super::download::Download;
+use crate::SequencerContext;
+use crate::copies::{Copies, CopySource, KeyCopy};
 use crate::limits::MAX_BATCH_BYTES;
 use bytes::Bytes;
 use instruments::impossible;
@@ -15,13 +14,13 @@ use maps::SmallMap;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::sequencer::{BatchMessage, Excerpt, FetchedItem};
+use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem};
 use proto::slots::slot_of;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
-use storage::state::{Item, ShardState, decode_item};
+use storage::state::{Item, ShardState, decode_chunk, decode_item};
 use worker::resend_timer::ResendTimer;
-use worker::siblings::messages::{Image, LendingMessage, WorkerMessage};
+use worker::siblings::messages::{KeySourceMessage, ShardCopy, WorkerMessage};
 
 /// What is needed from one shard.
 #[derive(Debug, Default)]
@@ -32,7 +31,7 @@ struct Want {
     /// Whether all keys are needed.
     is_whole: bool,
     /// The pages so far, and the cursor of the next one.
-    pages: Option<(Image, u64)>,
+    pages: Option<(ShardCopy, u64)>,
     /// A reply whose large items are being fetched.
     download: Option<Download>,
     /// When the leader is asked next; `None` before the first poll.
@@ -43,7 +42,7 @@ struct Want {
 
 /// The outstanding needs of a batch.
 #[derive(Debug, Default)]
-pub(super) struct Fetcher {
+pub(crate) struct Fetcher {
     wants: SmallMap<GroupId, Want>,
     /// The number of messages sent.
     sent: u64,
@@ -52,15 +51,15 @@ pub(super) struct Fetcher {
     /// The size of the newest copy of each key that was fetched in chunks.
     large_bytes: BTreeMap<Bytes, usize>,
     /// Whether a shard was too large to fetch whole.
-    pub(super) is_exhausted: bool,
+    pub(crate) is_exhausted: bool,
 }
 
 impl Fetcher {
-    pub(super) fn want_key(&mut self, group: GroupId, key: Bytes, since: Timestamp) {
+    pub(crate) fn want_key(&mut self, group: GroupId, key: Bytes, since: Timestamp) {
         self.want(group, since).keys.insert(key);
     }
 
-    pub(super) fn want_shard(&mut self, group: GroupId, since: Timestamp) {
+    pub(crate) fn want_shard(&mut self, group: GroupId, since: Timestamp) {
         self.want(group, since).is_whole = true;
     }
 
@@ -70,16 +69,16 @@ impl Fetcher {
         want
     }
 
-    pub(super) fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.sent
     }
 
-    pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
         self.wants.keys().copied()
     }
 
     /// Takes what is available locally, and requests the rest. Returns whether nothing is missing.
-    pub(super) fn poll(&mut self, copies: &mut Copies, ctx: &mut SequencerContext<'_>) -> bool {
+    pub(crate) fn poll(&mut self, copies: &mut Copies, ctx: &mut SequencerContext<'_>) -> bool {
         for (&group, want) in &mut self.wants {
             if let Some(local) = copies.local(group, want.since, ctx.groups) {
                 let found: Vec<_> =
@@ -96,17 +95,17 @@ impl Fetcher {
     }
 
     /// Handles a sibling's reply.
-    pub(super) fn image_lent(&mut self, group: GroupId, image: Option<Box<Image>>, copies: &mut Copies) {
+    pub(crate) fn shard_shared(&mut self, group: GroupId, copy: Option<Box<ShardCopy>>, copies: &mut Copies) {
         let Some(want) = self.wants.get_mut(&group) else { return };
-        match image {
-            Some(image) if image.as_of >= want.since => drop(copies.images.insert(group, *image)),
+        match copy {
+            Some(copy) if copy.as_of >= want.since => drop(copies.shards.insert(group, *copy)),
             Some(_) => {}
             None => want.query = Some(ResendTimer::default()),
         }
     }
 
     /// Handles a leader's reply. Returns whether it has anything that was missing.
-    pub(super) fn receive(&mut self, group: GroupId, message: BatchMessage, copies: &mut Copies) -> bool {
+    pub(crate) fn receive(&mut self, group: GroupId, message: BatchMessage, copies: &mut Copies) -> bool {
         let Some(want) = self.wants.get_mut(&group) else { return false };
         let download = match message {
             BatchMessage::Chunk { id, records, next, .. } => {
@@ -138,7 +137,7 @@ impl Fetcher {
     }
 
     /// Handles a reply with keys. Returns whether any of them was missing.
-    pub(super) fn items_arrived(
+    pub(crate) fn items_arrived(
         &mut self,
         group: GroupId,
         as_of: Timestamp,
@@ -163,7 +162,7 @@ impl Fetcher {
                 copies.too_large.insert(key);
                 continue;
             }
-            copies.put(key, group, KeyCopy::new(item, Source::Replica(as_of)));
+            copies.put(key, group, KeyCopy::new(item, CopySource::Replica(as_of)));
         }
         let is_news = want.keys.len() < missing;
         if is_news {
@@ -184,7 +183,7 @@ impl Fetcher {
         copies: &mut Copies,
     ) -> bool {
         let Some(want) = self.wants.get_mut(&group) else { return impossible() };
-        let Some((mut image, _)) = want.pages.take() else { return impossible() };
+        let Some((mut copy, _)) = want.pages.take() else { return impossible() };
         if want.is_on_this_node && items.iter().any(|(_, fetched)| *fetched == FetchedItem::TooLarge) {
             return false;
         }
@@ -193,21 +192,21 @@ impl Fetcher {
         let mut pinned = pinned.into_iter();
         for (key, fetched) in items {
             self.page_bytes += 64 + key.len() + fetched.weight_bytes();
-            match item_of(&fetched, &mut pinned).filter(|_| image.state.covers(slot_of(&key))) {
-                Some(item) => image.state.put(&key, item),
+            match item_of(&fetched, &mut pinned).filter(|_| copy.state.covers(slot_of(&key))) {
+                Some(item) => copy.state.put(&key, item),
                 None => self.is_exhausted = true,
             }
         }
         self.is_exhausted |= self.page_bytes > MAX_TRANSFERRED_BYTES;
-        image.as_of = image.as_of.min(as_of);
+        copy.as_of = copy.as_of.min(as_of);
         match next {
             _ if self.is_exhausted => {
                 self.wants.values_mut().for_each(|want| (want.is_whole, want.pages) = (false, None))
             }
-            Some(next) => want.pages = Some((image, next)),
+            Some(next) => want.pages = Some((copy, next)),
             None => {
                 reached(Mark::ShardFetched);
-                copies.images.insert(group, image);
+                copies.shards.insert(group, copy);
             }
         }
         true
@@ -238,8 +237,8 @@ impl Want {
         match self.query {
             None if self.is_on_this_node && (!ctx.layout.has(group) || ctx.replica(group).is_some()) => {
                 if !ctx.layout.has(group) {
-                    let request = LendingMessage::Wanted { group, since };
-                    ctx.outbox.post(ctx.layout.core_of(group), WorkerMessage::Lending(request));
+                    let request = KeySourceMessage::Wanted { group, since };
+                    ctx.outbox.post(ctx.layout.core_of(group), WorkerMessage::KeySource(request));
                 }
                 if since > Timestamp::ZERO {
                     ctx.send_to_leader(group, BatchMessage::CommitIndexWanted);
@@ -254,7 +253,7 @@ impl Want {
         let message = if let Some(chunk) = self.download.as_ref().and_then(Download::next_chunk) {
             BatchMessage::ChunkWanted(chunk)
         } else if self.is_whole {
-            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, ctx), 0));
+            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_copy(group, ctx), 0));
             BatchMessage::PageWanted { since, cursor: *cursor, all_databases: true }
         } else {
             let mut bytes = 0;
@@ -279,12 +278,56 @@ fn item_of(fetched: &FetchedItem, pinned: &mut impl Iterator<Item = Item>) -> Op
     }
 }
 
-fn empty_image(group: GroupId, ctx: &SequencerContext<'_>) -> Image {
+fn empty_copy(group: GroupId, ctx: &SequencerContext<'_>) -> ShardCopy {
     let placement = group.shard().and_then(|shard| ctx.routing.placement(shard)).expect("a shard of the map");
-    Image {
+    ShardCopy {
         state: ShardState::new(placement.first_slot, placement.last_slot.0 - placement.first_slot.0 + 1),
         saved: BTreeMap::new(),
         as_of: Timestamp(u64::MAX),
         last_applied: BatchId::default(),
+    }
+}
+
+/// Fetches the large items of a leader's reply, one chunk at a time.
+///
+/// The reply is held until all its items have arrived, and is then handled like any other.
+#[derive(Debug)]
+struct Download {
+    reply: BatchMessage,
+    /// In the order of the reply.
+    items: Vec<Item>,
+    /// The next chunk of each incomplete item, the first item last.
+    missing: Vec<ChunkId>,
+}
+
+impl Download {
+    fn of(reply: BatchMessage) -> Download {
+        let first_chunk = |item: &FetchedItem| match item {
+            FetchedItem::Pinned(digest) => Some(ChunkId { digest: *digest, offset: 0 }),
+            _ => None,
+        };
+        let missing = match &reply {
+            BatchMessage::Items { items, .. } => {
+                items.iter().rev().filter_map(|(.., item)| first_chunk(item)).collect()
+            }
+            BatchMessage::Page { items, .. } => {
+                items.iter().rev().filter_map(|(_, item)| first_chunk(item)).collect()
+            }
+            _ => Vec::new(),
+        };
+        Download { reply, items: Vec::new(), missing }
+    }
+
+    /// The chunk to request; `None` if all have arrived.
+    fn next_chunk(&self) -> Option<ChunkId> {
+        self.missing.last().copied()
+    }
+
+    /// Adds that chunk. `None` if it is invalid.
+    fn with_chunk(mut self, records: &[u8], next: Option<u64>) -> Option<Download> {
+        let id = self.missing.pop()?;
+        decode_chunk(&mut self.items, records).ok()?;
+        self.missing.extend(next.map(|offset| ChunkId { offset, ..id }));
+        Some(self)
     }
 }

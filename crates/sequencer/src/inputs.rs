@@ -5,13 +5,13 @@
 //! command needs all of it, or once shipping has cost more (`charges`). The same holds for a whole
 //! shard.
 
-use super::batch::Batch;
-use super::cache::CopyCache;
-use super::loader::Remote;
-use super::programs::declared_keys;
-use super::shipping::{Target, Trip};
-use super::{SequencerContext, group_of};
+use crate::batch::Batch;
+use crate::cache::CopyCache;
 use crate::limits::MAX_BATCH_BYTES;
+use crate::loader::Remote;
+use crate::programs::declared_keys;
+use crate::shipping::{Target, Trip};
+use crate::{SequencerContext, group_of};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -22,13 +22,13 @@ use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::BTreeSet;
 
 /// Whether calls can be shipped to a shard.
-pub(super) fn takes_calls(group: GroupId, ctx: &SequencerContext<'_>) -> bool {
+pub(crate) fn takes_calls(group: GroupId, ctx: &SequencerContext<'_>) -> bool {
     !ctx.routing.replicas(group).contains(&ctx.outbox.me())
 }
 
 impl Batch {
     /// Requests the declared keys that are not at hand, so that one run usually suffices.
-    pub(super) fn prefetch(&mut self, cache: &CopyCache, ctx: &SequencerContext<'_>) {
+    pub(crate) fn prefetch(&mut self, cache: &CopyCache, ctx: &SequencerContext<'_>) {
         let mut missing = BTreeSet::new();
         for queued in self.requests.iter().filter(|queued| queued.is_live()) {
             let CrossShardRequest::Program(program) = &queued.request else { continue };
@@ -43,7 +43,7 @@ impl Batch {
     }
 
     /// Requests a copy of a key, unless its calls will be shipped.
-    pub(super) fn want_if_small(
+    pub(crate) fn want_if_small(
         &mut self,
         group: GroupId,
         key: Bytes,
@@ -65,14 +65,14 @@ impl Batch {
     }
 
     /// Requests what a void run of this many work units has lacked.
-    pub(super) fn want_lacking(
+    pub(crate) fn want_lacking(
         &mut self,
         remote: impl IntoIterator<Item = (Target, Remote)>,
         units: u64,
         cache: &mut CopyCache,
         ctx: &SequencerContext<'_>,
     ) {
-        let (trip, counts_costs) = (self.trip(units, ctx), ctx.small_value_bytes > 0);
+        let (trip, counts_costs) = (self.trip(units, ctx), ctx.config.small_value_bytes > 0);
         for (target, Remote { calls, known, needs_copy, .. }) in
             remote.into_iter().filter(|(_, it)| it.is_lacking)
         {
@@ -116,7 +116,7 @@ impl Batch {
     }
 
     fn trip(&self, units: u64, ctx: &SequencerContext<'_>) -> Trip {
-        Trip { batch: self.id, time: self.time, units, small_value_bytes: ctx.small_value_bytes }
+        Trip { batch: self.id, time: self.time, units, small_value_bytes: ctx.config.small_value_bytes }
     }
 }
 

@@ -1,49 +1,48 @@
 //! The sequencer executes all requests whose keys are in several shards
 //! (`docs/internals/transactions.md`).
 //!
-//! It runs at the leader of the home shard, and works on one batch at a time:
+//! This crate owns the waiting requests, the current batch and its copies of keys ([`Sequencer`]),
+//! and what a shard keeps in order to supply those keys ([`KeySource`]). Locks, votes and outcomes
+//! belong to the crates `group` and `shard`.
+//!
+//! The sequencer runs at the leader of the home shard, and works on one batch at a time:
 //!
 //! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
 //!    returns those that have waited long, or need a shard without `availability`.
 //! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
-//!    this worker lacks, `inputs` chooses between `fetch` (with `lending`, and `download` for large
-//!    values) and `shipping` the calls to its leader (`answering`). `cache` keeps copies for later
-//!    batches, and `listing` serves the commands on all keys.
+//!    this worker lacks, `inputs` chooses between `fetch` and `shipping` the calls to its leader.
+//!    `cache` keeps copies for later batches.
 //! 3. `parts` sends each shard its part, which locks its keys.
 //! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
-//!    keeps its locks. Otherwise `upload` sends the large values that move between shards.
+//!    keeps its locks. Otherwise `parts` sends the large values that move between shards.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
 //!
 //! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
 //! the shards ask the home shard for the outcome of an unfinished batch.
 //!
-//! Invariant: it never aborts a batch whose commit it has queued.
+//! Invariants: it never aborts a batch whose commit it has queued. It uses no result before the
+//! votes have confirmed the copies that led to it.
 
-pub mod answering;
 mod availability;
 mod batch;
 mod cache;
 mod charges;
 mod commit;
 mod copies;
-mod download;
 mod fetch;
-mod guesses;
 mod inputs;
-pub mod lending;
+mod key_source;
 pub mod limits;
-mod listing;
 mod loader;
 mod parts;
 mod programs;
 mod queue;
 mod shipping;
 mod slow_batches;
-#[cfg(test)]
-mod transfer_tests;
-mod upload;
 mod votes;
 mod watches;
+
+pub use key_source::KeySource;
 
 use availability::{Availability, SHARD_TIMEOUT};
 use batch::{Batch, Progress, Stage, screen};
@@ -72,15 +71,16 @@ use std::time::Duration;
 use watches::ContendedKeys;
 use worker::batch_stats::BatchStats;
 use worker::clock::Clock;
+use worker::config::Config;
 use worker::deadline::Excused;
 use worker::event::Event;
 use worker::outbox::Outbox;
 use worker::siblings::Layout;
-use worker::siblings::messages::Image;
+use worker::siblings::messages::ShardCopy;
 use worker::subscriber_counts::SubscriberCounts;
 use worker::watermarks::Watermarks;
 
-/// A transfer extends deadlines while its chunks follow each other within this time, and the time
+/// A transfer is excused time while its chunks follow each other within this time, and the time
 /// that slow links and disks add.
 const MAX_CHUNK_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause after a batch has given way to a transaction without a sequencer.
@@ -88,27 +88,34 @@ const YIELD_DELAY: Duration = Duration::from_millis(20);
 
 /// The parts of the node that the sequencer may use during one call.
 pub struct SequencerContext<'a> {
+    /// The clocks at the current input.
     pub now: Now,
+    /// The division of the groups among the node's workers.
     pub layout: Layout,
+    /// The shard map and the known leaders.
     pub routing: &'a Routing,
+    /// This worker's replicas.
     pub groups: &'a mut GroupMap<Group>,
     /// The groups that must be pumped.
     pub dirty: &'a mut GroupSet,
+    /// The source of batch IDs and commit timestamps.
     pub clock: &'a mut Clock,
+    /// The messages to send.
     pub outbox: &'a mut Outbox,
+    /// The interpreter, if the node has one.
     pub scripts: &'a mut Option<Box<dyn Interpreter>>,
     /// For PUBLISH and PUBSUB in scripts.
     pub subscribers: &'a SubscriberCounts,
+    /// How far the tentative writes of each origin are resolved.
     pub watermarks: &'a Watermarks,
     /// Whether cluster time is established.
     pub knows_time: bool,
+    /// The counts for `INFO` and the metrics.
     pub stats: &'a mut BatchStats,
+    /// The events to log.
     pub events: &'a mut Vec<Event>,
-    /// `Config::value_chunk_bytes`.
-    pub chunk_bytes: usize,
-    /// `Config::small_value_bytes`.
-    pub small_value_bytes: usize,
-    pub planted: Planted,
+    /// The node's configuration.
+    pub config: &'a Config,
 }
 
 impl SequencerContext<'_> {
@@ -117,7 +124,7 @@ impl SequencerContext<'_> {
         self.groups.get(&group)?.machine.as_shard()
     }
 
-    /// Lets all nodes extend the deadlines of their requests (`node::network::busy`).
+    /// Lets all nodes excuse the present time, as for a slow command.
     fn announce_transfer(&mut self) {
         let nodes: BTreeSet<_> = self.outbox.reachable().chain([self.outbox.me()]).collect();
         for node in nodes {
@@ -156,16 +163,16 @@ pub struct Sequencer {
 }
 
 impl Sequencer {
-    /// Accepts a request if it is the next of its write channel, which is applied up to `mark`.
+    /// Accepts a request if it is the next of its write channel, which is `applied` this far.
     /// This worker is the serving leader of the home shard.
     pub fn accept(
         &mut self,
         forward: ForwardedWrite,
-        mark: u64,
+        applied: u64,
         ctx: &mut SequencerContext<'_>,
     ) -> Acceptance {
         self.follow_leadership(ctx);
-        self.queue.accept(forward, mark, ctx.now.mono, ctx.outbox.excused())
+        self.queue.accept(forward, applied, ctx.now.mono, ctx.outbox.excused())
     }
 
     /// Whether there is anything to do or to wait for.
@@ -228,7 +235,7 @@ impl Sequencer {
     fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
         let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
-        self.queue.follow_returns(&home.dedup, ctx.planted);
+        self.queue.follow_returns(&home.dedup, ctx.config.planted);
         let after = self.newest.max(home.batches.decided()).time;
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
@@ -286,7 +293,7 @@ impl Sequencer {
             return;
         }
         let may_commit = self.batch.as_ref().is_some_and(|batch| batch.stage == Stage::Committing);
-        if !may_commit || ctx.planted.is(Planted::AbortsAfterProposing) {
+        if !may_commit || ctx.config.planted.is(Planted::AbortsAfterProposing) {
             self.abort(ctx);
         }
         let why = RejectReason::NotLeader { leader: view.map(|view| view.leader.node()).unwrap_or_default() };
@@ -321,10 +328,10 @@ impl Sequencer {
         }
     }
 
-    /// Handles a sibling's image of its replica; `None` if it has no replica.
-    pub fn image_lent(&mut self, group: GroupId, image: Option<Box<Image>>) {
+    /// Handles a sibling's copy of its replica; `None` if it has no replica.
+    pub fn shard_shared(&mut self, group: GroupId, copy: Option<Box<ShardCopy>>) {
         if let Some(batch) = &mut self.batch {
-            batch.fetcher.image_lent(group, image, &mut batch.copies);
+            batch.fetcher.shard_shared(group, copy, &mut batch.copies);
         }
     }
 
@@ -359,6 +366,7 @@ impl Sequencer {
 
 #[cfg(debug_assertions)]
 impl Sequencer {
+    /// Panics if its queue, cache or batch is inconsistent.
     pub fn check_invariants(&self) {
         assert!(self.term.is_some() || !self.is_active(), "a follower has cross-shard requests");
         self.queue.check_invariants(self.batch.as_ref().map_or(&[], |batch| &batch.requests));

@@ -4,87 +4,94 @@
 //! results from the last answer of its shard (`shipping`).
 //!
 //! Invariant: a result counts only for the same time, call, operands and earlier calls.
+//!
+//! `KEYS`, `SCAN`, `DBSIZE` and `RANDOMKEY` run while the batch has locked all shards. Each shard
+//! that they need reads its own keys, after the program's writes so far: on a copy that shares its
+//! memory if it is at hand, and otherwise by shipped calls.
 
-use super::availability::Availability;
-use super::cache::CopyCache;
-use super::copies::{Copies, KeyCopy};
-use super::group_of;
-use super::listing::Listings;
-use super::parts::Participant;
-use super::shipping::{Shipping, Target};
+use crate::availability::Availability;
+use crate::cache::CopyCache;
+use crate::copies::{Copies, KeyCopy};
+use crate::group_of;
+use crate::parts::Participant;
+use crate::shipping::{Shipping, Target};
 use bytes::Bytes;
 use group::Group;
-use group::scripts::Originals;
+use group::scripts::{Originals, Sandbox};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::{GroupMap, SmallMap};
 use metadata::routing::Routing;
+use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
-use proto::ops::{Read, Step};
+use proto::ids::{GroupId, NodeId, Slot};
+use proto::ops::{KeyRead, KeySpaceRead, Read, Step};
+use proto::reply::Reply;
 use proto::shipped::{Call, CallResult};
+use shard::arbitration::keys_of;
 use std::collections::BTreeMap;
-use storage::state::Item;
+use storage::state::{Cursor, Item};
+use worker::combine;
 
 /// What a run has done with a remote key, or with a shard that is not at hand.
 #[derive(Debug, Default)]
-pub(super) struct Remote {
-    pub(super) calls: Vec<Call>,
+pub(crate) struct Remote {
+    pub(crate) calls: Vec<Call>,
     /// How many of the first of them have a result.
-    pub(super) known: usize,
+    pub(crate) known: usize,
     /// Whether the run has lacked a result or the size.
-    pub(super) is_lacking: bool,
-    pub(super) needs_copy: bool,
+    pub(crate) is_lacking: bool,
+    pub(crate) needs_copy: bool,
     /// Whether the sandbox has its new value.
-    pub(super) is_overwritten: bool,
+    pub(crate) is_overwritten: bool,
 }
 
 impl Remote {
     /// Whether the run depends on the key's value.
-    pub(super) fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         self.known > 0 || self.is_lacking
     }
 }
 
 /// Why a program cannot run at all.
 #[derive(Clone, Copy)]
-pub(super) enum Obstacle {
+pub(crate) enum Obstacle {
     ShardUnavailable,
     ValueTooLarge,
 }
 
 /// What a run may use.
-pub(super) struct Supplies<'a> {
-    pub(super) copies: &'a mut Copies,
-    pub(super) cache: &'a CopyCache,
-    pub(super) shipping: &'a Shipping,
-    pub(super) participants: &'a SmallMap<GroupId, Participant>,
-    pub(super) availability: &'a Availability,
-    pub(super) groups: &'a GroupMap<Group>,
-    pub(super) routing: &'a Routing,
-    pub(super) me: NodeId,
-    pub(super) chunk_bytes: usize,
-    pub(super) planted: Planted,
+pub(crate) struct Supplies<'a> {
+    pub(crate) copies: &'a mut Copies,
+    pub(crate) cache: &'a CopyCache,
+    pub(crate) shipping: &'a Shipping,
+    pub(crate) participants: &'a SmallMap<GroupId, Participant>,
+    pub(crate) availability: &'a Availability,
+    pub(crate) groups: &'a GroupMap<Group>,
+    pub(crate) routing: &'a Routing,
+    pub(crate) me: NodeId,
+    pub(crate) chunk_bytes: usize,
+    pub(crate) planted: Planted,
     /// The number of the run.
-    pub(super) run: u32,
-    pub(super) time: Timestamp,
-    pub(super) has_all_locks: bool,
-    pub(super) has_stored_versions: bool,
+    pub(crate) run: u32,
+    pub(crate) time: Timestamp,
+    pub(crate) has_all_locks: bool,
+    pub(crate) has_stored_versions: bool,
 }
 
 /// The state of one run.
-pub(super) struct Loader<'a> {
-    pub(super) supplies: Supplies<'a>,
-    pub(super) remote: BTreeMap<Target, Remote>,
-    pub(super) listings: Listings,
+pub(crate) struct Loader<'a> {
+    pub(crate) supplies: Supplies<'a>,
+    pub(crate) remote: BTreeMap<Target, Remote>,
+    listings: Listings,
     /// Whether the run has lacked anything.
-    pub(super) is_void: bool,
-    pub(super) obstacle: Option<Obstacle>,
+    pub(crate) is_void: bool,
+    pub(crate) obstacle: Option<Obstacle>,
     is_unconfirmed: bool,
 }
 
 impl<'a> Loader<'a> {
-    pub(super) fn new(supplies: Supplies<'a>) -> Loader<'a> {
+    pub(crate) fn new(supplies: Supplies<'a>) -> Loader<'a> {
         let (remote, listings) = Default::default();
         Loader { supplies, remote, listings, is_void: false, obstacle: None, is_unconfirmed: false }
     }
@@ -125,7 +132,7 @@ impl<'a> Loader<'a> {
     }
 
     /// The result of the next call on a target.
-    pub(super) fn call(&mut self, target: Target, call: Call) -> Option<CallResult> {
+    pub(crate) fn call(&mut self, target: Target, call: Call) -> Option<CallResult> {
         let Supplies { shipping, time, planted, has_all_locks, .. } = self.supplies;
         let voted = target.1.as_ref().and_then(|key| self.voted_version(target.0, key));
         let answer = shipping.answer(&target).filter(|answer| answer.time == time);
@@ -232,4 +239,122 @@ impl Originals for Loader<'_> {
     fn chunk_bytes(&self) -> usize {
         self.supplies.chunk_bytes
     }
+}
+
+/// A scan asks this many shards at once whose replies are not known.
+const SCANNED_AHEAD: usize = 4;
+
+/// The shards that a run has listed.
+#[derive(Debug, Default)]
+struct Listings(SmallMap<GroupId, Listed>);
+
+#[derive(Debug)]
+struct Listed {
+    /// `None` if the shard is not at hand.
+    copy: Option<Sandbox>,
+    /// How many of the program's steps it has been given.
+    steps: usize,
+}
+
+/// How the replies of the shards become one.
+enum Gather {
+    Single,
+    Sum,
+    Concatenate,
+    Draw(u64),
+    Scan { count: u32 },
+}
+
+impl Gather {
+    fn combine(self, mut replies: Vec<Reply>) -> Reply {
+        match (self, replies.iter().position(Reply::is_error)) {
+            // The next call starts at the shard that has failed.
+            (Gather::Scan { count }, None | Some(1..)) => combine::scan(count, replies),
+            (_, Some(failed)) => replies.swap_remove(failed),
+            (Gather::Single, None) => replies.pop().unwrap_or(Reply::Nil),
+            (Gather::Sum, None) => combine::sum(&replies),
+            (Gather::Concatenate, None) => combine::concatenate(replies),
+            (Gather::Draw(seed), None) => combine::draw(seed, replies),
+        }
+    }
+}
+
+impl Loader<'_> {
+    /// The result of a read that lists or counts keys, after these steps.
+    fn list_keys(&mut self, earlier: &[Step], read: &Read) -> Option<CallResult> {
+        let (how, read, slots) = split(read);
+        let shards = self.supplies.routing.map().shards.iter();
+        let shards =
+            shards.filter(|placement| placement.last_slot >= slots.0 && placement.first_slot <= slots.1);
+        let (mut replies, mut units, mut work, mut unknown, mut examined) = (Vec::new(), 0u64, 0u64, 0, 0i64);
+        for group in shards.map(|placement| placement.shard.group()) {
+            match self.list_in(group, earlier, &read) {
+                Some(result) => {
+                    (units, work) = (units.saturating_add(result.units), work.saturating_add(result.work));
+                    if let Reply::Array(parts) = &result.reply
+                        && let [_, _, Reply::Int(count)] = parts[..]
+                    {
+                        examined = examined.saturating_add(count);
+                    }
+                    replies.push(result.reply);
+                }
+                None => unknown += 1,
+            }
+            if matches!(how, Gather::Scan { count } if examined >= i64::from(count) || unknown == SCANNED_AHEAD)
+            {
+                break;
+            }
+        }
+        let reply = (unknown == 0).then(|| how.combine(replies))?;
+        Some(CallResult { reply, units, work, grown_bytes: 0, effects: Vec::new() })
+    }
+
+    fn list_in(&mut self, group: GroupId, earlier: &[Step], read: &Read) -> Option<CallResult> {
+        let (supplies, routing) = (&self.supplies, self.supplies.routing);
+        let listed = self.listings.0.entry(group).or_insert_with(|| {
+            let local = supplies.copies.local(group, supplies.copies.floor(group), supplies.groups);
+            Listed {
+                copy: local.map(|local| local.sandbox(supplies.time, routing.protocol(), supplies.groups)),
+                steps: 0,
+            }
+        });
+        let is_there = |step: &&Step| {
+            step.as_write()
+                .is_some_and(|write| keys_of(write).first().is_none_or(|key| group_of(routing, key) == group))
+        };
+        let writes = earlier[std::mem::replace(&mut listed.steps, earlier.len())..].iter().filter(is_there);
+        let calls = writes.cloned().chain([Step::Read(read.clone())]).map(Call::of);
+        let mut last = None;
+        match &mut listed.copy {
+            Some(copy) => calls.for_each(|call| last = copy.call(None, &call, usize::MAX)),
+            None => calls.for_each(|call| last = self.call((group, None), call)),
+        }
+        last
+    }
+}
+
+/// How the replies of the shards are combined, their read, and the first and the last slot.
+fn split(read: &Read) -> (Gather, Read, (Slot, Slot)) {
+    let last = Slot(proto::limits::SLOT_COUNT - 1);
+    let of_main = match read {
+        Read::Key(KeyRead::Database { database: Database::MAIN, read }) => read,
+        Read::Key(KeyRead::Database { database, .. }) if let Some(slot) = database.slot() => {
+            return (Gather::Single, read.clone(), (slot, slot));
+        }
+        Read::Key(KeyRead::CountInSlot { slot } | KeyRead::KeysInSlot { slot, .. }) => {
+            return (Gather::Single, read.clone(), (*slot, *slot));
+        }
+        _ => return (Gather::Single, read.clone(), (Slot(0), Slot(0))),
+    };
+    let (how, read, first) = match of_main.clone() {
+        KeySpaceRead::Count => (Gather::Sum, KeyRead::Count, Slot(0)),
+        KeySpaceRead::Keys { pattern } => (Gather::Concatenate, KeyRead::Keys { pattern }, Slot(0)),
+        KeySpaceRead::RandomKey { seed } => (Gather::Draw(seed), KeyRead::RandomKey { seed }, Slot(0)),
+        KeySpaceRead::Scan { cursor, count, pattern, type_filter } => {
+            // An invalid cursor gets its error from the last shard.
+            let first = Cursor::from_number(cursor).map_or(last, Cursor::slot);
+            (Gather::Scan { count }, KeyRead::Scan { cursor, count, pattern, type_filter }, first)
+        }
+    };
+    (how, Read::Key(read), (first, last))
 }

@@ -3,16 +3,15 @@
 //! A shard gets a new part only if it differs from the one that the shard has. So a batch that runs
 //! again on corrected copies, with the same writes, needs no further round.
 
-use super::batch::Batch;
-use super::queue::Queued;
-use super::upload::Upload;
-use super::{SequencerContext, group_of};
-use bytes::Bytes;
+use crate::batch::Batch;
+use crate::queue::Queued;
+use crate::{SequencerContext, group_of};
+use bytes::{Bytes, BytesMut};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use metadata::routing::Routing;
-use proto::batch::{BatchPart, Effect, PartRejection, Vote};
+use proto::batch::{BatchPart, Effect, PartRejection, StagedChunk, StagedValue, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
@@ -24,7 +23,7 @@ use proto::versions::UPGRADE_INCOMPLETE;
 use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
-use storage::state::Item;
+use storage::state::{Item, encode_chunk, for_log};
 use worker::resend_timer::ResendTimer;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
@@ -38,15 +37,15 @@ const MAX_TRANSFER_TIME: Duration = Duration::from_secs(10);
 
 /// A shard that takes part in a batch.
 #[derive(Debug, Default)]
-pub(super) struct Participant {
+pub(crate) struct Participant {
     /// The newest part that it was sent.
-    pub(super) part: BatchPart,
+    pub(crate) part: BatchPart,
     /// The index of the request of each watch.
-    pub(super) watchers: Vec<usize>,
+    pub(crate) watchers: Vec<usize>,
     /// The large values of that part.
     upload: Upload,
     /// Its reply to that part.
-    pub(super) reply: Option<Result<Box<Vote>, PartRejection>>,
+    pub(crate) reply: Option<Result<Box<Vote>, PartRejection>>,
     /// The leader that got the part last.
     sent_to: Option<(Term, NodeId)>,
     /// When a large part was sent. Another copy waits until that one has left the link.
@@ -57,17 +56,17 @@ pub(super) struct Participant {
 }
 
 impl Participant {
-    pub(super) fn has_replied(&self) -> bool {
+    pub(crate) fn has_replied(&self) -> bool {
         self.reply.is_some()
     }
 
     /// Its vote, if it has logged the part.
-    pub(super) fn vote(&self) -> Option<&Vote> {
+    pub(crate) fn vote(&self) -> Option<&Vote> {
         self.reply.as_ref()?.as_deref().ok()
     }
 
     /// The version in its vote for a key that programs have read, which stays locked.
-    pub(super) fn voted_version(&self, key: &Bytes) -> Option<Option<Timestamp>> {
+    pub(crate) fn voted_version(&self, key: &Bytes) -> Option<Option<Timestamp>> {
         self.vote()?.versions.get(self.part.reads.binary_search(key).ok()?).copied()
     }
 
@@ -76,12 +75,12 @@ impl Participant {
         self.vote().is_some() && !self.upload.has_begun() && suffices(&self.part, part)
     }
 
-    pub(super) fn needs_chunks(&self) -> bool {
+    pub(crate) fn needs_chunks(&self) -> bool {
         self.vote().is_some_and(|vote| vote.needs_chunks)
     }
 
     /// Records a reply. Returns whether it was missing.
-    pub(super) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
+    pub(crate) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
         let fits = |vote: &Vote| {
             (vote.versions.len(), vote.replies.len()) == (self.part.reads.len(), self.part.steps.len())
         };
@@ -128,7 +127,7 @@ struct Draft {
 
 impl Batch {
     /// Sends the parts of the last run to the shards that do not have them.
-    pub(super) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
         let mut drafts = self.draft_parts(ctx);
         let is_known = |group: &GroupId, draft: &Draft| {
             self.participants.get(group).is_some_and(|known| known.has(&draft.part))
@@ -159,7 +158,7 @@ impl Batch {
             part.locks_shard |= known.part.locks_shard;
             let old = std::mem::replace(&mut known.part, part);
             // An old vote that asks for another attempt would otherwise do so without end.
-            let may_count = ctx.planted.is(Planted::OldVoteCounts)
+            let may_count = ctx.config.planted.is(Planted::OldVoteCounts)
                 && old.attempt <= 8
                 && (old.reads.len(), old.steps.len()) == (known.part.reads.len(), known.part.steps.len());
             known.reply.take_if(|_| !may_count);
@@ -179,7 +178,7 @@ impl Batch {
     /// Sends the next chunk to each shard that needs one. Returns `false` if no client waits for
     /// the values any more, a chunk cannot be logged, or a shard has had all its chunks and so
     /// could not decode one.
-    pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+    pub(crate) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         if self
             .run
             .results
@@ -192,7 +191,8 @@ impl Batch {
             if known.upload.is_finished() {
                 return false;
             }
-            let Some(bytes) = known.upload.advance(ctx.chunk_bytes, ctx.routing.protocol()) else {
+            let Some(bytes) = known.upload.advance(ctx.config.value_chunk_bytes, ctx.routing.protocol())
+            else {
                 self.reject_oversized_elements();
                 return false;
             };
@@ -216,13 +216,13 @@ impl Batch {
     }
 
     /// The time that is allowed for the transfer of the parts that have no vote yet.
-    pub(super) fn transfer_time(&self) -> Duration {
+    pub(crate) fn transfer_time(&self) -> Duration {
         let waiting = self.participants.values().filter(|known| !known.has_replied());
         waiting.map(|known| known.transfer_time).sum::<Duration>().min(MAX_TRANSFER_TIME)
     }
 
     /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
-    pub(super) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
         for (&group, participant) in self.participants.iter_mut().filter(|(_, known)| !known.has_replied()) {
             let on_link = participant.sent_to.zip(participant.large_sent_at);
             let has_left = on_link.is_none_or(|((_, leader), at)| ctx.outbox.has_delivered(leader, at));
@@ -259,7 +259,7 @@ impl Batch {
                 draft.watchers.push(index);
             }
             let CrossShardRequest::Steps { watches, steps } = &queued.request else { continue };
-            if queued.is_watch_broken || self.run.watched.are_written(watches, ctx.planted) {
+            if queued.is_watch_broken || self.run.watched.are_written(watches, ctx.config.planted) {
                 continue;
             }
             self.executed[index] = true;
@@ -342,5 +342,49 @@ fn add_effect(
         for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {
             database.slot().into_iter().for_each(|slot| flush(routing.shard_of(slot).group(), database));
         }
+    }
+}
+
+/// Splits the large values of a part into chunks. `shard::batch::staged` is the other side.
+///
+/// The upload begins once the votes have confirmed the run, so a stale copy is never sent. Each
+/// chunk is a further attempt of the part, and follows the vote for the one before.
+#[derive(Debug, Default)]
+pub(crate) struct Upload {
+    items: Vec<Item>,
+    /// The item with which the next chunk begins, and the offset in it.
+    index: usize,
+    offset: usize,
+    /// The newest chunk, for retransmissions; `None` before the first.
+    pub(crate) chunk: Option<StagedChunk>,
+}
+
+impl Upload {
+    /// Adds a value, and returns the reference for its effect.
+    pub(crate) fn add(&mut self, item: &Item) -> StagedValue {
+        self.items.push(item.clone());
+        StagedValue { index: self.items.len() as u32 - 1, bytes: item.heap_bytes() as u64 }
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        self.chunk.is_some()
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.index == self.items.len()
+    }
+
+    /// Encodes the next chunk, and returns its size. `None` if this protocol version cannot log it.
+    pub(crate) fn advance(&mut self, chunk_bytes: usize, protocol: u8) -> Option<usize> {
+        let mut records = BytesMut::new();
+        while !self.is_finished() && records.len() < chunk_bytes.max(1) {
+            (self.index, self.offset) =
+                match encode_chunk(&mut records, &self.items[self.index], self.offset, chunk_bytes) {
+                    Some(offset) => (self.index, offset),
+                    None => (self.index + 1, 0),
+                };
+        }
+        let records = for_log(records.freeze(), protocol)?;
+        Some(self.chunk.insert(StagedChunk { records, is_last: self.is_finished() }).records.len())
     }
 }

@@ -13,16 +13,16 @@
 //! Invariant: no result is used, not even a script's error, before the votes have confirmed the
 //! copies and answers that led to it.
 
-use super::SequencerContext;
-use super::availability::Availability;
-use super::batch::Batch;
-use super::cache::CopyCache;
-use super::copies::Source;
-use super::loader::{Loader, Obstacle, Remote, Supplies};
-use super::queue::{Queue, Queued};
-use super::shipping::Target;
-use super::watches::WatchedKeys;
+use crate::SequencerContext;
+use crate::availability::Availability;
+use crate::batch::Batch;
+use crate::cache::CopyCache;
+use crate::copies::CopySource;
 use crate::limits::{MAX_BATCH_BYTES, MAX_BATCH_SCRIPT_UNITS};
+use crate::loader::{Loader, Obstacle, Remote, Supplies};
+use crate::queue::{Queue, Queued};
+use crate::shipping::Target;
+use crate::watches::WatchedKeys;
 use bytes::Bytes;
 use datatypes::keys::too_large;
 use group::scripts::{Ran, Sandbox};
@@ -36,22 +36,22 @@ use std::collections::BTreeMap;
 
 /// The result of running a batch's programs once.
 #[derive(Debug, Default)]
-pub(super) struct Run {
+pub(crate) struct Run {
     /// Counts the runs of the batch, from 1.
-    pub(super) number: u32,
+    pub(crate) number: u32,
     /// By the index of the request. A live program without a result has a changed watched key.
-    pub(super) results: BTreeMap<usize, Ran>,
+    pub(crate) results: BTreeMap<usize, Ran>,
     /// The keys as the programs have left them, unless they are not worth keeping.
-    pub(super) sandbox: Option<Sandbox>,
+    pub(crate) sandbox: Option<Sandbox>,
     /// The remote keys on whose values it depends, in ascending order.
-    pub(super) shipped: Vec<Target>,
+    pub(crate) shipped: Vec<Target>,
     /// The remote keys that it has overwritten. The sandbox has their values.
-    pub(super) overwritten: Vec<Target>,
-    pub(super) watched: WatchedKeys,
+    pub(crate) overwritten: Vec<Target>,
+    pub(crate) watched: WatchedKeys,
     /// Whether the last program has left writes in the sandbox that will not take effect.
     is_spoilt: bool,
     /// Whether the run was cut short, and its parts only take locks.
-    pub(super) needs_locks: bool,
+    pub(crate) needs_locks: bool,
 }
 
 /// Why a run has ended before the last program.
@@ -68,7 +68,7 @@ enum Interruption {
 
 impl Batch {
     /// Runs the programs once. Returns `false` if the run must be repeated with further inputs.
-    pub(super) fn run_programs(
+    pub(crate) fn run_programs(
         &mut self,
         queue: &mut Queue,
         cache: &mut CopyCache,
@@ -112,7 +112,7 @@ impl Batch {
             Some(Interruption::NeedsStoredVersions(index)) => {
                 if self.isolate(index, queue) {
                     self.has_stored_versions = true;
-                    self.copies.keys.retain(|_, known| matches!(known.copy.source, Source::Replica(_)));
+                    self.copies.keys.retain(|_, known| matches!(known.copy.source, CopySource::Replica(_)));
                 }
                 return false;
             }
@@ -142,8 +142,8 @@ impl Batch {
             groups: ctx.groups,
             routing: ctx.routing,
             me: ctx.outbox.me(),
-            chunk_bytes: ctx.chunk_bytes,
-            planted: ctx.planted,
+            chunk_bytes: ctx.config.value_chunk_bytes,
+            planted: ctx.config.planted,
             run: self.run.number,
             time: self.time,
             has_all_locks: self.needs_all_shards,
@@ -151,7 +151,7 @@ impl Batch {
         });
         for (index, queued) in self.requests.iter_mut().enumerate().filter(|(_, queued)| queued.is_live()) {
             let CrossShardRequest::Program(program) = &queued.request else { continue };
-            if queued.is_watch_broken || self.run.watched.are_written(&program.watches, ctx.planted) {
+            if queued.is_watch_broken || self.run.watched.are_written(&program.watches, ctx.config.planted) {
                 continue;
             }
             let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Some(&mut loader));
@@ -222,7 +222,7 @@ impl Batch {
 }
 
 /// The keys that a program is known to use before it runs.
-pub(super) fn declared_keys(program: &Program) -> Vec<Bytes> {
+pub(crate) fn declared_keys(program: &Program) -> Vec<Bytes> {
     let mut keys = Vec::new();
     for part in &program.parts {
         match part {

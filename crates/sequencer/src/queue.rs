@@ -32,20 +32,20 @@ const MAX_GATHER_DELAY: Duration = Duration::from_millis(4);
 
 /// A request at the sequencer.
 #[derive(Debug)]
-pub(super) struct Queued {
-    pub(super) position: ChannelPosition,
+pub(crate) struct Queued {
+    pub(crate) position: ChannelPosition,
     series: Series,
-    pub(super) request: CrossShardRequest,
+    pub(crate) request: CrossShardRequest,
     /// Whether its reply lists the keys that it wrote.
-    pub(super) lists_keys: bool,
+    pub(crate) lists_keys: bool,
     /// Its outcome, if it will not be executed.
-    pub(super) verdict: Option<Outcome>,
+    pub(crate) verdict: Option<Outcome>,
     /// Whether a shard has reported that a watched key has changed.
-    pub(super) is_watch_broken: bool,
+    pub(crate) is_watch_broken: bool,
     /// The most requests that its batch may execute, itself included.
-    pub(super) batch_limit: usize,
-    pub(super) arrived: Mono,
-    pub(super) deadline: Deadline,
+    pub(crate) batch_limit: usize,
+    pub(crate) arrived: Mono,
+    pub(crate) deadline: Deadline,
     /// From this time on it is returned if the sequencer has a backlog.
     busy_at: Deadline,
     bytes: usize,
@@ -53,23 +53,23 @@ pub(super) struct Queued {
 
 impl Queued {
     /// Whether it is still to be executed.
-    pub(super) fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         self.verdict.is_none()
     }
 
     /// Whether its coordinator has stopped waiting for it.
-    pub(super) fn is_overdue(&self, now: Mono, excused: Excused) -> bool {
+    pub(crate) fn is_overdue(&self, now: Mono, excused: Excused) -> bool {
         now >= self.deadline.due(excused)
     }
 
     /// Ends it without executing it.
-    pub(super) fn fail(&mut self, failure: Failure) {
+    pub(crate) fn fail(&mut self, failure: Failure) {
         self.verdict.get_or_insert(Outcome::Failed(failure));
     }
 
     /// Returns it to its coordinator, or fails it if it has no series. No later request of its
     /// batch may be executed, unless `Queue::take_batch` has yet to examine it.
-    pub(super) fn give_back(&mut self, reason: ReturnReason) {
+    pub(crate) fn give_back(&mut self, reason: ReturnReason) {
         reached(match reason {
             ReturnReason::Follows => Mark::FollowerReturned,
             ReturnReason::Busy => Mark::BusyRequestReturned,
@@ -86,14 +86,14 @@ impl Queued {
     }
 
     /// Gives it this reply without executing it.
-    pub(super) fn reply(&mut self, reply: Reply) {
+    pub(crate) fn reply(&mut self, reply: Reply) {
         self.verdict.get_or_insert(plain(reply));
     }
 }
 
 /// The requests that wait.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     accepted: AcceptedWrites,
     /// `None` until the first batch.
     closed: Option<ClosedSeries>,
@@ -107,16 +107,16 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Queues a request if it is the next of its write channel, which is applied up to `mark`.
-    pub(super) fn accept(
+    /// Queues a request if it is the next of its write channel, which is `applied` this far.
+    pub(crate) fn accept(
         &mut self,
         forward: ForwardedWrite,
-        mark: u64,
+        applied: u64,
         now: Mono,
         excused: Excused,
     ) -> Acceptance {
         let is_full = self.waiting.len() >= MAX_SEQUENCER_QUEUE || self.bytes >= MAX_SEQUENCER_QUEUE_BYTES;
-        if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
+        if let Err(response) = self.accepted.take(&forward.position, applied, is_full) {
             return response;
         }
         let lists_keys = matches!(forward.action, EntryAction::Sequence { lists_keys: true, .. });
@@ -153,21 +153,21 @@ impl Queue {
         Acceptance::Accepted
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
     /// The positions of the requests that wait.
-    pub(super) fn positions(&self) -> impl Iterator<Item = ChannelPosition> {
+    pub(crate) fn positions(&self) -> impl Iterator<Item = ChannelPosition> {
         self.waiting.iter().map(|queued| queued.position)
     }
 
     /// Whether the next batch should start.
-    pub(super) fn is_ready(&mut self, now: Mono) -> bool {
+    pub(crate) fn is_ready(&mut self, now: Mono) -> bool {
         if now >= self.gather_until || self.waiting.len() >= self.expected || self.bytes >= MAX_BATCH_BYTES {
             self.expected = 0;
         }
@@ -175,12 +175,12 @@ impl Queue {
     }
 
     /// When the queue stops waiting for further requests.
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
         (self.expected > 0 && !self.is_empty()).then_some(self.gather_until)
     }
 
     /// A batch of these requests has committed, and `took` this long.
-    pub(super) fn batch_ended(&mut self, requests: &[Queued], took: Duration, now: Mono) {
+    pub(crate) fn batch_ended(&mut self, requests: &[Queued], took: Duration, now: Mono) {
         let mut served = requests.len();
         for returned in requests.iter().filter(|queued| queued.is_returned()) {
             self.closed.get_or_insert_default().close(&returned.position, returned.series);
@@ -192,19 +192,19 @@ impl Queue {
     }
 
     /// Starts no batch before this time.
-    pub(super) fn pause(&mut self, until: Mono) {
+    pub(crate) fn pause(&mut self, until: Mono) {
         (self.expected, self.gather_until) = (usize::MAX, until);
     }
 
     /// Learns the series that earlier sequencers have closed, and forgets those that have ended.
-    pub(super) fn follow_returns(&mut self, dedup: &DedupTable, planted: Planted) {
+    pub(crate) fn follow_returns(&mut self, dedup: &DedupTable, planted: Planted) {
         let forgets = planted.is(Planted::NewLeaderForgetsReturns);
         let inherit = || if forgets { ClosedSeries::default() } else { ClosedSeries::of(dedup) };
         self.closed.get_or_insert_with(inherit).prune(dedup);
     }
 
     /// Takes the requests of the next batch. `screen` may end each of them.
-    pub(super) fn take_batch(
+    pub(crate) fn take_batch(
         &mut self,
         now: Mono,
         excused: Excused,
@@ -239,7 +239,7 @@ impl Queue {
 
     /// Returns requests of the current batch, in order. `is_surplus`: the batch has no room for
     /// them.
-    pub(super) fn put_back(&mut self, requests: Vec<Queued>, is_surplus: bool) {
+    pub(crate) fn put_back(&mut self, requests: Vec<Queued>, is_surplus: bool) {
         self.is_backlogged = is_surplus && (self.is_backlogged || !requests.is_empty());
         for request in requests.into_iter().rev() {
             self.bytes += request.bytes;
@@ -251,7 +251,7 @@ impl Queue {
 #[cfg(debug_assertions)]
 impl Queue {
     /// The requests of the current `batch` precede those that wait.
-    pub(super) fn check_invariants(&self, batch: &[Queued]) {
+    pub(crate) fn check_invariants(&self, batch: &[Queued]) {
         let mut order = AcceptedWrites::default();
         for queued in batch.iter().chain(&self.waiting) {
             self.accepted.check_queued(&queued.position, &mut order);

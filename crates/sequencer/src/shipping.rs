@@ -1,14 +1,14 @@
 //! Ships a run's calls to the leaders of large values, and keeps their answers for the next run.
-//! `answering` is the other side, and `loader` matches the answers with the calls.
+//! `key_source` is the other side, and `loader` matches the answers with the calls.
 //!
 //! A round trip costs its key and its shard the size of a small value, its own bytes, and a byte
 //! for every four work units that it makes the sequencer repeat (`charges`).
 //!
 //! Invariant: an answer replaces the previous one whole, so all its results are from one version.
 
-use super::SequencerContext;
-use super::charges::Charges;
-use super::copies::{Copies, KeyCopy, Source};
+use crate::SequencerContext;
+use crate::charges::Charges;
+use crate::copies::{Copies, CopySource, KeyCopy};
 use crate::limits::MAX_BATCH_BYTES;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
@@ -25,20 +25,20 @@ use worker::resend_timer::ResendTimer;
 const UNITS_PER_BYTE: u64 = 4;
 
 /// A key in a shard, or the whole shard.
-pub(super) type Target = (GroupId, Option<Bytes>);
+pub(crate) type Target = (GroupId, Option<Bytes>);
 
 /// The newest answer for a target.
 #[derive(Debug)]
-pub(super) struct Answered {
-    pub(super) version: Timestamp,
-    pub(super) bytes: u64,
+pub(crate) struct Answered {
+    pub(crate) version: Timestamp,
+    pub(crate) bytes: u64,
     /// The time at which the calls have run.
-    pub(super) time: Timestamp,
-    pub(super) calls: Vec<Call>,
+    pub(crate) time: Timestamp,
+    pub(crate) calls: Vec<Call>,
     /// For the first of them.
-    pub(super) results: Vec<CallResult>,
+    pub(crate) results: Vec<CallResult>,
     /// Whether the next one cannot be shipped.
-    pub(super) needs_copy: bool,
+    pub(crate) needs_copy: bool,
 }
 
 /// The request to one shard.
@@ -54,7 +54,7 @@ struct Request {
 
 /// The shipped calls of one batch.
 #[derive(Debug, Default)]
-pub(super) struct Shipping {
+pub(crate) struct Shipping {
     answers: BTreeMap<Target, Answered>,
     requests: SmallMap<GroupId, Request>,
     /// The number of requests so far.
@@ -68,58 +68,58 @@ pub(super) struct Shipping {
 
 /// What the calls of one run have in common.
 #[derive(Clone, Copy)]
-pub(super) struct Trip {
-    pub(super) batch: BatchId,
-    pub(super) time: Timestamp,
+pub(crate) struct Trip {
+    pub(crate) batch: BatchId,
+    pub(crate) time: Timestamp,
     /// The work units of that run, which is void.
-    pub(super) units: u64,
-    pub(super) small_value_bytes: usize,
+    pub(crate) units: u64,
+    pub(crate) small_value_bytes: usize,
 }
 
 impl Shipping {
-    pub(super) fn answer(&self, target: &Target) -> Option<&Answered> {
+    pub(crate) fn answer(&self, target: &Target) -> Option<&Answered> {
         self.answers.get(target)
     }
 
-    pub(super) fn forget(&mut self, target: &Target) {
+    pub(crate) fn forget(&mut self, target: &Target) {
         self.answers.remove(target);
     }
 
-    pub(super) fn forget_all(&mut self) {
+    pub(crate) fn forget_all(&mut self) {
         self.answers.clear();
     }
 
     /// Whether any answer depends on the batch's time.
-    pub(super) fn has_results(&self) -> bool {
+    pub(crate) fn has_results(&self) -> bool {
         self.has_results
     }
 
     /// Whether a key has changed between two answers, since the last call.
-    pub(super) fn take_change(&mut self) -> bool {
+    pub(crate) fn take_change(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
 
     /// The key with the largest value, and its size.
-    pub(super) fn largest(&self) -> Option<(&Bytes, usize)> {
+    pub(crate) fn largest(&self) -> Option<(&Bytes, usize)> {
         let sizes = self.answers.iter().filter_map(|((_, key), it)| Some((key.as_ref()?, it.bytes as usize)));
         sizes.max_by_key(|(_, bytes)| *bytes)
     }
 
     /// Whether the round trips to a shard have cost more than its copy would.
-    pub(super) fn is_shard_cheaper(&self, group: GroupId) -> bool {
+    pub(crate) fn is_shard_cheaper(&self, group: GroupId) -> bool {
         self.shard_costs.get(&group).is_some_and(|(cost, size)| cost > size)
     }
 
-    pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
         self.requests.keys().copied()
     }
 
-    pub(super) fn cancel(&mut self) {
+    pub(crate) fn cancel(&mut self) {
         self.requests.clear();
     }
 
     /// Adds calls to the next request to a shard. If it is full, the next run asks for them again.
-    pub(super) fn want(&mut self, group: GroupId, since: Timestamp, calls: Calls, trip: Trip) {
+    pub(crate) fn want(&mut self, group: GroupId, since: Timestamp, calls: Calls, trip: Trip) {
         let request = self.requests.entry(group).or_insert_with(|| {
             self.count += 1;
             let wanted = CallsWanted {
@@ -146,7 +146,7 @@ impl Shipping {
 
     /// Sends the requests that are due. Returns whether all have been answered, and whether it has
     /// sent any.
-    pub(super) fn poll(&mut self, ctx: &mut SequencerContext<'_>) -> (bool, bool) {
+    pub(crate) fn poll(&mut self, ctx: &mut SequencerContext<'_>) -> (bool, bool) {
         let mut has_sent = false;
         for (&group, request) in &mut self.requests {
             let leader = ctx.routing.group_leader(group);
@@ -164,7 +164,7 @@ impl Shipping {
     }
 
     /// Handles a shard's reply. Returns whether it was missing.
-    pub(super) fn receive(&mut self, reply: Answers, copies: &mut Copies, charges: &mut Charges) -> bool {
+    pub(crate) fn receive(&mut self, reply: Answers, copies: &mut Copies, charges: &mut Charges) -> bool {
         let Answers { shard: group, batch, number, as_of, previous, shard_bytes, answers } = reply;
         let is_awaited = |it: &Request| (it.wanted.batch, it.wanted.number) == (batch, number);
         if !self.requests.get(&group).is_some_and(is_awaited) || answers.is_empty() {
@@ -189,7 +189,7 @@ impl Shipping {
                     };
                     reached(Mark::CopiesFetched);
                     charges.remove(&key);
-                    copies.put(key, group, KeyCopy::new(item, Source::Replica(as_of)));
+                    copies.put(key, group, KeyCopy::new(item, CopySource::Replica(as_of)));
                 }
                 (Answer::Copy(_), None) => {}
                 (Answer::Results { version, bytes, results, needs_copy }, key) => {

@@ -1,8 +1,8 @@
 //! Reports a slow batch with its costliest script and its largest key, because all other
 //! cross-shard requests have waited for it.
 
-use super::SequencerContext;
-use super::batch::Batch;
+use crate::SequencerContext;
+use crate::batch::Batch;
 use bytes::Bytes;
 use proto::script::Part;
 use proto::sequencer::CrossShardRequest;
@@ -18,13 +18,13 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const SHOWN_BYTES: usize = 80;
 
 #[derive(Debug, Default)]
-pub(super) struct SlowBatches {
+pub(crate) struct SlowBatches {
     quiet_until: Mono,
 }
 
 impl SlowBatches {
     /// Examines a batch that has committed.
-    pub(super) fn check(&mut self, batch: &Batch, took: Duration, ctx: &mut SequencerContext<'_>) {
+    pub(crate) fn check(&mut self, batch: &Batch, took: Duration, ctx: &mut SequencerContext<'_>) {
         let round_trips = ctx.outbox.round_trips();
         if took < SLOW + 4 * (round_trips.farthest() + round_trips.fsync()) || ctx.now.mono < self.quiet_until
         {

@@ -4,12 +4,12 @@
 //! request has changed, no key has expired between the batch's time and its lock, and the programs'
 //! writes carry the dependencies of what they read.
 
-use super::batch::{Batch, Progress, Stage};
-use super::cache::CopyCache;
-use super::inputs::takes_calls;
-use super::parts::Participant;
-use super::queue::{Queue, Queued};
-use super::{SequencerContext, group_of};
+use crate::batch::{Batch, Progress, Stage};
+use crate::cache::CopyCache;
+use crate::inputs::takes_calls;
+use crate::parts::Participant;
+use crate::queue::{Queue, Queued};
+use crate::{SequencerContext, group_of};
 use datatypes::grows;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -30,7 +30,7 @@ const MAX_CHECKS: u32 = 4;
 
 impl Batch {
     /// Acts on the replies of all participants.
-    pub(super) fn check_votes(
+    pub(crate) fn check_votes(
         &mut self,
         queue: &mut Queue,
         cache: &mut CopyCache,
@@ -43,7 +43,7 @@ impl Batch {
                 Some(Ok(vote)) => {
                     vote.resolved_by = vote.resolved_by.max(ctx.watermarks.fold(&mut vote.dots));
                     let newest = vote.as_of.max(vote.resolved_by);
-                    if !ctx.planted.is(Planted::TimestampOfFirstPart)
+                    if !ctx.config.planted.is(Planted::TimestampOfFirstPart)
                         && !ctx.clock.merge_session(newest, ctx.now.wall_ms)
                     {
                         return Progress::Excludes(group);
@@ -65,9 +65,9 @@ impl Batch {
         let stands = [
             self.check_inputs(cache, ctx),
             self.check_watches(),
-            self.check_sources(ctx.planted),
+            self.check_sources(ctx.config.planted),
             self.check_time(ctx),
-            rejections.is_empty() || ctx.planted.is(Planted::CommittedWithoutAll),
+            rejections.is_empty() || ctx.config.planted.is(Planted::CommittedWithoutAll),
             !self.run.needs_locks,
         ];
         let is_truncated =
@@ -77,7 +77,7 @@ impl Batch {
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
         }
-        if stands && self.check_left_out(queue, ctx.planted) {
+        if stands && self.check_left_out(queue, ctx.config.planted) {
             self.queue_commit(ctx);
             self.stage = Stage::Committing;
             return Progress::Moved;
@@ -104,7 +104,7 @@ impl Batch {
     /// ones again.
     fn check_inputs(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
         let (mut are_current, mut wanted) = (true, Vec::new());
-        let is_trusted = ctx.planted.is(Planted::StaleCopyCounts);
+        let is_trusted = ctx.config.planted.is(Planted::StaleCopyCounts);
         for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
             let Some(vote) = participant.vote() else { continue };
             for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
@@ -114,7 +114,7 @@ impl Batch {
                 let Some(known) = self.copies.keys.get_mut(key) else {
                     let target = (group, Some(key.clone()));
                     if self.shipping.answer(&target).is_some_and(|answer| Some(answer.version) != version)
-                        && !ctx.planted.is(Planted::ShippedVersionUnchecked)
+                        && !ctx.config.planted.is(Planted::ShippedVersionUnchecked)
                     {
                         self.shipping.forget(&target);
                         are_current &= self.run.shipped.binary_search(&target).is_err();
@@ -126,8 +126,11 @@ impl Batch {
                     continue;
                 }
                 let is_used = known.used_in == self.run.number;
-                let is_large =
-                    known.copy.item.as_ref().is_some_and(|it| it.heap_bytes() >= ctx.small_value_bytes);
+                let is_large = known
+                    .copy
+                    .item
+                    .as_ref()
+                    .is_some_and(|it| it.heap_bytes() >= ctx.config.small_value_bytes);
                 are_current &= !is_used;
                 if known.copy.is_guess() && ctx.routing.replicas(group).contains(&ctx.outbox.me()) {
                     cache.guesses.record(true);
@@ -183,7 +186,7 @@ impl Batch {
     }
 
     /// The tentative writes on which the programs may depend.
-    pub(super) fn dots_read(&self) -> Dots {
+    pub(crate) fn dots_read(&self) -> Dots {
         let mut dots = Dots::NONE;
         let were_read =
             self.participants.values().filter(|known| self.needs_all_shards || !known.part.reads.is_empty());
@@ -214,7 +217,7 @@ impl Batch {
     }
 
     /// The executed requests that a shard's memory limit rejects, or its full disk.
-    pub(super) fn growers(&self, group: GroupId, is_disk: bool, ctx: &SequencerContext<'_>) -> Vec<usize> {
+    pub(crate) fn growers(&self, group: GroupId, is_disk: bool, ctx: &SequencerContext<'_>) -> Vec<usize> {
         let is_there =
             |write: &Write| keys_of(write).first().is_some_and(|key| group_of(ctx.routing, key) == group);
         let needs_room = |(write, cause): (&Write, Option<&Cause>)| {

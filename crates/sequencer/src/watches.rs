@@ -10,16 +10,16 @@ use std::collections::BTreeMap;
 
 /// The watched keys of a batch, each with whether a request of the batch writes it.
 #[derive(Debug, Default)]
-pub(super) struct WatchedKeys(BTreeMap<Bytes, bool>);
+pub(crate) struct WatchedKeys(BTreeMap<Bytes, bool>);
 
 impl WatchedKeys {
     /// None of these keys is written yet.
-    pub(super) fn of<'a>(watches: impl Iterator<Item = &'a Watch>) -> WatchedKeys {
+    pub(crate) fn of<'a>(watches: impl Iterator<Item = &'a Watch>) -> WatchedKeys {
         WatchedKeys(watches.map(|watch| (watch.key.clone(), false)).collect())
     }
 
     /// Records a write of a request that is executed.
-    pub(super) fn note(&mut self, write: &Write) {
+    pub(crate) fn note(&mut self, write: &Write) {
         match (!self.0.is_empty()).then(|| keys_of_write(write)) {
             None => {}
             Some(None) => self.0.values_mut().for_each(|is_written| *is_written = true),
@@ -32,12 +32,12 @@ impl WatchedKeys {
     }
 
     /// Records that the batch's writes of a key change nothing.
-    pub(super) fn note_unchanged(&mut self, key: &Bytes) {
+    pub(crate) fn note_unchanged(&mut self, key: &Bytes) {
         self.0.get_mut(key).into_iter().for_each(|is_written| *is_written = false);
     }
 
     /// Whether an earlier request of the batch writes one of these keys.
-    pub(super) fn are_written(&self, watches: &[Watch], planted: Planted) -> bool {
+    pub(crate) fn are_written(&self, watches: &[Watch], planted: Planted) -> bool {
         watches.iter().any(|watch| self.0.get(&watch.key) == Some(&true))
             && !planted.is(Planted::WatchMissesItsBatch)
     }
@@ -48,11 +48,11 @@ impl WatchedKeys {
 /// Most `EXEC`s on a hot key arrive after another has changed it. No replica may have applied that
 /// yet, and without this table each batch would lock their keys and then run again.
 #[derive(Debug, Default)]
-pub(super) struct ContendedKeys(BTreeMap<Bytes, Timestamp>);
+pub(crate) struct ContendedKeys(BTreeMap<Bytes, Timestamp>);
 
 impl ContendedKeys {
     /// Records a committed batch.
-    pub(super) fn add(&mut self, watched: &WatchedKeys, committed: Timestamp) {
+    pub(crate) fn add(&mut self, watched: &WatchedKeys, committed: Timestamp) {
         for (key, _) in watched.0.iter().filter(|(_, is_written)| **is_written) {
             if let Some(at) = self.0.get_mut(key) {
                 *at = committed;
@@ -67,7 +67,7 @@ impl ContendedKeys {
     }
 
     /// Whether a batch has written the key since it was watched.
-    pub(super) fn has_changed(&self, watch: &Watch) -> bool {
+    pub(crate) fn has_changed(&self, watch: &Watch) -> bool {
         let read_at = watch.as_of.max(watch.version.unwrap_or_default());
         self.0.get(&watch.key).is_some_and(|committed| read_at < *committed)
     }

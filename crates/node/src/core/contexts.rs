@@ -72,9 +72,7 @@ impl Core {
             knows_time: env.time.is_known_for_logs(),
             stats: &mut env.batch_stats,
             events: &mut env.events,
-            chunk_bytes: env.config.value_chunk_bytes,
-            small_value_bytes: env.config.small_value_bytes,
-            planted: env.config.planted,
+            config: &env.config,
         };
         body(&mut self.sequencer, &mut ctx)
     }

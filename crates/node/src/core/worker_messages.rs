@@ -29,8 +29,8 @@ impl Core {
                 WorkerMessage::ReadResults(found) => {
                     self.reads.found_at_sibling(env, &mut self.coordinator, from, found)
                 }
-                WorkerMessage::Lending(message) => {
-                    self.participant.lending_message(&mut self.sequencer, from, message)
+                WorkerMessage::KeySource(message) => {
+                    self.participant.key_source_message(&mut self.sequencer, from, message)
                 }
                 WorkerMessage::Input(input)
                     if matches!(*input, Input::Change { .. })

@@ -1,4 +1,4 @@
-//! The large values of a part's effects, which arrive in chunks (`sequencer::upload`).
+//! The large values of a part's effects, which arrive in chunks (`sequencer::parts`).
 //!
 //! Each chunk is decoded when its entry is applied, so the outcome takes constant time.
 //!

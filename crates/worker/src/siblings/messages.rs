@@ -112,7 +112,7 @@ pub enum WorkerMessage {
     /// The result of each such read, or `None` if it was declined.
     ReadResults(Vec<Option<DirectReadResult>>),
     /// Between the sequencer and a worker whose replica it needs.
-    Lending(LendingMessage),
+    KeySource(KeySourceMessage),
     /// An input for the receiver.
     Input(Box<Input>),
     /// This node leads this group in this term.
@@ -268,16 +268,16 @@ pub enum Priority {
 
 /// A message between the sequencer and another worker of its node.
 #[derive(Debug)]
-pub enum LendingMessage {
+pub enum KeySourceMessage {
     /// The sequencer needs a state of this shard that is at least this new.
     Wanted { group: GroupId, since: Timestamp },
     /// The reply; `None` if the worker has no replica.
-    Lent { group: GroupId, image: Option<Box<Image>> },
+    Shared { group: GroupId, copy: Option<Box<ShardCopy>> },
 }
 
 /// All keys of a shard, from a sibling's replica or from another node.
 #[derive(Debug)]
-pub struct Image {
+pub struct ShardCopy {
     pub state: ShardState,
     /// The items that have expired under a lock.
     pub saved: BTreeMap<Bytes, Item>,
