@@ -1,5 +1,5 @@
 //! Decides which followers get a leader's new entries at once, and sends the others theirs as bulk
-//! data (`node::network::bulk`).
+//! data (`node::core::bulk`).
 
 use super::{Group, GroupContext};
 use crate::leader_state::LeaderState;

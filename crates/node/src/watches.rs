@@ -1,4 +1,4 @@
-//! Passes the pulls of watches to this worker's leaders (`watch::source`), and keeps their
+//! Passes the pulls of watches to this worker's leaders (`Sources`), and keeps their
 //! histories within the memory limit.
 
 use crate::env::Env;

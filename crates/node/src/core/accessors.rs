@@ -113,7 +113,7 @@ impl Core {
     }
 
     /// Whether no local replica is being rebuilt, the node votes in the groups that it takes over
-    /// (`takeover`), and every group has a known, reachable leader. A local leader must also be
+    /// (`readiness`), and every group has a known, reachable leader. A local leader must also be
     /// serving, and the cluster must use a protocol version of this build.
     pub(crate) fn serves_every_shard(&self) -> bool {
         let env = &self.env;

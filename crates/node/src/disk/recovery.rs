@@ -116,7 +116,7 @@ impl RecoveredCore {
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let initial_members = initial_members(id, &genesis);
             // The cluster metadata may have moved a replica away from an emptied data directory.
-            // Replicas that it has newly assigned to this node start later (`membership`).
+            // Replicas that it has newly assigned to this node start later (`replica_changes`).
             let wanted = match &copy {
                 Some((_, copy)) => copy.membership.groups.get(&id).and_then(|placement| placement.on(me)),
                 None => initial_members.contains(&me).then_some(bootstrap_replica(me)),

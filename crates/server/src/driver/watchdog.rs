@@ -2,7 +2,7 @@
 //!
 //! A worker that computes for longer than `POLL_INTERVAL` is *busy*, usually with a slow command.
 //! The watchdog then sends busy notices to the peers in its place, so that they hold no election
-//! (`node::network::busy`). A worker that sleeps in a system call gets no notices, and fails
+//! (`node::core::busy`). A worker that sleeps in a system call gets no notices, and fails
 //! over at once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and
 //! `/healthz` fails.
 //!

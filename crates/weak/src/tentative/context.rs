@@ -1,6 +1,6 @@
 //! The parts of the node that the tentative write path can access.
 //!
-//! The core lends them for one call (`node/contexts.rs`). [`TentativeContext`] is the complete
+//! The core lends them for one call (`node/core/contexts.rs`). [`TentativeContext`] is the complete
 //! list, like `GroupContext` for a group. Through [`Groups`], this code can read the groups' states
 //! and pass proposals to a leader, but cannot reach the Raft library.
 //!

@@ -13,7 +13,7 @@
 //! * This origin's watermark is not earlier than the time by which the leader had resolved its
 //!   writes.
 //!
-//! `node::members::membership` determines when a replica is removed.
+//! `node::members::replica_changes` determines when a replica is removed.
 
 use super::{Tentative, TentativeContext};
 use bytes::Bytes;

@@ -21,7 +21,7 @@
 //! * Safety does not depend on the mesh: a wrong view loses frames, or sends them in a loop of
 //!   bounded length.
 //!
-//! The core handles the frames (`node/network/peer_messages.rs`), and `worker::outbox` queues
+//! The core handles the frames (`node/core/peer_messages.rs`), and `worker::outbox` queues
 //! them.
 
 mod pulse;

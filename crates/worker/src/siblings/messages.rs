@@ -220,9 +220,9 @@ pub struct Report {
     pub shard_bytes: Vec<(GroupId, u64)>,
     /// Their weights, in the same order.
     pub shard_weights: Vec<(GroupId, u64)>,
-    /// How many of its groups wait for the node's vote (`node/members/takeover.rs`).
+    /// How many of its groups wait for the node's vote (`node/members/readiness.rs`).
     pub taking_over: usize,
-    /// In how many of its groups it has yet to catch up (`node/members/catch_up.rs`).
+    /// In how many of its groups it has yet to catch up (`node/members/readiness.rs`).
     pub catching_up: usize,
     /// Whether it has caught up since the node started.
     pub has_caught_up: bool,

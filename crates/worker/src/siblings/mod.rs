@@ -5,7 +5,7 @@
 //! mutable state. They exchange `messages`, which arrive in order and are never lost, because all
 //! workers stop together.
 //!
-//! This file assigns groups and messages to workers. See also `node/network/worker_messages.rs`
+//! This file assigns groups and messages to workers. See also `node/core/worker_messages.rs`
 //! (dispatch), `shared_log` (the shared WAL) and `tentative::shared_origin` (the shared origin).
 
 pub mod direct_read;

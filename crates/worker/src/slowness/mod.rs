@@ -8,7 +8,7 @@
 //!   reports.
 //!
 //! No node has a special role, so it does not matter what the slow node leads. Nothing is stored,
-//! and nothing is sent while no peer is slow. `node/members/slow_nodes.rs` connects the steps, and
+//! and nothing is sent while no peer is slow. `node/members/leaders.rs` connects the steps, and
 //! `group::leadership` moves the leaders. Safety never depends on this module.
 
 mod detector;
