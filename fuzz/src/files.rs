@@ -73,10 +73,10 @@ pub fn request_files(bytes: &[u8]) {
 /// Lines of an export, and RDB files. Their checksum is at the end, so mutated bytes pass through
 /// the whole reader before it is verified.
 pub fn import_files(bytes: &[u8]) {
-    cli::fuzz_entry::import_file(bytes);
+    transfer::import::read_all(bytes);
 }
 
 /// What a server sends after `PSYNC`.
 pub fn replication_streams(bytes: &[u8]) {
-    cli::fuzz_entry::replication_stream(bytes);
+    transfer::migrate::read_all(bytes);
 }

@@ -415,10 +415,10 @@ fn import_files() -> Vec<Vec<u8>> {
         "{\"key\":\"z\",\"type\":\"zset\",\"value\":{\"a\":1.5e300,\"b\":\"-inf\"}}\r{\"key\":\"h\",\"type\":\"hash\",\"value\":{\"f\":\"v\"}}",
     ]);
     all.extend([
-        include_bytes!("../../crates/cli/tests/stored/rdb/redis-7.0.rdb").to_vec(),
-        include_bytes!("../../crates/cli/tests/stored/rdb/older.rdb").to_vec(),
-        include_bytes!("../../crates/cli/tests/stored/rdb/valkey-8.rdb").to_vec(),
-        include_bytes!("../../crates/cli/tests/stored/rdb/redis-7.4.rdb").to_vec(),
+        include_bytes!("../../crates/transfer/tests/stored/redis-7.0.rdb").to_vec(),
+        include_bytes!("../../crates/transfer/tests/stored/older.rdb").to_vec(),
+        include_bytes!("../../crates/transfer/tests/stored/valkey-8.rdb").to_vec(),
+        include_bytes!("../../crates/transfer/tests/stored/redis-7.4.rdb").to_vec(),
     ]);
     all
 }

@@ -4,8 +4,8 @@
 //! reloads its files never sees a certificate and a key that do not match.
 
 use crate::arguments::Certs;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SerialNumber,

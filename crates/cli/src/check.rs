@@ -5,12 +5,12 @@
 //! SVG.
 
 use crate::arguments::Check;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::text;
 use checker::{
     Class, Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg,
 };
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::text;
 use std::borrow::Cow;
 use std::path::Path;
 

@@ -12,18 +12,7 @@ pub fn cart(bytes: &[u8]) {
     crate::cart::read_all(bytes);
 }
 
-/// Parses an export, an RDB file, an AOF or its manifest as `import` does, and checks that the
-/// result round-trips through the export format.
-pub fn import_file(bytes: &[u8]) {
-    crate::import::read_all(bytes);
-}
-
 /// Reads a configuration file as `start --config` does.
 pub fn config_file(bytes: &[u8]) {
     crate::arguments::config_file::read_all(bytes);
-}
-
-/// Parses and translates a replication stream as `migrate follow` does, and checks its offsets.
-pub fn replication_stream(bytes: &[u8]) {
-    crate::migrate::read_all(bytes);
 }

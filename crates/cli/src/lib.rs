@@ -4,8 +4,8 @@
 //! * `data` has the commands on keys, and `admin` those that inspect and administer a cluster.
 //!   `completions` and `man` are in `manual`, and `restore` is in `backup`. Every other command has
 //!   a module of its name.
-//! * `connect` connects to the cluster, `terminal` has input and output, and `transfer` has the key
-//!   format that `export` and `import` share.
+//! * The crate `transfer` has `import`, `migrate` and most of `export`. The crate `console` has the
+//!   terminal and the connection to the cluster.
 //!
 //! There are no import cycles between these modules.
 
@@ -16,32 +16,25 @@ mod bench;
 pub mod cart;
 mod certs;
 mod check;
-mod connect;
 mod data;
 mod demo;
 pub mod dev;
 mod export;
 #[doc(hidden)]
 pub mod fuzz_entry;
-mod import;
-mod limits;
 mod lock;
 mod manual;
-mod migrate;
 mod run;
 mod start;
-mod terminal;
-mod transfer;
 
 pub use arguments::environment_variable;
-pub use connect::view;
-pub use terminal::exit::Exit;
 
 use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, users, wait};
 use arguments::Command;
+use console::terminal::output;
 use data::{conflicts, key_value, keys, watch};
 use std::process::ExitCode;
-use terminal::output;
+use transfer::{import, migrate};
 
 /// The definitions of all commands and options, from which the reference pages are generated.
 pub fn command() -> clap::Command {

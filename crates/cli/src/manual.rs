@@ -4,9 +4,9 @@
 //! Packaging runs both commands, so the installed files always match the program.
 
 use crate::arguments::{Arguments, Completions, Man};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
 use clap::{Command, CommandFactory};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use std::path::Path;
 
 /// The program name, regardless of the executable's file name.

@@ -1,13 +1,13 @@
 //! `start`: runs one node in this process.
 
 use crate::arguments::Start;
-use crate::connect::secret::{
+use crate::dev;
+use console::connect::secret::{
     self, ADMIN_PASSWORD, CLUSTER_SECRET, METRICS_PASSWORD, OLD_CLUSTER_SECRET, REQUIREPASS,
     from_file_or_environment,
 };
-use crate::dev;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use metadata::Address;
 use server::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use std::os::unix::process::CommandExt;

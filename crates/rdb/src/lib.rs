@@ -14,7 +14,7 @@
 //! string at a time. Every loop iteration reads at least one byte, so a false count ends with the
 //! input.
 //!
-//! `cli::import::rdb` reads the keys and databases of a file.
+//! `transfer::import::rdb` reads the keys and databases of a file.
 
 mod back_length;
 mod dialect;

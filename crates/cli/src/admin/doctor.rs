@@ -4,12 +4,12 @@
 //! collects the statuses itself and runs the same checks. It changes nothing.
 
 use crate::arguments::Doctor;
-use crate::connect::access::Access;
-use crate::connect::reply::json_of;
-use crate::connect::view::View;
-use crate::connect::{self, Member, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::access::Access;
+use console::connect::reply::json_of;
+use console::connect::view::View;
+use console::connect::{self, Member, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Reply;
 use server::doctor::{CATCH_UP, Report, Survey};
 use std::time::Duration;

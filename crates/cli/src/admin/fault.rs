@@ -6,11 +6,11 @@
 
 use crate::admin::status;
 use crate::arguments::{Fault, FaultAction};
-use crate::connect::reply::json_of;
-use crate::connect::view::{Cut, Delay};
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::reply::json_of;
+use console::connect::view::{Cut, Delay};
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Reply;
 use serde::Deserialize;
 

@@ -1,10 +1,10 @@
 //! `where KEY`: the slot, shard, leader and replicas of a key.
 
 use crate::arguments::Where;
-use crate::connect::reply::json_of;
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::reply::json_of;
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Reply;
 use serde::Deserialize;
 use std::os::unix::ffi::OsStrExt;

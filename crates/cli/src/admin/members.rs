@@ -5,12 +5,12 @@
 
 use crate::admin::request::{self, AdminRequest, Moves, Progress};
 use crate::arguments::{Drain, Leave, Plan, SafetyChecks};
-use crate::connect::access::Access;
-use crate::connect::view::{NodeView, View};
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::progress::counted;
+use console::connect::access::Access;
+use console::connect::view::{NodeView, View};
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::progress::counted;
 use metadata::Address;
 use std::net::IpAddr;
 

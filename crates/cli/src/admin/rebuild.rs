@@ -1,9 +1,9 @@
 //! `rebuild`: resets the damaged data directory of a stopped node, and prints the next steps.
 
 use crate::arguments::Rebuild;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::progress::counted;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::progress::counted;
 
 pub(crate) fn run(arguments: &Rebuild) -> Result<Exit, Failure> {
     let done =

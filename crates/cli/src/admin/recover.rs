@@ -9,11 +9,11 @@
 //! rebuilt cannot vote either, but stays a member.
 
 use crate::arguments::Recover;
-use crate::connect::access::Access;
-use crate::connect::view::{ShardView, View};
-use crate::connect::{self, Member};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::{output, time};
+use console::connect::access::Access;
+use console::connect::view::{ShardView, View};
+use console::connect::{self, Member};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::{output, time};
 use quartet_client::Reply;
 use server::doctor::Voters;
 use std::collections::{BTreeMap, BTreeSet};
@@ -461,7 +461,7 @@ fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, quartet
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connect::view::PlacementView;
+    use console::connect::view::PlacementView;
 
     fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, View) {
         let member = |id: u64| {

@@ -4,11 +4,11 @@
 //! The node performs the validation (`resp::support::cluster_changes`).
 
 use crate::arguments::SafetyChecks;
-use crate::connect::access::Access;
-use crate::connect::reply::json_of;
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::access::Access;
+use console::connect::reply::json_of;
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Reply;
 use serde::Deserialize;
 use std::time::{Duration, Instant};

@@ -4,10 +4,10 @@
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
-use crate::connect::access::Access;
-use crate::connect::reply::json_of;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::access::Access;
+use console::connect::reply::json_of;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
 use serde::Deserialize;
 use std::collections::BTreeMap;

@@ -4,12 +4,12 @@
 //! it is sent, and assigns vector clocks.
 
 use crate::arguments::Trace;
-use crate::connect::access::Access;
-use crate::connect::reply::json_of;
-use crate::connect::{self, Member};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
 use checker::shiviz::{Host, ShiViz, Stamp};
+use console::connect::access::Access;
+use console::connect::reply::json_of;
+use console::connect::{self, Member};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! `users`: prints the cluster's users as an ACL file, or replaces them by those of a file.
 
 use crate::arguments::{Users, UsersAction};
-use crate::connect::access::Access;
-use crate::connect::reply::text_of;
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::{output, text};
+use console::connect::access::Access;
+use console::connect::reply::text_of;
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::{output, text};
 use proto::acl::file;
 use quartet_client::Reply;
 use std::path::Path;

@@ -5,10 +5,10 @@
 //! without them, as the cluster does.
 
 use crate::arguments::Wait;
-use crate::connect::view::View;
-use crate::connect::{self, Member};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::view::View;
+use console::connect::{self, Member};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Connector;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

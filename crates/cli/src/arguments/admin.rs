@@ -1,8 +1,8 @@
 //! Arguments of the commands that inspect a cluster or inject faults.
 
-use crate::connect::access::{Access, Login};
-use crate::terminal::values::milliseconds;
 use clap::{Args, Subcommand, ValueEnum};
+use console::connect::access::{Access, Login};
+use console::terminal::values::milliseconds;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;

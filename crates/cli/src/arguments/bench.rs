@@ -1,8 +1,8 @@
 //! The arguments of `bench` and its scenarios. `crate::bench` implements them.
 
-use crate::connect::access::Access;
-use crate::terminal::values::{delay, milliseconds};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use console::connect::access::Access;
+use console::terminal::values::{delay, milliseconds};
 use proto::level::Level;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -7,7 +7,7 @@
 //! Invariant: quotes and comments never silently become part of a value. Options and their values
 //! are validated in `sources`.
 
-use crate::terminal::text;
+use console::terminal::text;
 use toml_edit::{Document, Value};
 
 /// One `name = value` of a file.

@@ -1,8 +1,8 @@
 //! Arguments of the commands that read and write keys.
 
-use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
-use crate::terminal::values::{delay, seconds};
 use clap::Args;
+use console::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
+use console::terminal::values::{delay, seconds};
 use proto::stream_id::StreamId;
 use std::ffi::OsString;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Arguments of the commands that change membership, replica placement and cluster settings.
 
-use crate::connect::access::Access;
-use crate::terminal::values::seconds;
 use clap::Args;
+use console::connect::access::Access;
+use console::terminal::values::seconds;
 use metadata::regions;
 use proto::limits::MAX_REPLICAS;
 use std::time::Duration;

@@ -1,13 +1,14 @@
 //! The commands and their options. `--help`, completions and man pages are generated from these
 //! definitions.
 //!
-//! * Options by kind of command: `node`, `data`, `transfer`, `admin`, `members`, `tools` and
-//!   `bench`. The modules `run`, `import` and `migrate` define their own.
+//! * Options by kind of command: `node`, `data`, `backup`, `admin`, `members`, `tools` and
+//!   `bench`. The module `run` and the crate `transfer` define their own.
 //! * `examples` has the text below the options, and `groups` their headings.
 //! * `usage` redacts errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
 pub(crate) mod admin;
+mod backup;
 pub(crate) mod bench;
 pub(crate) mod config_file;
 mod data;
@@ -17,24 +18,23 @@ mod members;
 mod node;
 mod sources;
 mod tools;
-mod transfer;
 mod usage;
 
-use crate::import::Import;
-use crate::migrate::Migrate;
 use crate::run::Run;
-use crate::terminal::exit;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser, Subcommand};
+use console::terminal::exit;
+use transfer::import::Import;
+use transfer::migrate::Migrate;
 
 pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Users, UsersAction, Wait, Where};
+pub(crate) use backup::{Backup, Export, Restore};
 pub(crate) use bench::Bench;
 pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Lock, Put, Watch};
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
 pub(crate) use node::{Certs, Dev, Rebuild, Start};
 pub use sources::environment_variable;
 pub(crate) use tools::{Cart, Check, Completions, Demo, Demonstration, Man};
-pub(crate) use transfer::{Backup, Export, Restore};
 
 /// Quartet: a sharded, Raft-replicated key-value store with per-request consistency levels,
 /// compatible with Redis clients

@@ -1,8 +1,8 @@
 //! Arguments of the commands that run nodes or act on a stopped node's data directory.
 
 use super::sources::Sources;
-use crate::terminal::values::{bytes, delay, level_port};
 use clap::Args;
+use console::terminal::values::{bytes, delay, level_port};
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};

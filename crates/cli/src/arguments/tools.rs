@@ -1,8 +1,8 @@
 //! Arguments of the examples (`cart`, `demo`), the history checker, and the documentation commands.
 
-use crate::connect::access::{Access, DurabilityOptions};
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
+use console::connect::access::{Access, DurabilityOptions};
 use quartet_client::Session;
 use std::path::PathBuf;
 

@@ -5,9 +5,9 @@
 //! An option that takes an address or a path rejects a URL with credentials here, before any
 //! message can quote a part of it.
 
-use crate::connect::has_password;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command, Error, Parser};
+use console::connect::has_password;
 use proto::printable::{self, escape, redact_url};
 use std::ffi::OsString;
 use std::path::PathBuf;

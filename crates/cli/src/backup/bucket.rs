@@ -9,7 +9,7 @@
 use super::failed;
 use super::repository::{Repository, Reuse, name_of};
 use super::s3::{Object, Store, Upload};
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 use proto::hlc::Timestamp;
 use server::ServerError;
 use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};

@@ -6,7 +6,7 @@
 
 use super::failed;
 use super::repository::{Repository, Reuse};
-use crate::terminal::exit::Failure;
+use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};
 use server::private;

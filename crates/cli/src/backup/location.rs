@@ -3,7 +3,7 @@
 //! Anything else that looks like a URL is rejected. As a path it would name a local directory such
 //! as `gs:`, and the operator would believe that the backup is elsewhere.
 
-use crate::terminal::exit::Failure;
+use console::terminal::exit::Failure;
 use std::path::Path;
 
 /// The location of backups.

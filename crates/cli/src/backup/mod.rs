@@ -15,12 +15,12 @@ mod tests;
 
 use crate::admin::settings;
 use crate::arguments::{Backup, Restore};
-use crate::connect::access::Access;
-use crate::connect::{self, Member};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::progress::{Progress, keys};
-use crate::terminal::time;
+use console::connect::access::Access;
+use console::connect::{self, Member};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::progress::{Progress, keys};
+use console::terminal::time;
 use metadata::Change;
 use proto::hlc::Timestamp;
 use quartet_client::Reply;
@@ -64,11 +64,13 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
                 file.clone()
             }
             _ => {
-                let (file, _) = source.fetch(shard.shard, Place::Named(&dir), |bytes| {
-                    limiter.sent(bytes);
-                    let done = manifest.shards.len();
-                    progress.show(format_args!("{done} of {count} shards, {} MiB", limiter.bytes >> 20));
-                })?;
+                let (file, _) = source
+                    .fetch(shard.shard, Place::Named(&dir), |bytes| {
+                        limiter.sent(bytes);
+                        let done = manifest.shards.len();
+                        progress.show(format_args!("{done} of {count} shards, {} MiB", limiter.bytes >> 20));
+                    })
+                    .map_err(source_failure)?;
                 repository.take(&file)?;
                 file
             }
@@ -115,26 +117,29 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
 fn snapshot(access: &Access) -> Result<Source, Failure> {
     let view = connect::status(access)?;
     let pairs = Member::all_up(access, &view)?.into_iter().zip(Member::all_up(access, &view)?);
-    let links = pairs.map(|(one, other)| -> [Box<dyn Link>; 2] { [Box::new(one), Box::new(other)] });
-    Ok(Source::begin(view.cluster, links.collect())?)
+    let links = pairs.map(|(one, other)| -> [Box<dyn Link>; 2] {
+        [Box::new(MemberLink(one)), Box::new(MemberLink(other))]
+    });
+    Source::begin(view.cluster, links.collect()).map_err(source_failure)
 }
 
-impl Link for Member {
+/// A member as the source of a backup.
+struct MemberLink(Member);
+
+impl Link for MemberLink {
     fn node(&self) -> u64 {
-        self.id
+        self.0.id
     }
 
     fn send(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
-        self.call(words, REPLY_TIMEOUT).map_err(|error| error.message)
+        self.0.call(words, REPLY_TIMEOUT).map_err(|error| error.message)
     }
 }
 
-impl From<SourceError> for Failure {
-    fn from(error: SourceError) -> Failure {
-        match error {
-            SourceError::Unreachable(why) => Failure::new(Exit::Unreachable, why),
-            SourceError::Rejected(why) => Failure::new(Exit::Rejected, why),
-        }
+fn source_failure(error: SourceError) -> Failure {
+    match error {
+        SourceError::Unreachable(why) => Failure::new(Exit::Unreachable, why),
+        SourceError::Rejected(why) => Failure::new(Exit::Rejected, why),
     }
 }
 

@@ -2,15 +2,16 @@
 
 use super::repository;
 use crate::arguments::Export;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::progress::{Progress, and_libraries, keys};
-use crate::terminal::time;
-use crate::transfer::quoted;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::progress::{Progress, and_libraries, keys};
+use console::terminal::time;
 use server::backup::rdb_export::{ExportError, Exported, RdbExport, Selection};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
+use transfer::quoted;
 
-pub(crate) fn run(arguments: &Export, mut progress: Progress) -> Result<Exit, Failure> {
+pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
+    let mut progress = Progress::new(true);
     let Export { prefixes, db, version, slots, from, access, .. } = arguments;
     if io::stdout().is_terminal() {
         return Err(Failure::bad_input(
@@ -63,7 +64,7 @@ fn failure_of(error: ExportError) -> Failure {
                 "database {database} has keys, but a Redis Cluster has only database 0; add --db 0 to leave them out"
             )
         }
-        ExportError::Io(error) => return error.into(),
+        ExportError::Io(error) => return super::source_failure(error),
     };
     Failure::new(Exit::Rejected, format!("the file is incomplete: {why}"))
 }

@@ -5,7 +5,7 @@ use super::bucket::Bucket;
 use super::local::{self, LocalRepository};
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
-use crate::terminal::exit::Failure;
+use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest};
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use super::{find_target, print_results, scenario_failed};
 use crate::arguments::bench::Failover;
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::{Map, Value, json};
 use std::process::{Command, Stdio};

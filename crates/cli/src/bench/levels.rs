@@ -3,9 +3,9 @@
 use super::report::{latencies_json, latency_table};
 use super::{check_errors, cluster_status, print_results, resolve, scenario_failed};
 use crate::arguments::bench::Levels;
-use crate::connect;
-use crate::connect::view::View;
-use crate::terminal::exit::{Exit, Failure};
+use console::connect;
+use console::connect::view::View;
+use console::terminal::exit::{Exit, Failure};
 use proto::slots::slot_of;
 use serde_json::{Value, json};
 use workload::histogram::Histogram;

@@ -11,11 +11,11 @@ mod report;
 mod throughput;
 
 use crate::arguments::bench::{Bench, Scenario, Shared, Store};
-use crate::connect::access::Access;
-use crate::connect::view::{NodeView, View};
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::access::Access;
+use console::connect::view::{NodeView, View};
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Connector;
 use serde_json::Value;
 use std::net::{SocketAddr, ToSocketAddrs};

@@ -5,7 +5,7 @@
 use super::report::{latencies_json, latency_table};
 use super::{WARMUP, check_pids, find_target, print_results, scenario_failed};
 use crate::arguments::bench::Overload;
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 use serde_json::json;
 use workload::scenarios::overload::{self, Options, Results};
 use workload::scenarios::throughput;

@@ -5,9 +5,9 @@ use super::{
     WARMUP, check_errors, check_pids, find_target, live_nodes, page, print_results, scenario_failed,
 };
 use crate::arguments::bench::{Bench, KeyDistribution, Load, Store};
-use crate::connect::view::View;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::progress::Progress;
+use console::connect::view::View;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::progress::Progress;
 use proto::level::Level;
 use std::time::Duration;
 use workload::resp::Wait;

@@ -6,12 +6,12 @@
 use super::state_file::{self, SavedState};
 use super::{Cart, Shape};
 use crate::arguments;
-use crate::connect;
-use crate::connect::pinned_session;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::text;
-use crate::terminal::time::utc;
+use console::connect;
+use console::connect::pinned_session;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::text;
+use console::terminal::time::utc;
 use proto::hlc::Timestamp;
 use quartet_client::Session;
 use quartet_client::blocking::PinnedSession;

@@ -17,8 +17,8 @@ mod state_file;
 pub(crate) use command::run;
 pub use entry::{Entry, Stamp};
 
-use crate::connect::pinned_session::random_name;
-use crate::connect::reply::text_of;
+use console::connect::pinned_session::random_name;
+use console::connect::reply::text_of;
 use proto::hlc::Timestamp;
 use quartet_client::blocking::PinnedSession;
 use quartet_client::{Error, ErrorKind, Level, Reply};

@@ -2,8 +2,8 @@
 //! addresses, so that the next call can use another node if this one is down.
 
 use super::Shape;
-use crate::terminal::exit::Failure;
-use crate::terminal::text;
+use console::terminal::exit::Failure;
+use console::terminal::text;
 use quartet_client::blocking::Place;
 use serde::{Deserialize, Serialize};
 use std::path::Path;

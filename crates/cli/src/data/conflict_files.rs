@@ -8,12 +8,12 @@
 
 use super::conflicts::winner;
 use crate::arguments::Conflicts;
-use crate::connect::view::{NodeView, View};
-use crate::connect::{self, http};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::time::utc;
 use base64::Engine;
+use console::connect::view::{NodeView, View};
+use console::connect::{self, http};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::time::utc;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use proto::hlc::Timestamp;
 use proto::printable::escape;

@@ -4,11 +4,11 @@
 //! `/conflicts/KEY` returns over HTTP.
 
 use crate::arguments::Conflicts;
-use crate::connect::access::DurabilityOptions;
 use crate::data::executor::Executor;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::terminal::time::utc;
+use console::connect::access::DurabilityOptions;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::time::utc;
 use proto::printable::escape;
 use proto::superseded::{Superseded, SupersededBy};
 use quartet_client::operations;

@@ -2,10 +2,10 @@
 //!
 //! With `--meta`, each operation first prints its achieved consistency as a line of JSON on stderr.
 
-use crate::connect;
-use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
-use crate::terminal::exit::Failure;
-use crate::terminal::output;
+use console::connect;
+use console::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
+use console::terminal::exit::Failure;
+use console::terminal::output;
 use quartet_client::blocking::Client;
 use quartet_client::core::Command;
 use quartet_client::{Achieved, Answer, Bytes, Error, operations};

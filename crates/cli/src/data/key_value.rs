@@ -3,11 +3,12 @@
 //! Keys and values are bytes, as the shell passes them.
 
 use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
-use crate::connect::access::DurabilityOptions;
 use crate::data::executor::Executor;
 use crate::data::keys::{self, Format};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::access::DurabilityOptions;
+use console::connect::scan;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::{Bytes, SetOptions, operations};
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -31,7 +32,7 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
     let mut summary = Summary::default();
     for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
         let mut out = Vec::new();
-        for (key, value) in keys.iter().zip(keys::for_each_key(keys, |key| executor.get(key))) {
+        for (key, value) in keys.iter().zip(scan::for_each_key(keys, |key| executor.get(key))) {
             match value {
                 Ok(Some(value)) => format.add_pair(key, &value, &mut out),
                 // The key matched the prefix, but was deleted after the scan.
@@ -94,8 +95,8 @@ fn for_each_batch(
         return visit(&keys, true);
     }
     keys.iter().try_for_each(|prefix| {
-        let pattern = keys::prefix_pattern(prefix.as_bytes());
-        keys::each_page(&executor.client, Some(&pattern), |keys| visit(keys, false))
+        let pattern = scan::prefix_pattern(prefix.as_bytes());
+        scan::each_page(&executor.client, Some(&pattern), |keys| visit(keys, false))
     })
 }
 
@@ -129,7 +130,7 @@ pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
     }
     let mut summary = Summary::default();
     for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
-        for (key, existed) in keys.iter().zip(keys::for_each_key(keys, |key| executor.del(key))) {
+        for (key, existed) in keys.iter().zip(scan::for_each_key(keys, |key| executor.del(key))) {
             let existed = existed?;
             if !existed && are_named {
                 summary.report(Exit::NotFound, format_args!("key {:?} not found", OsStr::from_bytes(key)));

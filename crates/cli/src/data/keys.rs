@@ -1,23 +1,16 @@
-//! `keys`, and support for `get` and `del` on several keys: scans by prefix or pattern, processes
-//! keys in parallel, and prints them.
+//! `keys`, and the printing of keys and values, which `get` shares.
 //!
 //! Keys are bytes. In a pipe each key is printed unchanged on its own line, or followed by a NUL
 //! with `--null`. On a terminal, keys that are not plain text are shell-quoted: `$'caf\xe9'`.
 
 use crate::arguments::Keys;
-use crate::connect;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect;
+use console::connect::scan::{each_page, prefix_pattern};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use proto::printable::{escape, is_control};
-use quartet_client::Bytes;
-use quartet_client::blocking::Client;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
-
-/// The COUNT of each SCAN, which bounds the keys in memory.
-const PAGE: usize = 1_024;
-/// Maximum number of requests in flight.
-const WORKERS: usize = 16;
 
 pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
     let client = connect::client(&arguments.access)?.in_database(arguments.database.number);
@@ -38,54 +31,6 @@ fn pattern(wanted: &[u8]) -> Vec<u8> {
         true => wanted.to_vec(),
         false => prefix_pattern(wanted),
     }
-}
-
-/// The pattern of all keys that begin with exactly these bytes.
-pub(crate) fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
-    let mut pattern = Vec::with_capacity(prefix.len() + 1);
-    for &byte in prefix {
-        if b"*?[]\\".contains(&byte) {
-            pattern.push(b'\\');
-        }
-        pattern.push(byte);
-    }
-    pattern.push(b'*');
-    pattern
-}
-
-/// Calls `visit` with each page of matching keys. A key that exists throughout the scan is returned
-/// exactly once.
-pub(crate) fn each_page(
-    client: &Client,
-    pattern: Option<&[u8]>,
-    mut visit: impl FnMut(&[Bytes]) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let mut cursor = 0;
-    loop {
-        let (next, keys) = client.scan(cursor, pattern, PAGE)?;
-        if !keys.is_empty() {
-            visit(&keys)?;
-        }
-        if next == 0 {
-            return Ok(());
-        }
-        cursor = next;
-    }
-}
-
-/// Runs `work` for each key in parallel. The results are in the order of the keys.
-pub(crate) fn for_each_key<K: AsRef<[u8]> + Sync, T: Send>(
-    keys: &[K],
-    work: impl Fn(&[u8]) -> T + Sync,
-) -> Vec<T> {
-    let (share, work) = (keys.len().div_ceil(WORKERS).max(1), &work);
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = keys
-            .chunks(share)
-            .map(|keys| scope.spawn(move || keys.iter().map(|key| work(key.as_ref())).collect::<Vec<T>>()))
-            .collect();
-        workers.into_iter().flat_map(|worker| worker.join().expect("a worker panicked")).collect()
-    })
 }
 
 /// The format of keys and values on stdout.
@@ -165,15 +110,6 @@ mod tests {
         assert_eq!(pattern(b"user:?"), b"user:?");
         assert_eq!(prefix_pattern(b"a*b\\[\xff"), b"a\\*b\\\\\\[\xff*");
         assert_eq!(prefix_pattern(b""), b"*");
-    }
-
-    #[test]
-    fn results_keep_the_order_of_their_keys() {
-        let keys: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
-        let doubled =
-            for_each_key(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
-        assert_eq!(doubled, (0..1_000).map(|number| number * 2).collect::<Vec<_>>());
-        assert!(for_each_key(&[] as &[String], <[u8]>::len).is_empty());
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! `watch PREFIX`: prints the events of a watch as JSON lines, and outlasts an unavailable cluster.
 
 use crate::arguments::Watch;
-use crate::connect;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::{WatchEvent, WatchOptions};
 use std::os::unix::ffi::OsStrExt;
 

@@ -1,7 +1,7 @@
 //! Formats a reply as a table cell: the value or error code, whether it is committed, and the
 //! latency.
 
-use crate::connect::reply::text_of;
+use console::connect::reply::text_of;
 use quartet_client::blocking::PinnedAnswer;
 use quartet_client::{Error, Reply, State};
 use std::time::Duration;

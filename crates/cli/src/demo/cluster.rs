@@ -4,10 +4,10 @@
 //! Without `--port`, the cluster uses free ports from 10,000 up. These are below the ephemeral port
 //! range, and away from the ports of `dev`.
 
-use crate::connect::pinned_session;
-use crate::connect::secret;
 use crate::dev::{Cluster, Plan};
-use crate::terminal::exit::{Exit, Failure};
+use console::connect::pinned_session;
+use console::connect::secret;
+use console::terminal::exit::{Exit, Failure};
 use quartet_client::blocking::{Connection, PinnedSession, Place};
 use quartet_client::{Options, Reply};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};

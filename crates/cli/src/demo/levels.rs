@@ -11,8 +11,8 @@
 use super::cell;
 use super::cluster::DemoCluster;
 use crate::data::conflicts;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use proto::superseded::Superseded;
 use quartet_client::blocking::{PinnedAnswer, PinnedSession};
 use quartet_client::{Error, Level, Reply, Session, State};

@@ -7,7 +7,7 @@ mod cluster;
 mod levels;
 
 use crate::arguments::{Demo, Demonstration};
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 
 pub(crate) fn run(arguments: &Demo) -> Result<Exit, Failure> {
     match &arguments.what {

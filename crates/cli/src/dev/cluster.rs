@@ -7,7 +7,7 @@
 use super::availability;
 use super::layout;
 use super::plan::{NodePlan, Plan};
-use crate::connect::view::View;
+use console::connect::view::View;
 use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use server::config::MAX_DEFAULT_CORES;

@@ -3,7 +3,7 @@
 
 use super::cluster::DevError;
 use super::regions::Regions;
-use crate::terminal::text;
+use console::terminal::text;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 

@@ -5,7 +5,7 @@
 //! from its main thread, and a test from a thread that lives as long as the cluster. Only Linux
 //! supports this. On other systems a node outlives a `dev` that was killed with -9.
 
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 
 /// Has the kernel kill this process when its parent, which must have this process ID, exits.
 pub(crate) fn exit_with_parent(parent: u32) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! Warns about a lock that the cluster may evict. Two commands could then run at once.
 
 use crate::arguments::Lock;
-use crate::terminal::output;
+use console::terminal::output;
 use quartet_client::{Reply, blocking};
 use std::os::unix::ffi::OsStrExt;
 

@@ -8,8 +8,8 @@
 use super::POLL_INTERVAL;
 use super::signals::{Arrivals, FORWARDED};
 use super::tree::{Tree, group_of, own_program};
-use crate::terminal::exit::Failure;
-use crate::terminal::output;
+use console::terminal::exit::Failure;
+use console::terminal::output;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,

@@ -9,9 +9,9 @@ mod signals;
 mod tree;
 
 use crate::arguments::Lock;
-use crate::connect;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use guard::{End, Guard, Order};
 use quartet_client::{LockOptions, blocking};
 use signal_hook::consts::SIGINT;

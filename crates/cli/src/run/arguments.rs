@@ -1,8 +1,8 @@
 //! The arguments of `run`. They are defined here because `--each` takes a request.
 
 use super::line::{self, Line};
-use crate::connect::access::{Access, DurabilityOptions};
 use clap::Args;
+use console::connect::access::{Access, DurabilityOptions};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]

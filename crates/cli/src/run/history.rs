@@ -11,9 +11,9 @@
 use super::line::{Action, Line, Request};
 use super::record::{Outcome, Record, SentRequest};
 use super::script::Script;
-use crate::connect::reply::text_of;
-use crate::terminal::exit::Failure;
 use checker::{Commitment, Dot, OpName, Record as Seen, Status};
+use console::connect::reply::text_of;
+use console::terminal::exit::Failure;
 use quartet_client::blocking::PinnedSession;
 use quartet_client::{Achieved, ErrorKind, Level, State};
 use std::collections::{BTreeMap, BTreeSet};

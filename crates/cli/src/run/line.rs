@@ -4,7 +4,7 @@
 //!
 //! The format comes from an older program with four consistency levels, whose files run unchanged.
 
-use crate::terminal::values::seconds;
+use console::terminal::values::seconds;
 use quartet_client::Level;
 use std::time::Duration;
 

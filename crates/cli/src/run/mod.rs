@@ -23,11 +23,11 @@ mod spreadsheet;
 
 pub(crate) use arguments::Run;
 
-use crate::connect;
-use crate::connect::pinned_session;
-use crate::connect::reply::text_of;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect;
+use console::connect::pinned_session;
+use console::connect::reply::text_of;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use history::History;
 use line::{Action, Line, Request};
 use quartet_client::blocking::{PinnedAnswer, PinnedSession};

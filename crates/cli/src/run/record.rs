@@ -1,7 +1,7 @@
 //! The outcome of one line, formatted as text or as a JSON object.
 
 use super::line::Request;
-use crate::terminal::time;
+use console::terminal::time;
 use proto::hlc::Timestamp;
 use quartet_client::{Achieved, ErrorKind, Level, State};
 use serde::Serialize;

@@ -1,8 +1,8 @@
 //! Statistics of a run by level: requests, failures, and the latency of successful requests.
 
 use super::record::{Outcome, Record, ms};
-use crate::terminal::columns::columns;
-use crate::terminal::exit::Exit;
+use console::terminal::columns::columns;
+use console::terminal::exit::Exit;
 use quartet_client::Level;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@
 use super::arguments::Run;
 use super::line::{self, Line};
 use super::spreadsheet;
-use crate::terminal::exit::Failure;
-use crate::terminal::text;
+use console::terminal::exit::Failure;
+use console::terminal::text;
 use proto::printable::redact_url;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,7 +4,7 @@
 //! Each line becomes `LEVEL,OP,REST`, which [`line`](super::line) parses. A file without these
 //! features stays unchanged.
 
-use crate::terminal::text::cells;
+use console::terminal::text::cells;
 use std::borrow::Cow;
 
 /// The cells before the key: level and operation.

@@ -1,5 +1,5 @@
 //! Files and payloads of other servers and of earlier releases, the choice of databases, and the
-//! limits of `DUMP` and `RESTORE`. `stored/rdb/generate.py` writes the files of Redis and Valkey.
+//! limits of `DUMP` and `RESTORE`. The crate `transfer` has the files of Redis and Valkey.
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
@@ -57,6 +57,11 @@ pub(crate) fn comparable(lines: &str) -> Vec<String> {
     lines
 }
 
+/// The path of a file that Redis or Valkey has written.
+fn of_redis(name: &str) -> String {
+    format!("{}/../transfer/tests/stored/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
 #[test]
 #[ignore = "ci: starts processes"]
 fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
@@ -67,7 +72,7 @@ fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
         let import = |extension: &str| {
             ask(&client, "FLUSHALL");
             ask(&client, "FUNCTION FLUSH");
-            let output = cluster.quartet(&["import", &stored(&format!("rdb/{server}.{extension}"))]);
+            let output = cluster.quartet(&["import", &of_redis(&format!("{server}.{extension}"))]);
             expect_exit(&output, code);
             assert!(
                 rejected.iter().all(|key| stderr(&output).contains(&format!("{key:?}"))),
@@ -81,7 +86,7 @@ fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
         assert_eq!(ask(&client.in_database(4), "DBSIZE"), Reply::Int(3));
 
         let (copies, mut errors) = (client.in_database(9), Vec::new());
-        for line in std::fs::read_to_string(stored(&format!("rdb/{server}.dump"))).expect("a file").lines() {
+        for line in std::fs::read_to_string(of_redis(&format!("{server}.dump"))).expect("a file").lines() {
             let (key, payload) = line.split_once(' ').expect("a key and its payload");
             let payload = STANDARD.decode(payload).expect("base64");
             if let Err(error) = copies.execute(&[&b"RESTORE"[..], key.as_bytes(), b"0", &payload]) {
@@ -143,7 +148,7 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
         quartet_client::ErrorKind::Invalid
     );
 
-    let nothing = cluster.quartet(&["import", &stored("rdb/redis-7.0.rdb"), "--db", "99"]);
+    let nothing = cluster.quartet(&["import", &of_redis("redis-7.0.rdb"), "--db", "99"]);
     expect_exit(&nothing, 0);
     assert!(stderr(&nothing).contains("warning: no keys were found in database 99"), "{}", stderr(&nothing));
 

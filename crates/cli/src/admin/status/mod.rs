@@ -9,11 +9,11 @@ mod table;
 pub(crate) use table::faults;
 
 use crate::arguments::Status;
-use crate::connect::reply::json_of;
-use crate::connect::view::View;
-use crate::connect::{self, Retry};
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
+use console::connect::reply::json_of;
+use console::connect::view::View;
+use console::connect::{self, Retry};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
 use quartet_client::Reply;
 use std::time::Duration;
 

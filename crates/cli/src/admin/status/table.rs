@@ -1,10 +1,10 @@
 //! Formats a node's status as tables that fit a terminal. Nodes and links are shown first. Shards
 //! follow with `--shards`, or if they have no leader.
 
-use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
-use crate::terminal::columns::columns;
-use crate::terminal::progress::counted;
-use crate::terminal::values::size;
+use console::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
+use console::terminal::columns::columns;
+use console::terminal::progress::counted;
+use console::terminal::values::size;
 use proto::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.

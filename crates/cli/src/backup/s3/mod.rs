@@ -11,8 +11,8 @@ mod tests;
 mod transport;
 
 use super::failed;
-use crate::terminal::exit::{Exit, Failure};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use console::terminal::exit::{Exit, Failure};
 use md5::{Digest, Md5};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::printable::redact_url;

@@ -5,7 +5,7 @@
 //! reported quickly. Every attempt is signed again.
 
 use super::proxy::Proxies;
-use crate::terminal::exit::{Exit, Failure};
+use console::terminal::exit::{Exit, Failure};
 use rusty_s3::{Method, S3Action};
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};

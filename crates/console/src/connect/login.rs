@@ -1,0 +1,93 @@
+//! The addresses, user, password and TLS settings of a command, from its options and the
+//! environment.
+
+use super::access::Access;
+use super::secret;
+use crate::terminal::exit::Failure;
+use proto::printable::redact_url;
+use quartet_client::blocking::Client;
+use quartet_client::{ClientTls, Connector, Options};
+use std::path::{Path, PathBuf};
+
+/// The environment variable that `--at` defaults to.
+const AT_VARIABLE: &str = "QUARTET_AT";
+/// The first node of `dev`.
+const DEFAULT_ADDRESS: &str = "127.0.0.1:7001";
+
+/// The addresses in `--at`, or else in the environment, as `HOST:PORT`.
+pub fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
+    let addresses = Connector::new().adopt_urls(&urls(access)?)?;
+    // This checks the addresses and opens no connection.
+    Client::new(&addresses, Options::default())?;
+    Ok(addresses)
+}
+
+/// The addresses as the user wrote them.
+fn urls(access: &Access) -> Result<Vec<String>, Failure> {
+    let named = match variable(AT_VARIABLE)? {
+        _ if !access.at.is_empty() => access.at.clone(),
+        Some(named) => named.split(',').map(|address| address.trim().to_owned()).collect(),
+        None => vec![DEFAULT_ADDRESS.to_owned()],
+    };
+    if named.iter().any(|address| has_password(address)) {
+        // A password may contain a comma, so the list is redacted as a whole.
+        return Err(Failure::bad_input(format!(
+            "invalid address {:?}; use HOST:PORT or rediss://USER@HOST:PORT, and pass a password with --requirepass-file or {}",
+            redact_url(&named.join(",")),
+            secret::REQUIREPASS
+        )));
+    }
+    Ok(named)
+}
+
+/// Whether an address has any credentials besides the user of a URL.
+pub fn has_password(address: &str) -> bool {
+    let login = address.rsplit_once('@').map(|(login, _)| login);
+    login.is_some_and(|login| login.split_once("://").is_none_or(|(_, login)| login.contains(':')))
+}
+
+/// The user, the password and the TLS settings. Options and URLs override the environment.
+pub fn connector(access: &Access) -> Result<Connector, Failure> {
+    let (login, urls) = (&access.login, urls(access)?);
+    let is_plain = urls.iter().any(|url| url.starts_with("redis://"));
+    let file = |option: &Option<PathBuf>, name| {
+        Ok::<_, Failure>(option.clone().or(variable(name)?.filter(|_| !is_plain).map(PathBuf::from)))
+    };
+    let (certificate, key) = (file(&login.cert, "QUARTET_CERT")?, file(&login.key, "QUARTET_KEY")?);
+    if certificate.is_some() != key.is_some() {
+        return Err(Failure::bad_input(
+            "a client certificate needs both --cert and --key, or QUARTET_CERT and QUARTET_KEY",
+        ));
+    }
+    let mut connector = Connector::new();
+    connector.user.clone_from(&login.user);
+    connector.password = login.password.get(login.requirepass_file.as_deref())?;
+    let ca = file(&login.cacert, "QUARTET_CACERT")?;
+    connector.tls = client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
+    if let Some(name) = login.sni.clone().or(variable("QUARTET_SNI")?.filter(|_| !is_plain)) {
+        let tls = connector.tls.take().unwrap_or_else(ClientTls::system).with_server_name(&name);
+        let why = "invalid --sni or QUARTET_SNI; use a host name, without a scheme or port";
+        connector.tls = Some(tls.map_err(|_| Failure::bad_input(why))?);
+    }
+    connector.adopt_urls(&urls)?;
+    connector.user = connector.user.or(variable("QUARTET_USER")?);
+    Ok(connector)
+}
+
+/// The TLS settings for these files, or `None` if there are none.
+pub fn client_tls(
+    ca: Option<&Path>,
+    certificate: Option<(&Path, &Path)>,
+) -> Result<Option<ClientTls>, Failure> {
+    let tls = (ca.is_some() || certificate.is_some()).then(|| ClientTls::from_files(ca, certificate));
+    tls.transpose().map_err(|error| Failure::bad_input(error.to_string()))
+}
+
+/// An empty variable counts as unset.
+fn variable(name: &str) -> Result<Option<String>, Failure> {
+    match std::env::var(name) {
+        Ok(value) => Ok(Some(value).filter(|value| !value.trim().is_empty())),
+        Err(std::env::VarError::NotPresent) => Ok(None),
+        Err(error) => Err(Failure::bad_input(format!("{name}: {error}"))),
+    }
+}

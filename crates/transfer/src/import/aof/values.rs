@@ -1,0 +1,80 @@
+//! Turns a key of a replayed AOF into parts.
+
+use crate::import::collector::{Collector, KeyInfo};
+use crate::import::item::Sink;
+use crate::parts::{Content, Kind};
+use console::terminal::exit::Failure;
+use proto::limits::MAX_VALUE_BYTES;
+use quartet_client::Bytes;
+use rdb::{Consumer, Counters, Elements, Pending, Text};
+use storage::state::{Group, ItemRef, Piece, Value};
+
+fn text(piece: Piece<'_>) -> Text {
+    Text::Whole(piece.to_bytes())
+}
+
+pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink<'_>) -> Result<(), Failure> {
+    let expires_at_ms = item.expires_at_ms().map(|at| at.min(i64::MAX.unsigned_abs()));
+    let owner = KeyInfo { database, key: Bytes::copy_from_slice(key), expires_at_ms };
+    let mut collector;
+    match &*item.value.open() {
+        Value::String(content) => {
+            let text = content.view();
+            return match text.to_bytes(MAX_VALUE_BYTES) {
+                Some(bytes) => sink(owner.part(1, Content::String(bytes))),
+                None => owner.emit_long(text.len(), text.runs(0..text.len()), sink),
+            };
+        }
+        Value::List(list) => {
+            collector = Collector::new(Some(owner), Kind::List, sink);
+            list.iter().try_for_each(|element| collector.add(text(element), None))?;
+        }
+        Value::Set(set) => {
+            collector = Collector::new(Some(owner), Kind::Set, sink);
+            set.iter().try_for_each(|member| collector.add(text(member), None))?;
+        }
+        Value::Hash(hash) => {
+            collector = Collector::new(Some(owner), Kind::Hash, sink);
+            for field in hash.iter() {
+                if let Some(at_ms) = hash.expiry_ms(field.name.as_slice()) {
+                    collector.expiry(field.name.to_bytes(), at_ms);
+                }
+                collector.add(text(field.name), Some(text(field.value)))?;
+            }
+        }
+        Value::SortedSet(sorted) => {
+            collector = Collector::new(Some(owner), Kind::SortedSet, sink);
+            for ranked in sorted.iter() {
+                collector.add(text(ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
+            }
+        }
+        Value::Stream(stream) => {
+            collector = Collector::new(Some(owner), Kind::Stream, sink);
+            for entry in stream.iter() {
+                collector.add_entry(entry.id, entry.pieces().map(Piece::to_bytes).collect())?;
+            }
+            let counters = stream.counters();
+            collector.end_entries(Counters {
+                last: counters.last,
+                more: Some((counters.added, counters.newest_deleted)),
+            });
+            stream.groups().try_for_each(|group| collector.add_group(of_group(group)))?;
+        }
+    }
+    collector.end()
+}
+
+fn of_group(group: &Group) -> rdb::Group {
+    let consumers = group.consumers().map(|(name, consumer)| {
+        let given = consumer.pending_ids().iter().filter_map(|id| group.pending_entry(*id));
+        let pending =
+            given.map(|given| Pending { id: given.id, delivered_ms: given.at_ms, deliveries: given.times });
+        Consumer { name: name.to_bytes(), pending: pending.collect(), ..Consumer::default() }
+    });
+    rdb::Group {
+        name: group.name().to_bytes(),
+        last: group.last,
+        read: group.read,
+        consumers: consumers.collect(),
+    }
+}

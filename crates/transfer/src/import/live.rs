@@ -1,0 +1,539 @@
+//! Reads a running Redis or Valkey server: its function libraries, and then each database. It runs
+//! SCAN, pipelines requests for the type, expiry and length of the keys, and then reads the values.
+//!
+//! The server keeps serving meanwhile. A key that is written during the read may have parts of both
+//! states. SCAN may return a key twice; it is then written twice.
+
+use super::address::Address;
+use super::collector::KeyInfo;
+use super::connection::{Connection, RequestError};
+use super::item::{ImportItem, Issue, Sink, Subject};
+use crate::limits::MAX_IMPORT_DATABASES;
+use crate::parts::pages::{Pages, expiries, expiries_request};
+use crate::parts::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
+use console::connect::reply::text_of;
+use console::connect::view::View;
+use console::terminal::exit::{Exit, Failure};
+use proto::limits::{MAX_STRING_BYTES, MAX_VALUE_BYTES};
+use quartet_client::{Bytes, Reply};
+use std::collections::HashMap;
+use std::time::Duration;
+
+/// The COUNT of each SCAN.
+const PAGE: &[u8] = b"512";
+/// Strings are read in pipelines of about this size.
+const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
+
+/// A server whose keys are read.
+pub(crate) struct LiveSource {
+    server: Connection,
+    /// Whether the URL names no database.
+    reads_all: bool,
+    /// Whether the server may support hash field expiry, as Redis does since 7.4.
+    has_expiring_fields: bool,
+    /// Whether the server may support PEXPIRETIME, as Redis does since 7.0. Older servers report
+    /// only the remaining TTL, which is a millisecond or two less exact.
+    has_expiry_times: bool,
+    /// The replies to requests that were sent ahead in a pipeline. Each is used once, and only
+    /// within one call of `small_values`.
+    prefetched: HashMap<Vec<Bytes>, Reply>,
+}
+
+/// What the caller knows about the keys that it reads.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Sizes {
+    Any,
+    /// They fit into memory together, so collections are pipelined too.
+    Small,
+}
+
+/// A string that is to be read.
+struct PendingString {
+    key: Bytes,
+    expires_at_ms: Option<u64>,
+    bytes: usize,
+}
+
+impl LiveSource {
+    pub(crate) fn open(address: &Address, timeout: Duration) -> Result<LiveSource, Failure> {
+        let server = Connection::open(address, timeout)?;
+        let reads_all = address.database.is_none();
+        Ok(LiveSource {
+            server,
+            reads_all,
+            has_expiring_fields: true,
+            has_expiry_times: true,
+            prefetched: HashMap::new(),
+        })
+    }
+
+    pub(crate) fn connection(&mut self) -> &mut Connection {
+        &mut self.server
+    }
+
+    pub(crate) fn has_expiry_times(&self) -> bool {
+        self.has_expiry_times
+    }
+
+    /// The id of the cluster, if the server is a node of Quartet.
+    pub(super) fn cluster(&mut self) -> Result<Option<String>, Failure> {
+        let reply = self.send(words(&[b"QUARTET", b"STATUS"]))?;
+        if let Reply::Error(text) = &reply
+            && text.starts_with("NOAUTH")
+        {
+            return Err(self.server.rejection(text));
+        }
+        Ok(View::from_reply(&reply).ok().map(|view| view.cluster))
+    }
+
+    pub(super) fn read(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let is_shard = self.info(b"cluster")?.is_ok_and(|info| info.contains("cluster_enabled:1"));
+        if is_shard && self.cluster()?.is_none() {
+            let text = "the server is one node of a cluster and has only its own keys; import each primary";
+            sink(ImportItem::Issue(Issue::notice(text.to_owned())))?;
+        }
+        self.libraries(sink)?;
+        self.database(sink)?;
+        if !self.reads_all {
+            return Ok(());
+        }
+        // SELECT finds the databases, because the INFO of a Quartet node counts only its replicas.
+        let mut why = format!("only {MAX_IMPORT_DATABASES} databases are tried");
+        for database in 1..MAX_IMPORT_DATABASES {
+            match self.server.select(database)? {
+                Reply::Error(text) if is_beyond_last_database(&text) => return Ok(()),
+                Reply::Error(text) => {
+                    why = text;
+                    break;
+                }
+                _ => self.database(sink)?,
+            }
+        }
+        self.list_unread_databases(&why, sink)
+    }
+
+    /// A section of INFO, or the server's error.
+    fn info(&mut self, section: &[u8]) -> Result<Result<String, String>, Failure> {
+        let reply = self.send(words(&[b"INFO", section]))?;
+        let text = text_of(&reply).unwrap_or_default();
+        Ok(if reply.is_error() { Err(text) } else { Ok(text) })
+    }
+
+    /// Lists the databases after the selected one that have keys.
+    fn list_unread_databases(&mut self, why: &str, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let last = self.server.database();
+        let Ok(keyspace) = self.info(b"keyspace")? else {
+            return sink(ImportItem::Issue(Issue::unsupported(format!(
+                "databases above {last} could not be checked for keys ({why}); grant +select or +info, or end the URL with /0 to import only database 0"
+            ))));
+        };
+        let count = |line: &str| {
+            let (database, figures) = line.strip_prefix("db")?.split_once(":keys=")?;
+            Some((database.parse::<u64>().ok()?, figures.split(',').next()?.to_owned()))
+        };
+        keyspace.lines().filter_map(count).filter(|(database, _)| *database > last).try_for_each(
+            |(database, keys)| {
+                sink(ImportItem::Issue(Issue::unsupported(format!(
+                    "database {database}: skipped {keys} keys: {why}"
+                ))))
+            },
+        )
+    }
+
+    fn libraries(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        match libraries::sources(self.send(words(libraries::LIST))?) {
+            Ok(sources) => sources.into_iter().try_for_each(|source| sink(ImportItem::Library(source))),
+            // Redis has functions since 7.0.
+            Err(why) if is_unknown_command(&why) => Ok(()),
+            Err(why) => {
+                let text = format!(
+                    "function libraries, if there are any, were not imported ({why}); grant +function|list"
+                );
+                // A URL with a database requests only its keys, and those are complete.
+                sink(ImportItem::Issue(if self.reads_all {
+                    Issue::unsupported(text)
+                } else {
+                    Issue::notice(text)
+                }))
+            }
+        }
+    }
+
+    /// Reads the keys of the selected database.
+    fn database(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let mut cursor = Bytes::from_static(b"0");
+        loop {
+            let reply = self.send(vec![
+                Bytes::from_static(b"SCAN"),
+                cursor,
+                Bytes::from_static(b"COUNT"),
+                Bytes::from_static(PAGE),
+            ])?;
+            let (next, keys) = page(reply)?;
+            self.keys(&keys, Sizes::Any, sink)?;
+            if next == "0" {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
+        Ok(self.try_send(request)?)
+    }
+
+    fn try_send(&mut self, request: Vec<Bytes>) -> Result<Reply, RequestError> {
+        self.prefetched.remove(&request).map_or_else(|| self.server.send(request), Ok)
+    }
+
+    /// Reads these keys of the selected database.
+    pub(crate) fn keys(&mut self, keys: &[Bytes], sizes: Sizes, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let expiry = if self.has_expiry_times { &b"PEXPIRETIME"[..] } else { b"PTTL" };
+        let all: [&[u8]; 3] = [b"TYPE", expiry, b"STRLEN"];
+        let commands = if sizes == Sizes::Small { &all[..2] } else { &all[..] };
+        let requests: Vec<Vec<Bytes>> =
+            keys.iter().flat_map(|key| commands.iter().map(move |command| words(&[command, key]))).collect();
+        let asked_at_ms = now_ms();
+        let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
+            RequestError::Connection(failure) => failure,
+            RequestError::TooLong => {
+                Failure::bad_input("the source server returned an oversized reply to a key type query")
+            }
+        })?;
+        if self.has_expiry_times && replies.iter().skip(1).step_by(commands.len()).any(is_unavailable) {
+            self.has_expiry_times = false;
+            return self.keys(keys, sizes, sink);
+        }
+        let counted_from_ms = if self.has_expiry_times { 0 } else { asked_at_ms };
+        let mut small = Vec::new();
+        let mut strings: Vec<PendingString> = Vec::new();
+        for (key, replies) in keys.iter().zip(replies.chunks_exact(commands.len())) {
+            let [kind, ttl, length @ ..] = replies else { continue };
+            let subject = Subject::new(self.server.database(), key);
+            if let Some(Reply::Error(text)) = [kind, ttl].into_iter().find(|reply| reply.is_error()) {
+                sink(subject.skipped(&format!("skipped: {text}")))?;
+                continue;
+            }
+            let (name, Reply::Int(ttl @ -1..)) = (text_of(kind).unwrap_or_default(), ttl) else { continue };
+            let expires_at_ms = u64::try_from(*ttl).ok().map(|ms| counted_from_ms.saturating_add(ms));
+            match (Kind::named(&name), length) {
+                // The key was deleted after the scan.
+                (None, _) if name == "none" => {}
+                (None, _) => sink(subject.unsupported_type(&name))?,
+                (Some(kind), []) => small.push((key, kind, expires_at_ms)),
+                (Some(Kind::String), [Reply::Int(length)]) => {
+                    let bytes = usize::try_from(*length).unwrap_or_default();
+                    if bytes > MAX_STRING_BYTES {
+                        let why =
+                            format!("skipped: its value has {bytes} bytes (the limit is {MAX_STRING_BYTES})");
+                        sink(subject.skipped(&why))?;
+                        continue;
+                    }
+                    if bytes > MAX_VALUE_BYTES {
+                        self.collection(key, Kind::Ranges, expires_at_ms, sink)?;
+                        continue;
+                    }
+                    strings.push(PendingString { key: key.clone(), expires_at_ms, bytes });
+                    if strings.iter().map(|string| string.bytes).sum::<usize>() >= PIPELINE_BYTES {
+                        self.strings(std::mem::take(&mut strings), sink)?;
+                    }
+                }
+                (Some(kind), _) => self.collection(key, kind, expires_at_ms, sink)?,
+            }
+        }
+        self.small_values(&small, sink)?;
+        self.strings(strings, sink)
+    }
+
+    /// Reads keys one by one, after their first requests were sent together.
+    fn small_values(
+        &mut self,
+        keys: &[(&Bytes, Kind, Option<u64>)],
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let read = match self.prefetch(keys) {
+            Err(RequestError::Connection(failure)) => Err(failure),
+            // The key that is too long is reported when it is read alone.
+            Ok(()) | Err(RequestError::TooLong) => keys
+                .iter()
+                .try_for_each(|&(key, kind, expires_at_ms)| self.collection(key, kind, expires_at_ms, sink)),
+        };
+        self.prefetched.clear();
+        read
+    }
+
+    /// Requests the first part of each key, and then its field expiries or stream metadata.
+    fn prefetch(&mut self, keys: &[(&Bytes, Kind, Option<u64>)]) -> Result<(), RequestError> {
+        let first: Vec<Vec<Bytes>> =
+            keys.iter().filter_map(|&(key, kind, _)| Pages::of(key.clone(), kind).request()).collect();
+        let replies = self.server.send_all(&first)?;
+        let mut second = Vec::new();
+        for (&(key, kind, _), reply) in keys.iter().zip(&replies) {
+            if kind == Kind::Stream {
+                second.extend(groups::requests(key));
+            } else if kind == Kind::Hash
+                && self.has_expiring_fields
+                && let Ok(Some(part)) = Pages::of(key.clone(), kind).process_reply(reply.clone())
+            {
+                second.extend(expiries_request(key, &part));
+            }
+        }
+        self.prefetched.extend(first.into_iter().zip(replies));
+        let replies = self.server.send_all(&second)?;
+        self.prefetched.extend(second.into_iter().zip(replies));
+        Ok(())
+    }
+
+    fn strings(&mut self, strings: Vec<PendingString>, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let mut pages: Vec<Pages> =
+            strings.iter().map(|string| Pages::of(string.key.clone(), Kind::String)).collect();
+        let requests: Vec<Vec<Bytes>> = pages.iter().filter_map(Pages::request).collect();
+        let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
+            RequestError::Connection(failure) => failure,
+            RequestError::TooLong => {
+                Failure::bad_input("a string grew while it was read; run the import again")
+            }
+        })?;
+        for ((string, pages), reply) in strings.into_iter().zip(&mut pages).zip(replies) {
+            let PendingString { key, expires_at_ms, .. } = string;
+            let owner = KeyInfo { database: self.server.database(), key, expires_at_ms };
+            match pages.process_reply(reply) {
+                // The string has become long meanwhile.
+                Ok(None) if pages.request().is_some() => {
+                    self.collection(&owner.key, Kind::Ranges, expires_at_ms, sink)?
+                }
+                Ok(None) => {}
+                Ok(Some(content)) => sink(owner.part(1, content))?,
+                Err(why) => sink(read_error(&owner, "its value", &why))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn collection(
+        &mut self,
+        key: &Bytes,
+        kind: Kind,
+        expires_at_ms: Option<u64>,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let owner = KeyInfo { database: self.server.database(), key: key.clone(), expires_at_ms };
+        let mut pages = Pages::of(key.clone(), kind);
+        let (mut number, mut expiries_error) = (0, None);
+        while let Some(request) = pages.request() {
+            let reply = match self.try_send(request) {
+                Ok(reply) => reply,
+                Err(RequestError::Connection(failure)) => return Err(failure),
+                Err(RequestError::TooLong) => {
+                    let why = "an element is too long to read, so it and the following elements were skipped";
+                    return sink(owner.subject().skipped(why));
+                }
+            };
+            let content = match pages.process_reply(reply) {
+                Ok(Some(content)) => content,
+                Ok(None) => continue,
+                Err(why) => return sink(read_error(&owner, "its value", &why)),
+            };
+            let expiries = match expiries(key, &content, |request| self.query_field_expiries(request)) {
+                Ok(expiries) => expiries,
+                Err(ReadError::Failed(failure)) => return Err(failure),
+                Err(ReadError::Rejected(why)) => {
+                    expiries_error = Some(why);
+                    None
+                }
+            };
+            for content in [content].into_iter().chain(expiries) {
+                number += 1;
+                sink(owner.part(number, content))?;
+            }
+        }
+        if let Some(why) = expiries_error {
+            sink(read_error(&owner, "the expiries of its fields", &why))?;
+        }
+        if kind != Kind::Stream {
+            return Ok(());
+        }
+        let state = match groups::read(key, &mut |request| self.send(request)) {
+            Ok(state) => state,
+            Err(ReadError::Failed(failure)) => return Err(failure),
+            Err(ReadError::Rejected(why)) => {
+                return sink(read_error(&owner, "its consumer groups and last ID", &why));
+            }
+        };
+        for content in state.contents {
+            number += 1;
+            sink(owner.part(number, content))?;
+        }
+        if state.has_producers { sink(owner.subject().has_producers()) } else { Ok(()) }
+    }
+
+    /// Queries field expiries, unless the server has already rejected the command as unknown.
+    fn query_field_expiries(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
+        if !self.has_expiring_fields {
+            return Ok(Reply::Nil);
+        }
+        let reply = self.send(request)?;
+        self.has_expiring_fields = !matches!(&reply, Reply::Error(text) if is_unknown_command(text));
+        Ok(reply)
+    }
+}
+
+/// Whether a reply shows that a command is missing or denied, and not just that it has failed now.
+fn is_unavailable(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("ERR") || text.starts_with("NOPERM"))
+}
+
+/// Whether a SELECT error means that the database does not exist.
+fn is_beyond_last_database(error: &str) -> bool {
+    ["ERR DB index", "ERR invalid DB index", "ERR SELECT is not allowed"]
+        .iter()
+        .any(|text| error.starts_with(text))
+}
+
+/// The issue for a part of a key that the server did not return.
+fn read_error(owner: &KeyInfo, what: &str, error: &str) -> ImportItem {
+    let next = match error {
+        _ if error.starts_with("NOPERM") => "grant the user this command, and import again",
+        _ if error.starts_with("WRONGTYPE") => "it changed while it was read, so import again",
+        _ => "import again, or from an RDB file",
+    };
+    owner.subject().skipped(&format!("{what} could not be read ({error}); {next}"))
+}
+
+/// Parses a SCAN reply into the next cursor and the keys.
+pub(crate) fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
+    let read = match reply {
+        Reply::Error(text) => {
+            return Err(Failure::new(Exit::Rejected, format!("the source server rejected SCAN: {text}")));
+        }
+        Reply::Array(items) => <[Reply; 2]>::try_from(items).ok(),
+        _ => None,
+    };
+    let bytes_of = |reply| match reply {
+        Reply::Bulk(bytes) => Some(bytes),
+        _ => None,
+    };
+    let page = read.and_then(|[cursor, keys]| match keys {
+        Reply::Array(keys) => {
+            Some((bytes_of(cursor)?, keys.into_iter().map(bytes_of).collect::<Option<_>>()?))
+        }
+        _ => None,
+    });
+    page.ok_or_else(|| Failure::bad_input("the source server returned an unexpected reply to SCAN"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parts::{Content, Part};
+    use bytes::BytesMut;
+    use proto::resp::{RequestDecoder, Version, encode};
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+
+    fn texts(words: &[&'static str]) -> Reply {
+        Reply::Array(words.iter().map(|word| Reply::bulk(*word)).collect())
+    }
+
+    /// The replies of a server with a string, a hash and a module value. It supports field expiry,
+    /// but not PEXPIRETIME.
+    fn reply_to(request: &str) -> Reply {
+        let page = |words| Reply::Array(vec![Reply::bulk("0"), texts(words)]);
+        match request {
+            "AUTH sesame" | "SELECT 2" => Reply::OK,
+            "SCAN 0 COUNT 512" => page(&["s", "gone", "h", "x"]),
+            "TYPE s" => Reply::Status("string".to_owned()),
+            "TYPE h" => Reply::Status("hash".to_owned()),
+            "TYPE x" => Reply::Status("ReJSON-RL".to_owned()),
+            "TYPE gone" => Reply::Status("none".to_owned()),
+            "PTTL h" => Reply::Int(60_000),
+            "PTTL gone" => Reply::Int(-2),
+            "PTTL s" | "PTTL x" => Reply::Int(-1),
+            "STRLEN s" => Reply::Int(1),
+            "STRLEN gone" => Reply::Int(0),
+            "GET s" => Reply::bulk("v"),
+            "HSCAN h 0 COUNT 256" => page(&["name", "ann", "code", "123"]),
+            "HPEXPIRETIME h FIELDS 2 name code" => Reply::Array(vec![Reply::Int(-1), Reply::Int(5_000)]),
+            _ => Reply::error(format!("ERR unknown command {request}")),
+        }
+    }
+
+    /// The same replies, with PEXPIRETIME as in Redis 7.0 and later.
+    fn reply_with_times(request: &str) -> Reply {
+        match request {
+            "PEXPIRETIME h" => Reply::Int(4_102_444_800_000),
+            "PEXPIRETIME gone" => Reply::Int(-2),
+            "PEXPIRETIME s" | "PEXPIRETIME x" => Reply::Int(-1),
+            _ if request.starts_with("PTTL") => panic!("{request}"),
+            _ => reply_to(request),
+        }
+    }
+
+    /// Reads the parts and issues from a server that returns these replies.
+    fn read(reply_to: fn(&str) -> Reply) -> (Vec<Part>, Vec<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let at = listener.local_addr().unwrap().to_string();
+        let server = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let (mut inbox, mut decoder, mut buffer) = (BytesMut::new(), RequestDecoder::default(), [0; 512]);
+            while let Ok(count @ 1..) = stream.read(&mut buffer) {
+                inbox.extend_from_slice(&buffer[..count]);
+                let mut out = BytesMut::new();
+                while let Some(words) = decoder.decode(&mut inbox).unwrap() {
+                    let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
+                    encode(&reply_to(&words.join(" ")), Version::Resp2, &mut out);
+                }
+                stream.write_all(&out).unwrap();
+            }
+        });
+        let address =
+            Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2), tls: None };
+        let mut live = LiveSource::open(&address, Duration::from_secs(30)).unwrap();
+        assert_eq!(live.cluster().unwrap(), None, "Redis is not a Quartet node");
+        let (mut parts, mut issues) = (Vec::new(), Vec::new());
+        live.read(&mut |found| {
+            match found {
+                ImportItem::Part(part) => parts.push(part),
+                ImportItem::Library(source) => panic!("{source:?}"),
+                ImportItem::Issue(issue) => issues.push(issue.text),
+            }
+            Ok(())
+        })
+        .unwrap();
+        drop(live);
+        server.join().unwrap();
+        (parts, issues)
+    }
+
+    #[test]
+    fn a_running_server_is_read_with_the_expiries_of_fields() {
+        let (parts, issues) = read(reply_to);
+        let [hash, expiries, string] = &parts[..] else { panic!("{parts:?}") };
+        assert_eq!(
+            hash.content,
+            Content::Hash(vec![("name".into(), "ann".into()), ("code".into(), "123".into())])
+        );
+        assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), 5_000)]));
+        assert!(hash.expires_at_ms.is_some_and(|at| at > now_ms() && at <= now_ms() + 60_000));
+        assert_eq!((&string.content, string.expires_at_ms), (&Content::String("v".into()), None));
+        assert_eq!(issues.len(), 1, "{issues:?}");
+        assert!(issues[0].contains("type ReJSON-RL"));
+    }
+
+    #[test]
+    fn expiries_of_fields_that_the_user_may_not_read_are_listed() {
+        let (parts, issues) = read(|request| match request.starts_with("HPEXPIRETIME") {
+            true => Reply::error("NOPERM no permission"),
+            false => reply_to(request),
+        });
+        assert_eq!(parts.len(), 2, "{parts:?}");
+        assert!(issues[0].starts_with("\"h\" in database 2: the expiries of its fields"), "{issues:?}");
+    }
+
+    #[test]
+    fn expiry_times_are_preserved_exactly() {
+        let (parts, _) = read(reply_with_times);
+        let times: Vec<Option<u64>> = parts.iter().map(|part| part.expires_at_ms).collect();
+        assert_eq!(times, [Some(4_102_444_800_000), Some(4_102_444_800_000), None]);
+    }
+}

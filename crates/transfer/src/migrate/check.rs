@@ -1,0 +1,288 @@
+//! `migrate check`: reports what a migration would not carry over. It changes nothing.
+//!
+//! It looks at the type and size of every key, and reads large keys and streams in full. The memory
+//! for the others is estimated from a sample.
+
+use super::arguments::Check;
+use super::reader::Reader;
+use super::source::{Info, Source, items, setting};
+use super::translate::{Filter, selectable};
+use crate::import::commands;
+use crate::import::connection::Connection;
+use crate::import::item::{ImportItem, Subject};
+use crate::limits::MAX_MIGRATION_DIFFERENCES;
+use crate::parts::{Content, Kind, Part, field, words};
+use console::connect::{self, access::Access, reply::text_of};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use console::terminal::progress::{Progress, keys};
+use console::terminal::values::size;
+use proto::commands::{alternative_to, lookup};
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::ops::Step;
+use quartet_client::{Bytes, Reply};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use storage::state::ShardState;
+
+/// A key with more elements than `MEMORY USAGE` examines here is larger than this.
+const LARGE_BYTES: i64 = 128 * 1024;
+const SIZE: &str = "MEMORY USAGE KEY SAMPLES 8192";
+const SAMPLED_KEYS: u64 = 5_000;
+const FIELD_EXPIRY_BYTES: u64 = 64;
+const ADVISED_BACKLOG_BYTES: u64 = 64 * 1024 * 1024;
+/// Operators and replicas send these, and applications do not.
+const OPERATIONAL: &str = "acl cluster config failover latency memory migrate module psync replicaof restore-asking shutdown slaveof";
+/// The settings that Quartet has too, with their defaults.
+const SETTINGS: [(&str, &str); 5] = [
+    ("maxmemory", "0"),
+    ("maxmemory-policy", "noeviction"),
+    ("notify-keyspace-events", ""),
+    ("timeout", "0"),
+    ("slowlog-log-slower-than", "10000"),
+];
+
+#[derive(Default)]
+struct Report {
+    problems: BTreeSet<String>,
+    /// Those about keys that are not listed.
+    more_problems: u64,
+    advice: BTreeSet<String>,
+    keys: u64,
+    /// For each database: the cluster's memory for the keys that were read in full, and the
+    /// source's memory for the others.
+    database_bytes: BTreeMap<u64, (u64, u64)>,
+    /// The memory for a sample of those, on the source and in the cluster.
+    sample_bytes: (u64, u64),
+}
+
+pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
+    let (mut source, mut report, mut progress) =
+        (Source::open(sides)?, Report::default(), Progress::new(false));
+    let primaries = source.primaries()?;
+    for primary in &primaries {
+        let mut reader = Reader::open(&source.address(&primary.at), source.timeout)?;
+        let replication = Info::of(reader.server(), "replication")?;
+        replication.require_current(&primary.at)?;
+        if replication.is_replica() {
+            report.advice.insert(
+                "note: the source is a replica; its primary may have other settings, users and commands, and `finish` needs the primary's URL"
+                    .to_owned(),
+            );
+        }
+        report.inspect_server(reader.server())?;
+        let total: u64 = Info::of(reader.server(), "keyspace")?.counts("db").map(|(_, keys)| keys).sum();
+        let mut scan = reader.scan()?;
+        while let Some((database, mut names)) = reader.next_page(&mut scan)? {
+            names.retain(|name| !Filter::new(skip, None).skips(name));
+            report.inspect_keys(&mut reader, database, names, total / SAMPLED_KEYS + 1)?;
+            progress.show(format_args!("{} checked", keys(report.keys)));
+        }
+        if primary.slots.is_some() {
+            report
+                .advice
+                .insert("carry over: CONFIG SET cluster-node-scope yes, for cluster clients".to_owned());
+        }
+    }
+    drop(progress);
+    let ratio = report.sample_bytes.1.max(1) as f64 / report.sample_bytes.0.max(1) as f64;
+    let estimate = |(measured, other): (u64, u64)| measured + (other as f64 * ratio) as u64;
+    let sizes: BTreeMap<u64, u64> =
+        report.database_bytes.iter().map(|(number, bytes)| (*number, estimate(*bytes))).collect();
+    let bytes = sizes.values().sum();
+    report.inspect_target(&sides.access, &sizes)?;
+    output::print(format_args!("source: {}, with {}", source.name(), keys(report.keys)))?;
+    output::print(format_args!(
+        "memory: about {} of --memory-limit on a node that has all shards",
+        size(bytes)
+    ))?;
+    report.advice.iter().try_for_each(|line| output::print(format_args!("{line}")))?;
+    report.problems.iter().try_for_each(|line| output::print(format_args!("problem: {line}")))?;
+    if report.more_problems > 0 {
+        output::print(format_args!("problem: {} more like these", report.more_problems))?;
+    }
+    if !report.problems.is_empty() {
+        return Err(super::rejected(
+            "not everything would work; remove the causes, or leave keys out with --skip PATTERN",
+        ));
+    }
+    output::print(format_args!("no problems found; next: `quartet migrate follow`"))?;
+    Ok(Exit::Done)
+}
+
+impl Report {
+    fn add_problem(&mut self, text: String) {
+        match self.problems.len() < MAX_MIGRATION_DIFFERENCES {
+            true => drop(self.problems.insert(text)),
+            false => self.more_problems += 1,
+        }
+    }
+
+    fn inspect_server(&mut self, server: &mut Connection) -> Result<(), Failure> {
+        for (name, calls) in Info::of(server, "commandstats")?.counts("cmdstat_") {
+            let is_operational = OPERATIONAL.split(' ').any(|known| name.split('|').next() == Some(known));
+            if calls > 0 && !is_operational && lookup(name.as_bytes()).is_none() {
+                let alternative = alternative_to(name).map(|text| format!("; {text}")).unwrap_or_default();
+                self.problems.insert(format!(
+                    "clients have used {}, which Quartet lacks{alternative}",
+                    name.to_uppercase().replace('|', " ")
+                ));
+            }
+        }
+        for (name, default) in SETTINGS {
+            self.advice.extend(match setting(server, name)? {
+                None => Some("note: CONFIG is not allowed, so settings were not read, and `finish` needs --writers-stopped".to_owned()),
+                Some(value) => (value != default).then(|| format!("carry over: CONFIG SET {name} {value}")),
+            });
+        }
+        if let bytes @ ..ADVISED_BACKLOG_BYTES = Info::of(server, "replication")?.number("repl_backlog_size")
+        {
+            self.advice.insert(format!(
+                "note: `follow` copies everything again if it misses {} of writes; see repl-backlog-size",
+                size(bytes)
+            ));
+        }
+        let mut list = |command: &[&[u8]]| server.send(words(command)).map(items);
+        let users: Vec<String> = list(&[b"ACL", b"USERS"])?.iter().filter_map(text_of).collect();
+        if users.len() > 1 {
+            self.advice.insert(format!(
+                "carry over: the users {}; give the output of ACL LIST to `quartet users apply`",
+                users.join(", ")
+            ));
+        }
+        for name in list(&[b"MODULE", b"LIST"])?
+            .iter()
+            .filter_map(|module| field(module, "name"))
+            .filter(|name| name != "lua" && name != "vectorset")
+        {
+            self.advice.insert(format!(
+                "note: the source has the module {}, and Quartet has none",
+                String::from_utf8_lossy(&name)
+            ));
+        }
+        if let [Reply::Nil | Reply::NilArray] = list(&[b"COMMAND", b"INFO", b"psync"])?[..] {
+            self.advice
+                .insert("note: PSYNC is renamed or disabled, so `follow` needs --psync-command".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Inspects a page of keys. Every `interval`-th small one is in the sample.
+    fn inspect_keys(
+        &mut self,
+        reader: &mut Reader,
+        database: u64,
+        names: Vec<Bytes>,
+        interval: u64,
+    ) -> Result<(), Failure> {
+        if let (Err(why), [_, ..]) = (selectable(database), &names[..]) {
+            self.problems.insert(format!("database {database} has keys, but {why}"));
+        }
+        let (mut whole, mut sample) = (Vec::new(), Vec::new());
+        let replies = reader.each("TYPE KEY", &names)?.into_iter().zip(reader.each(SIZE, &names)?);
+        for (name, (kind, bytes)) in names.into_iter().zip(replies) {
+            self.keys += 1;
+            match (text_of(&kind).as_deref().and_then(Kind::named), bytes) {
+                _ if name.len() > MAX_KEY_BYTES => self.add_problem(
+                    Subject::new(database, &name).issue(Exit::Rejected, "the key is longer than 64 KiB").text,
+                ),
+                (Some(kind), Reply::Int(bytes @ 0..LARGE_BYTES)) if kind != Kind::Stream => {
+                    self.database_bytes.entry(database).or_default().1 += bytes as u64;
+                    if self.keys.is_multiple_of(interval) {
+                        self.sample_bytes.0 += bytes as u64;
+                        sample.push(name);
+                    }
+                }
+                _ => whole.push(name),
+            }
+        }
+        let measured_bytes = self.measure(reader, &whole)?;
+        self.database_bytes.entry(database).or_default().0 += measured_bytes;
+        self.sample_bytes.1 += self.measure(reader, &sample)?;
+        Ok(())
+    }
+
+    /// Reads keys, notes their problems, and returns the memory that they need.
+    fn measure(&mut self, reader: &mut Reader, names: &[Bytes]) -> Result<u64, Failure> {
+        let mut bytes = 0;
+        reader.read(names, &mut |item| {
+            match item {
+                ImportItem::Part(part) => match memory_of(&part) {
+                    Ok(more) => bytes += more,
+                    Err(why) => self
+                        .add_problem(Subject::new(part.database, &part.key).issue(Exit::Rejected, &why).text),
+                },
+                ImportItem::Issue(issue) => self.add_problem(issue.obstacle()),
+                ImportItem::Library(_) => {}
+            }
+            Ok(())
+        })?;
+        Ok(bytes)
+    }
+
+    /// Checks the cluster, if there already is one.
+    fn inspect_target(&mut self, access: &Access, sizes: &BTreeMap<u64, u64>) -> Result<(), Failure> {
+        let (addresses, connector) = (connect::addresses(access)?, connect::connector(access)?);
+        let Some(view) = addresses
+            .iter()
+            .find_map(|address| connect::view(address, &connector, Duration::from_secs(1)).ok())
+        else {
+            self.advice.insert(format!(
+                "note: the target was not checked, because {} has not sent its status",
+                addresses.join(", ")
+            ));
+            return Ok(());
+        };
+        let local = view.shards.iter().filter(|shard| shard.local.is_some()).count();
+        let share = needed_bytes(sizes, local as u64, view.shards.len() as u64);
+        if let Some(limit) = view.memory_limit_bytes.filter(|limit| *limit < share) {
+            self.problems.insert(format!(
+                "node {} needs about {}, but its memory limit is {}",
+                view.node,
+                size(share),
+                size(limit)
+            ));
+        }
+        if !view.migration.is_migrating() && super::target::Target::open(access)?.has_keys()? {
+            self.problems.insert("the cluster is not empty".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// The memory for these databases on a node with `local` of all `shards`. A numbered database is in
+/// one shard, and this node stands for those that get the largest.
+fn needed_bytes(sizes: &BTreeMap<u64, u64>, local: u64, shards: u64) -> u64 {
+    let largest = sizes.range(1..).map(|(_, bytes)| *bytes).max().filter(|_| local > 0).unwrap_or(0);
+    largest + (sizes.values().sum::<u64>() - largest) * local / shards
+}
+
+/// The memory of a part in a node's own data structures, or why a node would reject it.
+fn memory_of(part: &Part) -> Result<u64, String> {
+    if let Content::Expiries(fields) = &part.content {
+        return Ok(FIELD_EXPIRY_BYTES * fields.len() as u64);
+    }
+    let (steps, 0) = commands::of(&part.key, part.content.clone(), part.number == 1) else {
+        return Err(format!("it has elements longer than {MAX_VALUE_BYTES} bytes"));
+    };
+    let expiry = part.expires_at_ms.map(|_| words(&[b"PEXPIREAT", &part.key, b"1"]));
+    let mut state = ShardState::sparse(Timestamp::ZERO);
+    state.use_later_kinds();
+    for command in steps.into_iter().flatten().chain(expiry) {
+        let parsed = proto::commands::parse(&command).map_err(|error| text_of(&error).unwrap_or_default())?;
+        if let Some(Step::Write(write)) = parsed.into_step() {
+            datatypes::apply(&mut state, Timestamp(1), &write);
+        }
+    }
+    Ok(state.allocated_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_numbered_database_is_not_spread_over_the_nodes() {
+        let needed = |sizes: [(u64, u64); 2]| super::needed_bytes(&sizes.into(), 16, 32);
+        assert_eq!((needed([(0, 900), (1, 100)]), needed([(0, 100), (1, 900)])), (550, 950));
+    }
+}

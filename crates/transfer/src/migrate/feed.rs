@@ -1,0 +1,282 @@
+//! Follows one primary: copies its data if necessary, applies its commands, and reconnects.
+
+use super::records::{Key, Mark, Plan};
+use super::source::{Info, SLOTS_MOVED, Source};
+use super::spool::Spool;
+use super::stream::{self, Start};
+use super::target::DATABASES;
+use super::translate::{Action, Filter, selectable};
+use super::writer::{Writer, keys_in};
+use super::{link, rejected, unreachable};
+use crate::import::item::{ImportItem, Sink, Subject};
+use crate::import::stream_order::StreamOrder;
+use crate::import::{commands, rdb};
+use crate::limits::MAX_MIGRATION_COPIES;
+use crate::parts::{Content, Part, words};
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::output;
+use quartet_client::Bytes;
+use std::io::BufReader;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The least time between transactions that are not full. Each costs every shard two entries.
+const BATCH_INTERVAL: Duration = Duration::from_millis(40);
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
+const BUFFER_BYTES: usize = 64 * 1024;
+
+type Input = BufReader<Spool>;
+
+/// What a feed shares with the thread that reports on it.
+#[derive(Clone, Default)]
+pub(super) struct Observed(Arc<Mutex<Observations>>);
+
+#[derive(Default)]
+pub(super) struct Observations {
+    /// The primary, and the spool of the link to it.
+    pub(super) link: Option<(String, Spool)>,
+    /// Why the last link has ended, until there is a new one.
+    pub(super) outage: Option<String>,
+    /// The replication ID, once the copy is complete.
+    pub(super) history: Option<String>,
+    pub(super) applied: u64,
+    pub(super) copied_keys: u64,
+    /// The copies since the feed was last seen to have caught up.
+    pub(super) copies: u32,
+}
+
+impl Observed {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Observations> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) struct Feed<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) number: usize,
+    pub(super) source: Source,
+    pub(super) writer: Writer,
+    pub(super) observed: Observed,
+    pub(super) spool_bytes: u64,
+    pub(super) psync: String,
+}
+
+impl<'a> Feed<'a> {
+    /// Runs until the migration ends or cannot continue.
+    pub(super) fn run(mut self) -> Failure {
+        loop {
+            let Err(failure) = self.connect().and_then(|input| self.read(input));
+            self.observed.lock().link.take().into_iter().for_each(|(_, spool)| spool.close(""));
+            if failure.exit != Exit::Unreachable {
+                return failure;
+            }
+            self.observed.lock().outage = failure.message;
+            std::thread::sleep(RECONNECT_INTERVAL);
+        }
+    }
+
+    fn filter(&self) -> Filter<'a> {
+        Filter::new(&self.plan.skip, self.plan.feeds[self.number].as_ref())
+    }
+
+    fn connect(&mut self) -> Result<Input, Failure> {
+        let at = self.source.primaries_of(self.plan)?.swap_remove(self.number);
+        let (mut server, position) = (self.source.connect(&at)?, self.writer.position());
+        let (history, offset) = match &position.history {
+            Some(id) if Info::of(&mut server, "replication")?.continues(position) => {
+                (id.clone(), (position.confirmed.offset + 1).to_string())
+            }
+            _ => ("?".to_owned(), "-1".to_owned()),
+        };
+        // All are optional. Valkey sends field expiries only to a replica of version 9.
+        for line in
+            ["CLIENT SETNAME quartet-migrate", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0"]
+        {
+            server.send(line.split(' ').map(Bytes::from).collect())?;
+        }
+        let spool = Spool::new(self.spool_bytes)
+            .map_err(|error| rejected(format!("cannot create the spool in TMPDIR: {error}")))?;
+        self.observed.lock().applied = 0;
+        self.observed.lock().link = Some((at, spool.clone()));
+        link::start(server.into_stream(), [self.psync.clone(), history, offset], spool.clone());
+        Ok(BufReader::with_capacity(BUFFER_BYTES, spool))
+    }
+
+    fn read(&mut self, mut input: Input) -> Result<std::convert::Infallible, Failure> {
+        let start = stream::start(&mut input)?;
+        let outage = self.observed.lock().outage.take().unwrap_or_default();
+        let (history, mut mark) = match (start, self.writer.position().history.clone()) {
+            (Start::Copy { history, offset }, _) => {
+                (history, Mark { offset, database: self.copy(&mut input, &outage)? })
+            }
+            (Start::Continue { history }, Some(known)) => {
+                (history.unwrap_or(known), self.skip_applied(&mut input)?)
+            }
+            (Start::Continue { .. }, None) => return Err(rejected("the source has not sent its data")),
+        };
+        self.writer.set_history(Some(history.clone()), mark)?;
+        self.observed.lock().history = Some(history);
+        let mut due = Instant::now();
+        loop {
+            self.observed.lock().applied = self.writer.position().applied.offset;
+            let is_between =
+                !self.writer.is_settled() && !self.writer.is_in_transaction() && input.buffer().is_empty();
+            if is_between && !input.get_ref().is_readable(due.saturating_duration_since(Instant::now())) {
+                due = Instant::now() + BATCH_INTERVAL;
+                self.writer.flush()?;
+                continue;
+            }
+            let before = mark;
+            match self.next_action(&mut input, &mut mark) {
+                Ok(Ok(action)) => self.apply(action, before, mark)?,
+                Ok(Err(why)) => return self.writer.settle().and_then(|()| Err(self.writer.stop(&why))),
+                Err(failure) => return self.writer.settle().and(Err(failure)),
+            }
+        }
+    }
+
+    /// Reads a command, and moves the mark past it.
+    fn next_action(&self, input: &mut Input, mark: &mut Mark) -> Result<Result<Action, String>, Failure> {
+        let command = stream::command(input)?;
+        mark.offset += command.bytes;
+        let action = self.filter().translate(mark.database, command);
+        if let Ok(Action::Select(database)) = action {
+            mark.database = database;
+        }
+        Ok(action)
+    }
+
+    /// Reads the commands whose replies an earlier follower may not have seen.
+    fn skip_applied(&mut self, input: &mut Input) -> Result<Mark, Failure> {
+        let (mut mark, mut keys) = (self.writer.position().confirmed, Vec::new());
+        while mark.offset < self.writer.position().applied.offset {
+            match self.next_action(input, &mut mark)? {
+                Ok(Action::Run(database, words)) => keys.extend(keys_in(database, &words)),
+                Ok(Action::Restore(owner, _)) => {
+                    keys.push(Key { database: owner.database as u8, name: owner.key })
+                }
+                _ => {}
+            }
+        }
+        if mark != self.writer.position().applied {
+            return Err(self.writer.stop("the source's replication stream has changed"));
+        }
+        self.writer.target().set_unchecked(&keys, true).map(|()| mark)
+    }
+
+    /// An action of several commands is repeatable, and they keep the mark `before` it.
+    fn apply(&mut self, action: Action, before: Mark, after: Mark) -> Result<(), Failure> {
+        match action {
+            Action::Run(database, words) => return self.writer.push(database, vec![words], after),
+            Action::Nothing | Action::Select(_) => {}
+            Action::Transaction(is_open) => self.writer.set_in_transaction(is_open),
+            Action::Flush(database) => self.delete_keys(database, before)?,
+            Action::Restore(owner, payload) => {
+                self.writer.push(owner.database as u8, vec![words(&[b"DEL", &owner.key])], before)?;
+                self.load(before, |sink| rdb::read_payload(&payload, owner, sink))?;
+            }
+        }
+        self.writer.push(0, Vec::new(), after)
+    }
+
+    /// Replaces the feed's keys by those of the RDB file. Returns the database of the next command.
+    fn copy(&mut self, input: &mut Input, outage: &str) -> Result<u64, Failure> {
+        let mut observed = self.observed.lock();
+        (observed.history, observed.copied_keys, observed.copies) = (None, 0, observed.copies + 1);
+        if observed.copies >= MAX_MIGRATION_COPIES {
+            return Err(rejected(format!(
+                "the source needs a full copy for the third time in a row, because the link keeps breaking: {outage}; raise --spool-size, or the source's repl-backlog-size and client-output-buffer-limit for replicas"
+            )));
+        }
+        drop(observed);
+        let is_first = self.plan.round == 1 && self.writer.position().transactions == 1;
+        if self.writer.position().history.is_some() {
+            output::eprint(format_args!(
+                "the source has restarted, or its backlog has moved on; replacing the copy with the data that it has now"
+            ));
+        }
+        self.writer.set_history(None, Mark::default())?;
+        if !is_first {
+            self.delete_keys(None, Mark::default())?;
+            // The primaries of a cluster share their libraries.
+            if self.plan.feeds.len() == 1 {
+                self.writer.push(0, vec![words(&[b"FUNCTION", b"FLUSH"])], Mark::default())?;
+            }
+        }
+        match (self.load(Mark::default(), |sink| stream::snapshot(input, sink)), input.get_ref().exhausted())
+        {
+            // The reader of the file cannot tell a broken link from a damaged file.
+            (Err(Failure { exit: Exit::BadInput | Exit::Unreachable, .. }), Some(cause)) => {
+                self.writer.settle().and(Err(unreachable(cause)))
+            }
+            (loaded, _) => loaded.and_then(|database| self.writer.settle().map(|()| database)),
+        }
+    }
+
+    fn delete_keys(&mut self, only: Option<u8>, mark: Mark) -> Result<(), Failure> {
+        let filter = self.filter();
+        if filter.slots.is_none() {
+            let flush = if only.is_some() { "FLUSHDB" } else { "FLUSHALL" };
+            return self.writer.push(only.unwrap_or(0), vec![vec![flush.into()]], mark);
+        }
+        self.writer.flush()?;
+        for database in (0..DATABASES).filter(|database| only.is_none_or(|only| only == *database)) {
+            let mut cursor = None;
+            loop {
+                for key in self
+                    .writer
+                    .target()
+                    .scan(database, &mut cursor)?
+                    .into_iter()
+                    .filter(|key| filter.owns(key))
+                {
+                    self.writer.push(database, vec![vec!["DEL".into(), key]], mark)?;
+                }
+                if cursor.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the keys and libraries that `read` produces. The keys must be absent.
+    fn load<T>(
+        &mut self,
+        mark: Mark,
+        read: impl FnOnce(&mut Sink<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (mut order, filter) = (StreamOrder::default(), self.filter());
+        let result = read(&mut |item| match item {
+            ImportItem::Part(part) if filter.skips(&part.key) => Ok(()),
+            ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, mark)),
+            ImportItem::Library(source) => {
+                self.writer.push(0, vec![words(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])], mark)
+            }
+            ImportItem::Issue(issue) if issue.name.as_ref().is_some_and(|name| filter.skips(name)) => Ok(()),
+            ImportItem::Issue(issue) => Err(self.writer.stop(&issue.obstacle())),
+        })?;
+        order.finish(&mut |part| self.write(part, mark)).map(|()| result)
+    }
+
+    fn write(&mut self, part: Part, mark: Mark) -> Result<(), Failure> {
+        let Part { database, key, number, expires_at_ms, content, .. } = part;
+        let subject = Subject::new(database, &key);
+        let database = if self.filter().owns(&key) { selectable(database) } else { Err(SLOTS_MOVED) };
+        let database =
+            database.map_err(|why| self.writer.stop(&subject.issue(Exit::Rejected, why).text))?.number();
+        let is_string = matches!(content, Content::String(_));
+        let (mut steps, too_long) = commands::of(&key, content, number == 1);
+        if too_long > 0 {
+            return Err(self.writer.stop(&subject.too_long(too_long).obstacle()));
+        }
+        // An expiry of 0 would delete the key even now.
+        match expires_at_ms.filter(|_| number == 1).map(|at_ms| Bytes::from(at_ms.max(1).to_string())) {
+            Some(at_ms) if is_string => steps[0][0].extend(["PXAT".into(), at_ms]),
+            Some(at_ms) => steps.push(vec![vec!["PEXPIREAT".into(), key.clone(), at_ms]]),
+            None => {}
+        }
+        self.observed.lock().copied_keys += u64::from(number == 1);
+        steps.into_iter().try_for_each(|step| self.writer.push(database, step, mark))
+    }
+}
