@@ -5,18 +5,17 @@
 //!
 //! Invariants: every exchange gets one result. No command of a transaction runs outside of it.
 
-use super::connection::{Awaited, Connection, Peer, Queue};
-use super::{INDEX_BITS, Mode, Port, RespFrontend};
-use crate::limits::MAX_HTTP_EXCHANGES;
+use crate::connection::{Awaited, Connection, Peer};
 use crate::security::ClientCertificate;
 use crate::security::users::Account;
+use crate::{Mode, Port};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use node::Core;
 use proto::command::{Command, InSession, Request};
 use proto::commands::consistency::Consistency;
 use proto::database::Database;
-use proto::error::{ErrorKind, Failure};
+use proto::error::Failure;
 use proto::ids::{ConnectionId, RequestId};
 use proto::level::Ladder;
 use proto::log_entry::ClientRequestId;
@@ -25,8 +24,6 @@ use proto::time::Now;
 use std::sync::Arc;
 use worker::io::Input;
 
-/// The numbers of exchanges begin above those of clients.
-const FIRST_NUMBER: u64 = 1 << 40;
 /// The request that resumes the session. No pipeline has this number.
 const RESUME: RequestId = RequestId(0);
 
@@ -138,42 +135,30 @@ fn never_block(command: &mut Command) {
     }
 }
 
-impl RespFrontend {
-    /// Begins an exchange. Its commands start in the next turn.
-    pub fn begin_exchange(
-        &mut self,
-        request: ExchangeRequest,
+impl ExchangeRequest {
+    /// Opens its connection. If it has a session token, its commands wait until that is resumed.
+    pub(crate) fn open(
+        self,
+        id: ConnectionId,
+        port: u16,
         responder: Box<dyn Responder>,
         core: &mut Core,
         now: Now,
-    ) {
-        if self.shared.metrics.http_exchanges.get() >= MAX_HTTP_EXCHANGES as i64 {
-            let why = format!(
-                "{MAX_HTTP_EXCHANGES} requests with commands are in progress; nothing was applied: retry later"
-            );
-            return responder.send(Err(Failure::new(ErrorKind::Retry, why)));
-        }
-        self.shared.metrics.http_exchanges.inc();
-        self.exchange_count += 1;
-        let ExchangeRequest { remote, certificate, consistency, default_ladder, request_id, .. } = request;
-        let (at, number) =
-            (self.free_index(), (FIRST_NUMBER + self.exchange_count) * self.layout.count() as u64);
-        let id = ConnectionId((number + u64::from(self.layout.me.0)) << INDEX_BITS | at as u64);
-        let port = Port { consistency, mode: Mode::Standalone(self.shared.listening.port()) };
+    ) -> Box<Connection> {
+        let ExchangeRequest { remote, certificate, consistency, default_ladder, request_id, .. } = self;
+        let port = Port { consistency, mode: Mode::Standalone(port) };
         let mut connection =
             Box::new(Connection::new(id, Peer { id: 0, remote, local: None, port, certificate }, now.mono));
         let session = connection.session_mut();
-        (session.account, session.database) = (Some(request.account), request.database);
+        (session.account, session.database) = (Some(self.account), self.database);
         connection.usage_mut().name();
         let exchange = Exchange { default_ladder, request_id, served: Ok(None), responder };
-        connection.begin_exchange(exchange, request.commands, now.mono);
-        if let InSession::Token(token) = request.session {
+        connection.begin_exchange(exchange, self.commands, now.mono);
+        if let InSession::Token(token) = self.session {
             let body = Request::new(Command::SessionResume { token });
             core.step(now, Input::Request { connection: id, request: RESUME, body });
             connection.await_reply(RESUME, Awaited::Attempt);
-        } else if connection.enter(Queue::Turn) {
-            self.idle_queue.push_back((at, id));
         }
-        self.connections[at] = Some(connection);
+        connection
     }
 }

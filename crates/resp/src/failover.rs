@@ -7,13 +7,14 @@
 //! A connection stays open if it can use the node in a partition, or knows its errors: it has a
 //! weaker default level, has named a level or a session, or belongs to an operator.
 
-use super::connection::{Connection, ConnectionEnd};
-use super::{Mode, RespFrontend};
+use crate::connection::Connection;
+use crate::connection::table::Connections;
+use crate::{Mode, Sentinel};
 use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::{Family, Row};
 use proto::level::Level;
-use proto::time::{Mono, Now};
+use proto::time::Mono;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -83,6 +84,47 @@ pub(super) struct Failover {
 }
 
 impl Failover {
+    /// Whether it is time for `check`.
+    #[inline]
+    pub(crate) fn is_due(&self, now: Mono) -> bool {
+        now >= self.next_check
+    }
+
+    /// Takes the connections that should fail over.
+    pub(crate) fn check(
+        &mut self,
+        connections: &mut Connections,
+        sentinel: &Sentinel,
+        core: &Core,
+        now: Mono,
+    ) -> Vec<Connection> {
+        self.next_check = now + CHECK_INTERVAL;
+        if sentinel.advertises_main_port() && core.sentinel_master() == Some(core.node()) {
+            self.last_master = Some(now);
+        }
+        if !core.has_lost_majority() {
+            self.isolated_since = None;
+            return Vec::new();
+        }
+        let (is_first, mut closing) = (self.isolated_since.is_none(), Vec::new());
+        self.isolated_since.get_or_insert(now);
+        for at in connections.indexes() {
+            let Some(connection) = connections.at_mut(at) else { continue };
+            if !connection.session().subscriptions.is_empty() {
+                connection.usage_mut().begin(now);
+            }
+            if self.must_close(connection, now) {
+                closing.extend(connections.take_at(at).map(|connection| *connection));
+            }
+        }
+        if is_first && let closed @ 1.. = closing.len() {
+            tracing::warn!(
+                "this node has lost the majority; closed {closed} client connections so that they fail over"
+            );
+        }
+        closing
+    }
+
     fn must_close(&self, connection: &Connection, now: Mono) -> bool {
         let is_advertised = match connection.peer().port.mode {
             Mode::Standalone(_) => true,
@@ -107,44 +149,4 @@ impl Failover {
 /// Whether a connection waits for a sentinel's message that the master has changed.
 fn follows_master(connection: &Connection) -> bool {
     connection.session().subscriptions.iter().any(|subscription| subscription.name() == "+switch-master")
-}
-
-impl RespFrontend {
-    /// Closes the connections that should fail over.
-    #[inline]
-    pub(super) fn follow_majority(&mut self, core: &mut Core, now: Now) {
-        if now.mono >= self.failover.next_check {
-            self.check_majority(core, now);
-        }
-    }
-
-    fn check_majority(&mut self, core: &mut Core, now: Now) {
-        self.failover.next_check = now.mono + CHECK_INTERVAL;
-        if self.shared.sentinel.advertises_main_port() && core.sentinel_master() == Some(self.me) {
-            self.failover.last_master = Some(now.mono);
-        }
-        if !core.has_lost_majority() {
-            self.failover.isolated_since = None;
-            return;
-        }
-        let (is_first, mut closed) = (self.failover.isolated_since.is_none(), 0);
-        self.failover.isolated_since.get_or_insert(now.mono);
-        for at in 0..self.connections.len() {
-            let closing = self.connections[at].take_if(|connection| {
-                if !connection.session().subscriptions.is_empty() {
-                    connection.usage_mut().begin(now.mono);
-                }
-                self.failover.must_close(connection, now.mono)
-            });
-            if let Some(connection) = closing {
-                closed += 1;
-                self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
-            }
-        }
-        if is_first && closed > 0 {
-            tracing::warn!(
-                "this node has lost the majority; closed {closed} client connections so that they fail over"
-            );
-        }
-    }
 }

@@ -31,8 +31,8 @@ impl FirstWorker {
     /// For the node of this frontend, which starts now.
     pub fn new(frontend: &RespFrontend, now: Mono) -> FirstWorker {
         FirstWorker {
-            security: frontend.shared.security.clone(),
-            sentinel: frontend.shared.sentinel.clone(),
+            security: frontend.shared().security.clone(),
+            sentinel: frontend.shared().sentinel.clone(),
             master_watch: MasterWatch::default(),
             users_revision: 0,
             settles_until: Some(now + MAX_SETTLING),

@@ -1,12 +1,13 @@
 //! Builds the frontends and the script interpreters of one node.
 
+use crate::connection::buffers::Buffers;
 use crate::security::scripts::Audited;
 use crate::security::{ClientAuth, NodeUsers, Security, SecurityOptions};
 use crate::state::context::{Common, Shared};
 use crate::state::script_diagnostics::WithDiagnostics;
 use crate::state::settings::Settings;
 use crate::state::slow_log::SlowLog;
-use crate::{Buffers, ClientPorts, Host, RespFrontend, Sentinel};
+use crate::{ClientPorts, Host, RespFrontend, Sentinel};
 use core::net::SocketAddr;
 use node::Core;
 use observe::metrics::Metrics;

@@ -3,15 +3,16 @@
 //! The first worker's frontend admits clients and distributes them round-robin. A frontend reaches
 //! another's clients through a [`SiblingMessage`]. `node_wide` has the commands on the whole node.
 
-use super::{AdminRequest, FaultRequest, INDEX_BITS, RespFrontend, ScriptCache, index_of};
-use crate::limits::MAX_NODE_REPLY_BYTES;
-use crate::node_wide::relayed::{Caller, Forwarded};
+use crate::node_wide::figures::NodeFigures;
+use crate::node_wide::relayed::{Caller, Forwarded, Relayer};
 use crate::node_wide::rounds::Round;
+use crate::{AdminRequest, FaultRequest, RespFrontend};
 use bytes::Bytes;
 use node::Core;
 use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::reply::Reply;
-use proto::time::Now;
+use std::sync::Arc;
+use worker::siblings::Layout;
 
 /// A worker's core and frontend, borrowed while its thread is paused.
 pub struct Sibling<'a> {
@@ -23,7 +24,7 @@ pub struct Sibling<'a> {
 
 /// A message from one worker's frontend to another's.
 #[derive(Debug)]
-pub struct FrontendMessage(SiblingMessage);
+pub struct FrontendMessage(pub(crate) SiblingMessage);
 
 /// Its content.
 #[derive(Debug)]
@@ -73,74 +74,83 @@ impl FrontendMessage {
     }
 }
 
-impl RespFrontend {
-    /// The worker that serves a connection.
-    pub fn core_of(&self, connection: ConnectionId) -> CoreId {
-        self.layout.core_of_number(connection.0 >> INDEX_BITS)
+/// What a frontend has for the other workers and for the driver, until the driver takes it.
+#[derive(Debug)]
+pub struct Outbox {
+    layout: Layout,
+    messages: Vec<(CoreId, SiblingMessage)>,
+    admin_requests: Vec<(ConnectionId, RequestId, AdminRequest)>,
+    fault_commands: Vec<FaultRequest>,
+    relayed_replies: Vec<(Relayer, Reply)>,
+    figures: Option<Arc<NodeFigures>>,
+}
+
+impl Outbox {
+    pub(crate) fn new(layout: Layout) -> Outbox {
+        let (messages, admin_requests, fault_commands, relayed_replies) = Default::default();
+        Outbox { layout, messages, admin_requests, fault_commands, relayed_replies, figures: None }
+    }
+
+    pub(crate) fn send(&mut self, to: CoreId, message: SiblingMessage) {
+        self.messages.push((to, message));
+    }
+
+    /// Sends a message to every other worker. `message` gets the sender.
+    pub(crate) fn send_to_all(&mut self, message: impl Fn(CoreId) -> SiblingMessage) {
+        self.messages.extend(self.layout.siblings().map(|to| (to, message(self.layout.me))));
+    }
+
+    /// Passes a request to the first worker, whose driver has the links.
+    pub(crate) fn queue_admin(&mut self, request: (ConnectionId, RequestId, AdminRequest)) {
+        match self.layout.is_first() {
+            true => self.admin_requests.push(request),
+            false => self.send(CoreId::FIRST, SiblingMessage::Admin(Box::new(request))),
+        }
+    }
+
+    /// The same for QUARTET FAULT.
+    pub(crate) fn queue_fault(&mut self, request: FaultRequest) {
+        match self.layout.is_first() {
+            true => self.fault_commands.push(request),
+            false => self.send(CoreId::FIRST, SiblingMessage::Fault(request)),
+        }
+    }
+
+    pub(crate) fn reply_to_relayer(&mut self, relayer: Relayer, reply: Reply) {
+        self.relayed_replies.push((relayer, reply));
+    }
+
+    pub(crate) fn set_figures(&mut self, figures: Option<Arc<NodeFigures>>) {
+        self.figures = figures;
+    }
+
+    /// Whether the driver needs another turn to take something.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.messages.is_empty() || !self.relayed_replies.is_empty() || !self.admin_requests.is_empty()
     }
 
     /// Takes the messages for other frontends since the last call.
     pub fn take_messages(&mut self) -> impl Iterator<Item = (CoreId, FrontendMessage)> + use<> {
-        std::mem::take(&mut self.outgoing).into_iter().map(|(to, note)| (to, FrontendMessage(note)))
+        std::mem::take(&mut self.messages).into_iter().map(|(to, note)| (to, FrontendMessage(note)))
     }
 
-    pub(super) fn send_to_siblings(&mut self, note: impl Fn() -> SiblingMessage) {
-        self.outgoing.extend(self.layout.siblings().map(|core| (core, note())));
+    /// At the first worker, takes all workers' new requests that involve other nodes.
+    pub fn admin_requests(&mut self) -> Vec<(ConnectionId, RequestId, AdminRequest)> {
+        std::mem::take(&mut self.admin_requests)
     }
 
-    /// Handles a message from another frontend.
-    pub fn receive_message(&mut self, note: FrontendMessage, core: &mut Core, now: Now) {
-        match note.0 {
-            SiblingMessage::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),
-            SiblingMessage::Monitors(at, false) => drop(self.monitoring_cores.remove(&at)),
-            SiblingMessage::Line(line) => self.send_to_local_monitors(line, core, now),
-            SiblingMessage::Script(name, source) => self.shared.scripts.keep_as(name, source),
-            SiblingMessage::ForgetScripts => self.shared.scripts = ScriptCache::new(&*self.shared.host),
-            SiblingMessage::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
-            SiblingMessage::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
-            SiblingMessage::FlushRedirect { reader, to } => self.flush_redirect(reader, to, core, now),
-            SiblingMessage::RedirectFlushed { reader } => self.redirect_flushed(reader, core, now),
-            SiblingMessage::FiguresWanted(by, round) => self.figures_wanted(by, round, core, now),
-            SiblingMessage::FiguresPosted(by, round) => self.rounds.answered(by, round),
-            SiblingMessage::Run(command) => self.run_forwarded(&command, core, &mut [], now),
-            SiblingMessage::Admin(request) => self.admin_requests.push(*request),
-            SiblingMessage::Fault(request) => self.fault_commands.push(request),
-            SiblingMessage::Reply(caller, reply) => self.reply_to(caller, reply, now.mono),
-        }
+    /// At the first worker, the fault commands of all workers since the last call.
+    pub fn fault_commands(&mut self) -> Vec<FaultRequest> {
+        std::mem::take(&mut self.fault_commands)
     }
 
-    /// Whether commands wait for all workers, or the node must find the client with the most unread
-    /// replies.
-    pub fn needs_all_workers(&self) -> bool {
-        !self.parked.is_empty() || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+    /// Takes the replies to relayed commands since the last call.
+    pub fn relayed_replies(&mut self) -> Vec<(Relayer, Reply)> {
+        std::mem::take(&mut self.relayed_replies)
     }
 
-    /// Closes the clients with the most unread replies until the node is within its budget.
-    pub(super) fn close_slowest_readers(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
-        let mut all: Vec<_> = others
-            .iter_mut()
-            .map(|other| (&mut *other.frontend, &mut *other.core))
-            .chain([(self, core)])
-            .collect();
-        while all.iter().map(|(frontend, _)| frontend.shared.buffers.replies.own_bytes).sum::<usize>()
-            > MAX_NODE_REPLY_BYTES
-        {
-            let clients = all.iter().enumerate().flat_map(|(of, (frontend, _))| {
-                frontend
-                    .connections
-                    .iter()
-                    .flatten()
-                    .map(move |client| (client.reply_bytes(), of, client.id()))
-            });
-            let Some((_, of, id)) = clients.max() else { return };
-            let (frontend, core) = &mut all[of];
-            frontend.disconnect(
-                index_of(id),
-                core,
-                now,
-                "it does not read its replies, and the node's reply buffers are full",
-            );
-            frontend.count_broadcasts();
-        }
+    /// Takes the figures that the driver has requested, once they have arrived.
+    pub fn take_figures(&mut self) -> Option<Arc<NodeFigures>> {
+        self.figures.take()
     }
 }

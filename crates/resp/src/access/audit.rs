@@ -1,13 +1,16 @@
 //! Writes the audit records of Redis commands, once their outcome is known.
 
-use crate::RespFrontend;
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
+use crate::security::Security;
 use crate::security::audit::{Event, Record};
 use bytes::Bytes;
 use proto::commands::{Family, Row, TransactionCommand};
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::Outcome;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::Arc;
 
 /// The records of a command that is about to run, and the request that it would become.
 pub(crate) struct Audited(RequestId, Vec<Record>);
@@ -32,9 +35,24 @@ impl Audited {
     }
 }
 
-impl RespFrontend {
+/// The records of the requests in flight.
+#[derive(Debug)]
+pub(crate) struct PendingAudits {
+    security: Arc<Security>,
+    records: BTreeMap<(ConnectionId, RequestId), Vec<Record>>,
+}
+
+impl PendingAudits {
+    pub(crate) fn new(security: Arc<Security>) -> PendingAudits {
+        PendingAudits { security, records: BTreeMap::new() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
     /// Writes the records of a command that has ended, or keeps them until it does.
-    pub(crate) fn audit_dispatched(
+    pub(crate) fn dispatched(
         &mut self,
         connection: &Connection,
         Audited(request, records): Audited,
@@ -42,31 +60,24 @@ impl RespFrontend {
     ) {
         match dispatch {
             Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => {
-                records
-                    .into_iter()
-                    .for_each(|record| self.shared.security.audit.write(|| record.ended_with(reply)));
+                records.into_iter().for_each(|record| self.security.audit.write(|| record.ended_with(reply)));
             }
-            Dispatch::NoReply => self.audited.entry((connection.id(), request)).or_default().extend(records),
+            Dispatch::NoReply => self.records.entry((connection.id(), request)).or_default().extend(records),
         }
     }
 
     /// Writes the records of a request that has completed.
-    pub(crate) fn audit_completed(
-        &mut self,
-        connection: ConnectionId,
-        request: RequestId,
-        outcome: &Outcome,
-    ) {
-        for record in self.audited.remove(&(connection, request)).into_iter().flatten() {
-            self.shared.security.audit.write(|| record.ended_as(outcome));
+    pub(crate) fn completed(&mut self, connection: ConnectionId, request: RequestId, outcome: &Outcome) {
+        for record in self.records.remove(&(connection, request)).into_iter().flatten() {
+            self.security.audit.write(|| record.ended_as(outcome));
         }
     }
 
     /// Writes the records of a closed connection's requests, which may still take effect.
-    pub(crate) fn audit_closed(&mut self, connection: ConnectionId) {
+    pub(crate) fn closed(&mut self, connection: ConnectionId) {
         let own = (connection, RequestId(0))..=(connection, RequestId(u64::MAX));
-        for record in self.audited.extract_if(own, |_, _| true).flat_map(|(_, records)| records) {
-            self.shared.security.audit.write(|| record.ended("unknown"));
+        for record in self.records.extract_if(own, |_, _| true).flat_map(|(_, records)| records) {
+            self.security.audit.write(|| record.ended("unknown"));
         }
     }
 }

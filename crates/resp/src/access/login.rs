@@ -3,16 +3,13 @@
 //! After repeated failures a login waits for its turn (`security::users`). Its connection runs no
 //! command meanwhile.
 
-use crate::connection::{Connection, ParsedCommand, Progress};
+use crate::connection::Connection;
 use crate::security::Security;
 use crate::security::users::{Account, LOCKED, LoginError};
 use crate::state::context::Context;
-use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::Core;
 use proto::acl::DEFAULT_USER;
 use proto::reply::Reply;
-use proto::time::Now;
 use std::sync::Arc;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -79,49 +76,12 @@ pub(crate) fn authenticate(
 }
 
 /// The user and the password in AUTH or HELLO.
-fn credentials(argv: &[Bytes]) -> Option<(&[u8], &[u8])> {
+pub(crate) fn credentials(argv: &[Bytes]) -> Option<(&[u8], &[u8])> {
     match argv {
         [name, password] if name.eq_ignore_ascii_case(b"auth") => Some((DEFAULT_USER.as_bytes(), password)),
         _ => argv
             .windows(3)
             .find(|words| words[0].eq_ignore_ascii_case(b"auth"))
             .map(|words| (&words[1][..], &words[2][..])),
-    }
-}
-
-impl RespFrontend {
-    /// Puts AUTH or HELLO back if its login must wait. Otherwise returns it.
-    pub(crate) fn delay_login(
-        &mut self,
-        connection: &mut Connection,
-        head: ParsedCommand,
-        now: Now,
-    ) -> Option<ParsedCommand> {
-        let since =
-            if let Some(Progress::Delayed(since)) = head.progress.as_deref() { *since } else { now.mono };
-        let security = &self.shared.security;
-        let delay = credentials(&head.argv).map(|(user, password)| {
-            security.login_delay(user, password, connection.peer().remote, now.mono - since)
-        });
-        // A client that has disconnected gets its error at once, and frees its connection.
-        let Some(delay) = delay.filter(|delay| !delay.is_zero() && !connection.is_disconnected()) else {
-            return Some(head);
-        };
-        connection.put_back(ParsedCommand { progress: Some(Box::new(Progress::Delayed(since))), ..head });
-        connection.park();
-        self.delayed_logins.insert((now.mono + delay, (index_of(connection.id()), connection.id())));
-        None
-    }
-
-    /// Lets the logins whose delay is over try again.
-    pub(crate) fn resume_logins(&mut self, core: &mut Core, now: Now) {
-        while self.delayed_logins.first().is_some_and(|(until, _)| *until <= now.mono)
-            && let Some((_, ticket)) = self.delayed_logins.pop_first()
-        {
-            if let Some(mut connection) = self.take(ticket) {
-                connection.unpark();
-                self.settle(ticket.0, connection, Ok(()), core, now);
-            }
-        }
     }
 }

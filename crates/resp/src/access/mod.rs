@@ -1,6 +1,6 @@
 //! Enforces the permissions of users on Redis connections. `proto::acl` makes the decisions.
 //!
-//! * This file: checks commands, and applies changed permissions to open connections.
+//! * This file: checks commands, and what a connection may keep when its permissions change.
 //! * `login`: AUTH, and its delay after failures. `audit`: the outcomes of audited commands.
 //!
 //! Invariant: a connection takes the newest users before each command, and an idle one before the
@@ -9,15 +9,14 @@
 pub(super) mod audit;
 pub(super) mod login;
 
-use super::RespFrontend;
-use super::commands::pubsub;
-use super::connection::Connection;
-use super::connection::pipeline::{HiddenKeys, ReplyTransform};
+use crate::connection::Connection;
+use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::lock::locked;
+use crate::security::Security;
 use crate::security::users::log::Context;
 use crate::security::users::{Account, LOCKED};
+use crate::state::context::Shared;
 use bytes::Bytes;
-use node::Core;
 use proto::acl::{Denial, Rights};
 use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_command, resolve};
 use proto::database::Database;
@@ -25,7 +24,6 @@ use proto::reply::Reply;
 use proto::time::Now;
 use proto::watch::{WatchRequest, WatchTarget};
 use std::sync::Arc;
-use worker::io::Input;
 
 impl Connection {
     /// The permissions of its user, unless everything is allowed.
@@ -75,174 +73,114 @@ pub(super) fn exec_aborted(denied: Reply) -> Reply {
     }
 }
 
-impl RespFrontend {
-    /// The error for a command that the connection may not run.
-    #[inline]
-    pub(super) fn authorize(
-        &self,
-        connection: &mut Connection,
-        row: &Row,
-        argv: &[Bytes],
-        now: Now,
-    ) -> Option<Reply> {
-        match &connection.session().account {
-            Some(account) if account.is_unrestricted => None,
-            Some(_) => self.authorize_restricted(connection, row, argv, now),
-            None if row.flags.contains(&"no_auth") => None,
-            None if self.shared.security.users.is_locked() => Some(Reply::error(LOCKED)),
-            None => {
-                self.shared.security.denied_anonymous(connection.peer().remote, row.name);
-                Some(Reply::error("NOAUTH Authentication required."))
-            }
-        }
-    }
-
-    fn authorize_restricted(
-        &self,
-        connection: &mut Connection,
-        row: &Row,
-        argv: &[Bytes],
-        now: Now,
-    ) -> Option<Reply> {
-        let transaction = &connection.session().transaction;
-        let is_in_multi = transaction.is_open();
-        let (database, context) = match is_in_multi {
-            true => (transaction.database(), Context::Transaction),
-            false => (connection.session().database, Context::TopLevel),
-        };
-        let error = self.check(connection, (row, argv, database), context, now).err()?;
-        match row.family {
-            Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
-                connection.session_mut().transaction = Default::default();
-                return Some(exec_aborted(error));
-            }
-            Family::Connection(ConnectionCommand::Select)
-                if !is_in_multi && argv[1] != database.number().to_string() =>
-            {
-                // The following commands were meant for another database.
-                connection.session_mut().rejections.database(true)
-            }
-            _ => {}
-        }
-        Some(error)
-    }
-
-    /// Checks a command, and records a denial.
-    pub(super) fn check(
-        &self,
-        connection: &Connection,
-        (row, argv, database): (&Row, &[Bytes], Database),
-        context: Context,
-        now: Now,
-    ) -> Result<(), Reply> {
-        let Some(rights) = connection.restrictions() else { return Ok(()) };
-        let checked = rights.check(row, argv, database);
-        // A transaction reads stored keys only.
-        if checked.is_err()
-            && matches!(context, Context::TopLevel)
-            && rights.for_watch(row, argv, database).is_some()
-        {
-            return Ok(());
-        }
-        checked.map_err(|denial| {
-            let client = connection.describe(now.mono);
-            let inner =
-                matches!(row.family, Family::Wrapper).then(|| resolve(inner_command(argv)?).ok()).flatten();
-            self.shared.security.denied(
-                rights.user(),
-                connection.peer().remote,
-                inner.unwrap_or(row).name,
-                &denial,
-                context,
-                client,
-            );
-            denial.reply(rights.user())
-        })
-    }
-
-    /// Applies changed users to all connections. None may be taken out of the table.
-    #[inline]
-    pub(crate) fn follow_users(&mut self, core: &mut Core, now: Now) {
-        let generation = self.shared.security.users.generation();
-        if std::mem::replace(&mut self.users_generation, generation) == generation {
-            return;
-        }
-        for at in 0..self.connections.len() {
-            if let Some(mut connection) = self.connections[at].take() {
-                self.reauthorize(&mut connection, core, now);
-                self.settle(at, connection, Ok(()), core, now);
-            }
-        }
-    }
-
-    /// Gives a connection the current rules of its user. Closes it if the user was deleted or may
-    /// no longer receive the messages that it has asked for, or if its certificate is revoked.
-    pub(super) fn reauthorize(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
-        let table = self.shared.security.users.table();
-        connection.session_mut().users_generation = table.generation;
-        if connection.peer().certificate.is_revoked() {
-            connection.session_mut().account = None;
-            return self.end_session(connection, core, now);
-        }
-        let Some(before) = &connection.session().account else {
-            return table
-                .anonymous(connection.peer().certificate.names())
-                .into_iter()
-                .for_each(|default| connection.log_in(default));
-        };
-        let has_other_rights =
-            table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);
-        connection.session_mut().account =
-            table.successor(before).filter(|account| self.may_keep_messages(connection, account));
-        if connection.session().account.is_none() {
-            self.end_session(connection, core, now);
-        } else if let Some(argv) = connection.blocking_command()
-            && let Ok(row) = resolve(argv)
-            && let Err(error) = self
-                .check(connection, (row, argv, connection.session().database), Context::TopLevel, now)
-                .and_then(|()| check_blocked_watch(argv, has_other_rights))
-        {
-            connection.deny_blocked(error);
-            core.step(now, Input::Unblock { connection: connection.id(), with_error: false });
-        }
-    }
-
-    fn may_keep_messages(&self, connection: &Connection, account: &Account) -> bool {
-        let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
-        let may_monitor =
-            || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
-        let tracking = self.shared.client_caches.mode(connection.id());
-        let prefixes = tracking.and_then(|mode| mode.prefixes.as_ref());
-        // Its cache may hold keys that it may no longer read. A client empties it on disconnection.
-        let is_unchanged =
-            connection.session().account.as_ref().is_some_and(|before| before.user.rights == *rights);
-        let may_cache = is_unchanged || tracking.is_none() || prefixes.is_some();
-        account.is_unrestricted
-            || connection
-                .session()
-                .subscriptions
-                .iter()
-                .all(|subscription| rights.allows_subscription(subscription))
-                && prefixes.into_iter().flatten().all(|prefix| rights.allows_tracking(prefix))
-                && may_cache
-                && (!connection.session().is_monitor || may_monitor())
-    }
-
-    /// The commands in flight still get their replies, but none blocks any longer.
-    fn end_session(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
-        connection.close();
-        connection.session_mut().is_monitor = false;
-        self.stop_tracking(connection.id());
-        pubsub::unsubscribe_all(connection, core, now);
-        if connection.is_blocked() {
-            connection.deny_blocked(Reply::error("NOPERM this user was deleted or revoked"));
-            core.step(now, Input::StopWaiting { connection: connection.id() });
+/// The error for a command that the connection may not run.
+#[inline]
+pub(crate) fn authorize(
+    security: &Security,
+    connection: &mut Connection,
+    row: &Row,
+    argv: &[Bytes],
+    now: Now,
+) -> Option<Reply> {
+    match &connection.session().account {
+        Some(account) if account.is_unrestricted => None,
+        Some(_) => authorize_restricted(security, connection, row, argv, now),
+        None if row.flags.contains(&"no_auth") => None,
+        None if security.users.is_locked() => Some(Reply::error(LOCKED)),
+        None => {
+            security.denied_anonymous(connection.peer().remote, row.name);
+            Some(Reply::error("NOAUTH Authentication required."))
         }
     }
 }
 
+fn authorize_restricted(
+    security: &Security,
+    connection: &mut Connection,
+    row: &Row,
+    argv: &[Bytes],
+    now: Now,
+) -> Option<Reply> {
+    let transaction = &connection.session().transaction;
+    let is_in_multi = transaction.is_open();
+    let (database, context) = match is_in_multi {
+        true => (transaction.database(), Context::Transaction),
+        false => (connection.session().database, Context::TopLevel),
+    };
+    let error = check(security, connection, (row, argv, database), context, now).err()?;
+    match row.family {
+        Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
+            connection.session_mut().transaction = Default::default();
+            return Some(exec_aborted(error));
+        }
+        Family::Connection(ConnectionCommand::Select)
+            if !is_in_multi && argv[1] != database.number().to_string() =>
+        {
+            // The following commands were meant for another database.
+            connection.session_mut().rejections.database(true)
+        }
+        _ => {}
+    }
+    Some(error)
+}
+
+/// Checks a command, and records a denial.
+pub(crate) fn check(
+    security: &Security,
+    connection: &Connection,
+    (row, argv, database): (&Row, &[Bytes], Database),
+    context: Context,
+    now: Now,
+) -> Result<(), Reply> {
+    let Some(rights) = connection.restrictions() else { return Ok(()) };
+    let checked = rights.check(row, argv, database);
+    // A transaction reads stored keys only.
+    if checked.is_err()
+        && matches!(context, Context::TopLevel)
+        && rights.for_watch(row, argv, database).is_some()
+    {
+        return Ok(());
+    }
+    checked.map_err(|denial| {
+        let client = connection.describe(now.mono);
+        let inner =
+            matches!(row.family, Family::Wrapper).then(|| resolve(inner_command(argv)?).ok()).flatten();
+        security.denied(
+            rights.user(),
+            connection.peer().remote,
+            inner.unwrap_or(row).name,
+            &denial,
+            context,
+            client,
+        );
+        denial.reply(rights.user())
+    })
+}
+
+/// Whether a connection may still receive what it has asked for, if it had this account.
+pub(crate) fn may_keep_messages(shared: &Shared, connection: &Connection, account: &Account) -> bool {
+    let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
+    let may_monitor =
+        || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
+    let tracking = shared.client_caches.mode(connection.id());
+    let prefixes = tracking.and_then(|mode| mode.prefixes.as_ref());
+    // Its cache may hold keys that it may no longer read. A client empties it on disconnection.
+    let is_unchanged =
+        connection.session().account.as_ref().is_some_and(|before| before.user.rights == *rights);
+    let may_cache = is_unchanged || tracking.is_none() || prefixes.is_some();
+    account.is_unrestricted
+        || connection
+            .session()
+            .subscriptions
+            .iter()
+            .all(|subscription| rights.allows_subscription(subscription))
+            && prefixes.into_iter().flatten().all(|prefix| rights.allows_tracking(prefix))
+            && may_cache
+            && (!connection.session().is_monitor || may_monitor())
+}
+
 /// A blocked watch filters changes by the rights that it began with, so it ends when they change.
-fn check_blocked_watch(argv: &[Bytes], has_other_rights: bool) -> Result<(), Reply> {
+pub(crate) fn check_blocked_watch(argv: &[Bytes], has_other_rights: bool) -> Result<(), Reply> {
     if has_other_rights && argv.iter().any(|word| WatchTarget::of_stream(word).is_some()) {
         return Err(Reply::error("TRYAGAIN this user's permissions have changed; resume from the same ID"));
     }
@@ -251,7 +189,7 @@ fn check_blocked_watch(argv: &[Bytes], has_other_rights: bool) -> Result<(), Rep
 
 /// Adds the denial that ended a script to `ACL LOG`. The script may have run on another node.
 pub(super) fn log_script_error(
-    shared: &super::Shared,
+    shared: &Shared,
     connection: &Connection,
     error: &str,
     now: proto::time::Mono,

@@ -3,7 +3,7 @@
 //!
 //! * `port`: the kinds of port. `accept`: admits or rejects clients. `rejected_client`: a client
 //!   that connects before the node has a frontend.
-//! * `scheduling`: the order in which connections are served.
+//! * `queues`: the order in which connections are served. `parking`: commands that must wait.
 //! * This file: the concurrency limit and load shedding. The limits of a single connection are in
 //!   `connection::pipeline`.
 //!
@@ -41,9 +41,10 @@
 //! leaders.
 
 pub(super) mod accept;
+pub(super) mod parking;
 pub(super) mod port;
+pub(super) mod queues;
 pub(super) mod rejected_client;
-pub(super) mod scheduling;
 
 use crate::limits::{MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_READ_AHEAD_BYTES};
 use proto::error::{ErrorKind, Failure};
@@ -57,7 +58,7 @@ use worker::limits::{DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS};
 /// Commands that one connection starts before the next is served.
 pub(crate) const COMMANDS_PER_VISIT: usize = 16;
 /// The reads of a departed client that count as one command, because they are only parsed.
-const SKIPS_PER_COMMAND: usize = 32;
+pub(crate) const SKIPS_PER_COMMAND: usize = 32;
 /// Commands that all pipelining connections start in one turn of the event loop.
 pub(crate) const COMMANDS_PER_TURN: usize = 128;
 /// The same for connections that had nothing in flight.

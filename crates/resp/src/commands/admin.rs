@@ -1,16 +1,14 @@
-//! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
+//! QUARTET RELAY, DOCTOR and FAULT. The reply keeps its position in the pipeline until the other
 //! nodes have responded to the driver.
 
 use crate::connection::Connection;
 use crate::connection::dispatch::{CommandMeta, Dispatch};
 use crate::limits::MAX_RELAYED_COMMAND_BYTES;
-use crate::node_wide::relayed::Caller;
-use crate::siblings::SiblingMessage;
-use crate::{Gathered, RespFrontend};
+use crate::siblings::Outbox;
+use crate::{Gathered, Host};
 use bytes::Bytes;
-use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
+use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::reply::Reply;
-use proto::time::Mono;
 
 /// A request of an authenticated client that the driver must take to other nodes.
 #[derive(Debug)]
@@ -45,48 +43,46 @@ pub fn check_relayed_size(words: &[Bytes]) -> Result<(), Reply> {
     Ok(())
 }
 
-impl RespFrontend {
-    /// Queues QUARTET RELAY or QUARTET DOCTOR from an authenticated client.
-    pub(crate) fn submit_admin(
-        &mut self,
-        connection: &mut Connection,
-        argv: &[Bytes],
-        meta: CommandMeta,
-    ) -> Dispatch {
-        let request = match argv {
-            [_, _, node, words @ ..] => {
-                let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
-                    return Dispatch::Reply(Reply::error(
-                        "ERR invalid node ID; use a number from QUARTET STATUS",
-                    ));
-                };
-                AdminRequest::Relay {
-                    to: NodeId(node),
-                    client: connection.peer().remote.to_string(),
-                    words: words.to_vec(),
-                }
+/// Queues QUARTET RELAY or QUARTET DOCTOR from an authenticated client.
+pub(crate) fn submit(
+    connection: &mut Connection,
+    argv: &[Bytes],
+    meta: CommandMeta,
+    outbox: &mut Outbox,
+) -> Dispatch {
+    let request = match argv {
+        [_, _, node, words @ ..] => {
+            let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
+                return Dispatch::Reply(Reply::error(
+                    "ERR invalid node ID; use a number from QUARTET STATUS",
+                ));
+            };
+            AdminRequest::Relay {
+                to: NodeId(node),
+                client: connection.peer().remote.to_string(),
+                words: words.to_vec(),
             }
-            _ => AdminRequest::Doctor,
-        };
-        self.queue_admin((connection.id(), connection.reserve_reply(meta), request));
-        Dispatch::NoReply
-    }
-
-    /// Passes a request to the first worker, whose driver has the links.
-    pub(crate) fn queue_admin(&mut self, request: (ConnectionId, RequestId, AdminRequest)) {
-        match self.layout.is_first() {
-            true => self.admin_requests.push(request),
-            false => self.outgoing.push((CoreId::FIRST, SiblingMessage::Admin(Box::new(request)))),
         }
-    }
+        _ => AdminRequest::Doctor,
+    };
+    outbox.queue_admin((connection.id(), connection.reserve_reply(meta), request));
+    Dispatch::NoReply
+}
 
-    /// At the first worker, takes all workers' new requests that involve other nodes.
-    pub fn admin_requests(&mut self) -> Vec<(ConnectionId, RequestId, AdminRequest)> {
-        std::mem::take(&mut self.admin_requests)
-    }
+/// The arguments of a `QUARTET FAULT` that the host has validated.
+pub type FaultRequest = (ConnectionId, RequestId, Vec<Bytes>);
 
-    /// Stores the reply to one of them, or to a fault command.
-    pub fn complete_admin(&mut self, connection: ConnectionId, request: RequestId, reply: Reply, now: Mono) {
-        self.reply_to(Caller::Client(connection, request), reply, now);
+/// Queues QUARTET FAULT, unless it is invalid.
+pub(crate) fn submit_fault(
+    connection: &mut Connection,
+    argv: &[Bytes],
+    meta: CommandMeta,
+    host: &dyn Host,
+    outbox: &mut Outbox,
+) -> Dispatch {
+    if let Err(error) = host.check_fault(&argv[2..]) {
+        return Dispatch::Reply(error);
     }
+    outbox.queue_fault((connection.id(), connection.reserve_reply(meta), argv[2..].to_vec()));
+    Dispatch::NoReply
 }

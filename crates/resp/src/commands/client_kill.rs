@@ -1,9 +1,10 @@
 //! CLIENT KILL and CLIENT UNBLOCK, which act on other clients of this node.
 
+use crate::Sibling;
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
+use crate::connection::table::Connections;
 use crate::security::users::UserTable;
-use crate::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::Core;
 use proto::commands::number::{parse_i64, parse_u64};
@@ -11,7 +12,7 @@ use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use worker::io::Input;
 
-pub(super) const NO_SUCH_CLIENT: &str = "ERR No such client";
+pub(crate) const NO_SUCH_CLIENT: &str = "ERR No such client";
 
 /// The filters of CLIENT KILL. An absent filter matches every client.
 #[derive(Debug, Default)]
@@ -88,81 +89,65 @@ impl KillFilter {
     }
 }
 
-impl RespFrontend {
-    /// CLIENT KILL. The caller's own connection, if it is at this node, is closed after the reply.
-    pub(crate) fn client_kill(
-        &mut self,
-        connection: Option<&Connection>,
-        argv: &[Bytes],
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let by_address = match &argv[2..] {
-            [address] => Some(KillFilter { address: Some(address.clone()), ..KillFilter::default() }),
-            _ => None,
-        };
-        let is_old_form = by_address.is_some();
-        let filter = match by_address
-            .map_or_else(|| KillFilter::parse(&argv[2..], &self.shared.security.users.table()), Ok)
-        {
-            Ok(filter) => filter,
-            Err(rejection) => return Dispatch::Reply(rejection),
-        };
-        let is_itself = !filter.skips_self && connection.is_some_and(|it| filter.is_match(it, now.mono));
-        let elsewhere: usize =
-            others.iter_mut().map(|other| other.frontend.kill(&filter, other.core, now)).sum();
-        let count = self.kill(&filter, core, now) + elsewhere + usize::from(is_itself);
-        let reply = match (is_old_form, count) {
-            (true, 0) => Reply::error(NO_SUCH_CLIENT),
-            (true, _) => Reply::OK,
-            (false, count) => Reply::Int(count as i64),
-        };
-        if is_itself { Dispatch::ReplyAndClose(reply) } else { Dispatch::Reply(reply) }
-    }
+/// CLIENT KILL. The caller's own connection, if it is at this node, is closed after the reply.
+/// `close` closes the other connections that match, and returns their number.
+pub(crate) fn kill(
+    connection: Option<&Connection>,
+    argv: &[Bytes],
+    users: &UserTable,
+    now: Now,
+    close: impl FnOnce(&dyn Fn(&Connection) -> bool) -> usize,
+) -> Dispatch {
+    let by_address = match &argv[2..] {
+        [address] => Some(KillFilter { address: Some(address.clone()), ..KillFilter::default() }),
+        _ => None,
+    };
+    let is_old_form = by_address.is_some();
+    let filter = match by_address.map_or_else(|| KillFilter::parse(&argv[2..], users), Ok) {
+        Ok(filter) => filter,
+        Err(rejection) => return Dispatch::Reply(rejection),
+    };
+    let is_itself = !filter.skips_self && connection.is_some_and(|it| filter.is_match(it, now.mono));
+    let count = close(&|client| filter.is_match(client, now.mono)) + usize::from(is_itself);
+    let reply = match (is_old_form, count) {
+        (true, 0) => Reply::error(NO_SUCH_CLIENT),
+        (true, _) => Reply::OK,
+        (false, count) => Reply::Int(count as i64),
+    };
+    if is_itself { Dispatch::ReplyAndClose(reply) } else { Dispatch::Reply(reply) }
+}
 
-    /// Closes this frontend's matching connections and returns their number.
-    fn kill(&mut self, filter: &KillFilter, core: &mut Core, now: Now) -> usize {
-        let is_match = |at: &usize| {
-            let other = self.connections[*at].as_deref();
-            other.is_some_and(|other| filter.is_match(other, now.mono))
-        };
-        let matching: Vec<usize> = (0..self.connections.len()).filter(is_match).collect();
-        matching.iter().for_each(|at| self.disconnect(*at, core, now, "another client sent CLIENT KILL"));
-        matching.len()
-    }
-
-    /// CLIENT UNBLOCK: ends a client's blocking command.
-    pub(crate) fn client_unblock(
-        &mut self,
-        argv: &[Bytes],
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let with_error = match &argv[3..] {
-            [] => false,
-            [word] if word.eq_ignore_ascii_case(b"timeout") => false,
-            [word] if word.eq_ignore_ascii_case(b"error") => true,
-            _ => {
-                return Dispatch::Reply(Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
-            }
-        };
-        let Some(id) = parse_u64(&argv[2]) else {
-            return Dispatch::Reply(Reply::error("ERR value is not an integer or out of range"));
-        };
-        let is_found = self.unblock(id, with_error, core, now)
-            || others.iter_mut().any(|other| other.frontend.unblock(id, with_error, other.core, now));
-        Dispatch::Reply(Reply::Int(is_found.into()))
-    }
-
-    fn unblock(&self, id: u64, with_error: bool, core: &mut Core, now: Now) -> bool {
-        let waits = |other: &&Connection| other.peer().id == id && other.is_blocked();
-        let waiting =
-            self.connections.iter().flatten().map(|other| &**other).find(waits).map(|other| other.id());
-        if let Some(connection) = waiting {
-            core.step(now, Input::Unblock { connection, with_error });
+/// CLIENT UNBLOCK: ends a client's blocking command.
+pub(crate) fn unblock(
+    argv: &[Bytes],
+    connections: &Connections,
+    core: &mut Core,
+    others: &mut [Sibling<'_>],
+    now: Now,
+) -> Dispatch {
+    let with_error = match &argv[3..] {
+        [] => false,
+        [word] if word.eq_ignore_ascii_case(b"timeout") => false,
+        [word] if word.eq_ignore_ascii_case(b"error") => true,
+        _ => {
+            return Dispatch::Reply(Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
         }
-        waiting.is_some()
+    };
+    let Some(id) = parse_u64(&argv[2]) else {
+        return Dispatch::Reply(Reply::error("ERR value is not an integer or out of range"));
+    };
+    let is_found = unblock_at(connections, id, with_error, core, now)
+        || others
+            .iter_mut()
+            .any(|other| unblock_at(other.frontend.connections(), id, with_error, other.core, now));
+    Dispatch::Reply(Reply::Int(is_found.into()))
+}
+
+fn unblock_at(connections: &Connections, id: u64, with_error: bool, core: &mut Core, now: Now) -> bool {
+    let waits = |other: &&Connection| other.peer().id == id && other.is_blocked();
+    let waiting = connections.iter().find(waits).map(|other| other.id());
+    if let Some(connection) = waiting {
+        core.step(now, Input::Unblock { connection, with_error });
     }
+    waiting.is_some()
 }

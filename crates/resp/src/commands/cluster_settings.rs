@@ -5,20 +5,18 @@
 //! gets its reply once every reachable node has them.
 
 use super::node_scope;
-use crate::RespFrontend;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::connection::{Awaited, Connection};
 use crate::limits::MAX_CLUSTER_NAME_BYTES;
+use crate::node_wide::relayed::Caller;
+use crate::security::Security;
+use crate::state::context::Shared;
 use crate::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
 use metadata::state::Change;
 use node::Core;
-use proto::eviction;
-use proto::ids::{ConnectionId, RequestId};
-use proto::key_events::{self, KeyEvents};
-use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::key_events::KeyEvents;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use proto::{eviction, key_events};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::io::Input;
@@ -47,9 +45,8 @@ const TIMED_OUT: &str = "UNKNOWN not all nodes applied the setting in time, but 
 
 /// A client that waits for its setting.
 #[derive(Debug)]
-pub(crate) struct PendingSetting {
-    connection: ConnectionId,
-    request: RequestId,
+struct PendingSetting {
+    caller: Caller,
     settings: Vec<(String, String)>,
     until: Mono,
     proposed_at: Mono,
@@ -137,56 +134,51 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
     Ok(settings)
 }
 
-impl RespFrontend {
-    /// CONFIG SET that includes cluster settings. Others in the command are applied only if these
-    /// are valid.
-    pub(crate) fn set_cluster_settings(
-        &mut self,
-        connection: &mut Connection,
-        argv: &[Bytes],
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let settings = match parse(&argv[2..]) {
-            Ok(settings) => settings,
-            Err(rejection) => return Dispatch::Reply(rejection),
-        };
-        let others = argv[2..].chunks(2).filter(|pair| setting_named(&pair[0]).is_none());
-        let reply = self.shared.set(&others.flatten().cloned().collect::<Vec<_>>());
-        if reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere() {
-            return Dispatch::Reply(reply);
-        }
-        let request = connection.reserve_reply(meta);
-        // Later commands do not start until it completes.
-        connection.await_reply(request, Awaited::Cluster);
-        let (id, until) = (connection.id(), now.mono + SETTING_TIMEOUT);
-        self.pending_settings.push(PendingSetting {
-            connection: id,
-            request,
-            settings,
-            until,
-            proposed_at: Mono::default(),
-            generation: self.users_generation,
-        });
-        self.poll_pending_settings(core, now);
-        Dispatch::NoReply
+/// Begins a CONFIG SET that includes cluster settings. It applies the others if these are valid.
+/// Returns the settings to propose, or else the reply.
+pub(crate) fn prepare(
+    argv: &[Bytes],
+    shared: &mut Shared,
+    core: &Core,
+) -> Result<Vec<(String, String)>, Reply> {
+    let settings = parse(&argv[2..])?;
+    let others = argv[2..].chunks(2).filter(|pair| setting_named(&pair[0]).is_none());
+    let reply = shared.set(&others.flatten().cloned().collect::<Vec<_>>());
+    let is_over = reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere();
+    if is_over { Err(reply) } else { Ok(settings) }
+}
+
+/// The clients that wait until all nodes have their settings.
+#[derive(Debug, Default)]
+pub(crate) struct SettingChanges(Vec<PendingSetting>);
+
+impl SettingChanges {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    /// Replies to clients whose setting has reached all nodes or timed out, and retries the rest.
-    pub(crate) fn poll_pending_settings(&mut self, core: &mut Core, now: Now) {
-        if self.pending_settings.is_empty() {
-            return;
-        }
+    /// Adds a change that this generation of the users has authorized.
+    pub(crate) fn add(
+        &mut self,
+        caller: Caller,
+        settings: Vec<(String, String)>,
+        generation: u64,
+        now: Mono,
+    ) {
+        let until = now + SETTING_TIMEOUT;
+        self.0.push(PendingSetting { caller, settings, until, proposed_at: Mono::default(), generation });
+    }
+
+    /// Returns the replies for settings that have reached all nodes or timed out. Retries the rest.
+    pub(crate) fn poll(&mut self, security: &Security, core: &mut Core, now: Now) -> Vec<(Caller, Reply)> {
+        let mut replies = Vec::new();
         let is_everywhere = core.is_metadata_everywhere();
-        for mut waiting in std::mem::take(&mut self.pending_settings) {
+        for mut waiting in std::mem::take(&mut self.0) {
             let has_it = are_stored(core, &waiting.settings);
-            let is_doubtful =
-                !has_it && self.shared.security.users.has_missed_revocation_since(waiting.generation);
+            let is_doubtful = !has_it && security.users.has_missed_revocation_since(waiting.generation);
             if has_it && is_everywhere || is_doubtful || now.mono >= waiting.until {
                 let reply = if has_it && is_everywhere { Reply::OK } else { Reply::error(TIMED_OUT) };
-                let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-                self.complete(waiting.connection, waiting.request, outcome, Achieved::default(), now.mono);
+                replies.push((waiting.caller, reply));
                 continue;
             }
             if !has_it
@@ -196,7 +188,8 @@ impl RespFrontend {
                 waiting.proposed_at = now.mono;
                 core.step(now, Input::Change { change: Change::Settings(waiting.settings.clone()) });
             }
-            self.pending_settings.push(waiting);
+            self.0.push(waiting);
         }
+        replies
     }
 }

@@ -3,18 +3,11 @@
 //!
 //! The command runs here first, which validates it. The driver then runs it on the other nodes.
 
-use super::admin::{AdminRequest, check_relayed_size};
-use super::client_kill::NO_SUCH_CLIENT;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::connection::{Awaited, Connection};
+use crate::Port;
 use crate::state::hot_keys::Report;
-use crate::{Port, RespFrontend, Sibling};
-use bytes::Bytes;
-use node::Core;
 use proto::acl::Rights;
-use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, table};
+use proto::commands::{ConnectionCommand, Family, Row, ServerCommand};
 use proto::reply::Reply;
-use proto::time::Now;
 use std::sync::Arc;
 
 /// Whether a command is one of them.
@@ -60,34 +53,5 @@ impl Gathered {
             (all, _) => all,
         };
         self.replies.into_iter().reduce(join).unwrap_or(Reply::Nil)
-    }
-}
-
-impl RespFrontend {
-    /// Runs such a command. Later commands of its connection wait for it.
-    pub(crate) fn run_everywhere(
-        &mut self,
-        connection: &mut Connection,
-        argv: &[Bytes],
-        meta: CommandMeta,
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let row = &table()[meta.row];
-        if let Err(error) = check_relayed_size(argv) {
-            return Dispatch::Reply(error);
-        }
-        let dispatch = self.run_local(connection, row, argv, core, others, now);
-        let own = connection.reply_in_exec(dispatch);
-        if matches!(&own, Reply::Error(text) if text != NO_SUCH_CLIENT) {
-            return Dispatch::Reply(own);
-        }
-        let (gathered, request) =
-            (Gathered::new(row, connection.restrictions().cloned(), own), connection.reserve_reply(meta));
-        connection.await_reply(request, Awaited::Cluster);
-        let everywhere = AdminRequest::Everywhere { words: argv.to_vec(), gathered };
-        self.queue_admin((connection.id(), request, everywhere));
-        Dispatch::NoReply
     }
 }

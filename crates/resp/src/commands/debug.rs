@@ -2,7 +2,8 @@
 //! `--allow-faults`.
 
 use crate::limits::MAX_DEBUG_SLEEP_MS;
-use crate::{Host, Shared, Sibling};
+use crate::state::context::Shared;
+use crate::{Host, Sibling};
 use bytes::Bytes;
 use node::Core;
 use proto::reply::Reply;

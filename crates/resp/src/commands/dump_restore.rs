@@ -4,9 +4,8 @@
 //! transaction that requires an absent key. Inside MULTI that condition must not affect the other
 //! commands, so it becomes a script.
 
-use crate::RespFrontend;
 use crate::connection::Connection;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::dispatch::Planned;
 use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::Core;
@@ -15,9 +14,8 @@ use proto::commands::{PayloadCommand, SizeLimit, parse_in};
 use proto::hlc::Timestamp;
 use proto::ops::Watch;
 use proto::reply::Reply;
-use proto::time::Now;
-use shard::dump;
-use shard::restore::{self, BUSY, Restore};
+use shard::restore::{BUSY, Restore};
+use shard::{dump, restore};
 
 const AS_SCRIPT: [&str; 3] = ["EVAL", "return redis.pcall('restore', KEYS[1], unpack(ARGV))", "1"];
 
@@ -35,7 +33,7 @@ pub(crate) fn restored(reply: Reply) -> Reply {
     }
 }
 
-fn as_transaction(Restore { absent, commands }: Restore) -> Result<(Command, ReplyTransform), Reply> {
+fn as_transaction(Restore { absent, commands }: Restore) -> Planned {
     match (commands, absent) {
         (Ok(commands), absent) => {
             // The key must be absent now; its history does not matter.
@@ -50,36 +48,24 @@ fn as_transaction(Restore { absent, commands }: Restore) -> Result<(Command, Rep
     }
 }
 
-impl RespFrontend {
-    /// DUMP and RESTORE.
-    pub(crate) fn payload_command(
-        &mut self,
-        connection: &mut Connection,
-        command: PayloadCommand,
-        argv: &[Bytes],
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let transaction = &connection.session().transaction;
-        let database =
-            if transaction.is_open() { transaction.database() } else { connection.session().database };
-        let planned = if command == PayloadCommand::Dump {
-            dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
-        } else if !transaction.is_open() {
-            let is_alone = core.metadata().members.len() == 1;
-            let max_bytes =
-                if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
-            restore::parse(database, argv, max_bytes).and_then(as_transaction)
-        } else if let Ok(Restore { commands: Err(error), .. }) =
-            restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
-            && SizeLimit::of(&error).is_some()
-        {
-            Err(error)
-        } else {
-            let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
-            parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
-        };
-        self.submit_planned(connection, argv, planned, meta, core, now)
+/// DUMP and RESTORE.
+pub(crate) fn plan(connection: &Connection, command: PayloadCommand, argv: &[Bytes], core: &Core) -> Planned {
+    let transaction = &connection.session().transaction;
+    let database = if transaction.is_open() { transaction.database() } else { connection.session().database };
+    if command == PayloadCommand::Dump {
+        dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
+    } else if !transaction.is_open() {
+        let is_alone = core.metadata().members.len() == 1;
+        let max_bytes =
+            if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
+        restore::parse(database, argv, max_bytes).and_then(as_transaction)
+    } else if let Ok(Restore { commands: Err(error), .. }) =
+        restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
+        && SizeLimit::of(&error).is_some()
+    {
+        Err(error)
+    } else {
+        let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
+        parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
     }
 }

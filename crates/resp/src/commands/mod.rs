@@ -1,5 +1,5 @@
 //! The commands that the frontend handles itself, or translates before the core runs them.
-//! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
+//! `frontend` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
@@ -7,7 +7,7 @@
 //!   `pubsub`, `dump_restore`.
 //! * How far a command reaches: `cluster_wide`, `node_scope`.
 //! * Users: `acl`, `user_changes`.
-//! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
+//! * QUARTET subcommands: `admin`, `backup`, `members`, `recovery`.
 
 pub(super) mod acl;
 pub(super) mod admin;
@@ -20,11 +20,10 @@ pub(super) mod connection_commands;
 pub(super) mod debug;
 pub(super) mod deferred;
 pub(super) mod dump_restore;
-pub(super) mod faults;
 pub(super) mod functions;
 pub(super) mod info;
 pub(crate) mod members;
-mod migration;
+pub(super) mod migration;
 pub(super) mod monitor;
 pub(super) mod node_scope;
 pub(super) mod pause;

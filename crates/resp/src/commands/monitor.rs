@@ -3,18 +3,19 @@
 //! Admin commands and commands that can contain a password are omitted, and long ones are
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
+use crate::Host;
 use crate::connection::Connection;
-use crate::{Host, RespFrontend, SiblingMessage, index_of};
+use crate::connection::table::Connections;
+use crate::siblings::{Outbox, SiblingMessage};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use node::Core;
 use proto::commands::Row;
 use proto::database::Database;
-use proto::ids::{ConnectionId, RequestId};
+use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::reply::Reply;
 use proto::script_calls::abridged;
-use proto::time::Now;
-use std::fmt::Write;
+use std::collections::BTreeSet;
+use std::fmt::{Debug, Write};
 
 /// Where a command comes from.
 pub(crate) enum Origin {
@@ -22,22 +23,41 @@ pub(crate) enum Origin {
     Script,
 }
 
-impl RespFrontend {
+/// The MONITOR clients, and the lines that they have yet to get.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors {
+    /// Those of this worker.
+    clients: Vec<ConnectionId>,
+    /// The other workers that have some.
+    workers: BTreeSet<CoreId>,
+    /// They wait until the end of the command or of the flush.
+    lines: Vec<String>,
+}
+
+impl Monitors {
     /// MONITOR.
-    pub(crate) fn monitor(&mut self, connection: &mut Connection) -> Reply {
+    pub(crate) fn add(&mut self, connection: &mut Connection, outbox: &mut Outbox) -> Reply {
         connection.session_mut().is_monitor = true;
-        if !self.monitors.contains(&connection.id()) {
-            self.monitors.push(connection.id());
-            let me = self.layout.me;
-            self.send_to_siblings(|| SiblingMessage::Monitors(me, true));
+        if !self.clients.contains(&connection.id()) {
+            self.clients.push(connection.id());
+            outbox.send_to_all(|me| SiblingMessage::Monitors(me, true));
         }
         Reply::OK
     }
 
+    /// Records whether another worker has MONITOR clients.
+    pub(crate) fn set_worker(&mut self, worker: CoreId, has_some: bool) {
+        if has_some {
+            self.workers.insert(worker)
+        } else {
+            self.workers.remove(&worker)
+        };
+    }
+
     /// Whether the node has a MONITOR client.
     #[inline]
-    pub(crate) fn is_monitored(&self) -> bool {
-        !self.monitors.is_empty() || !self.monitoring_cores.is_empty()
+    pub(crate) fn is_active(&self) -> bool {
+        !self.clients.is_empty() || !self.workers.is_empty()
     }
 
     /// Shows the line of a command that was just dispatched as this request. It follows the lines
@@ -52,39 +72,35 @@ impl RespFrontend {
         }
         let before = if row.name == "exec" { connection.pipeline().next_request() } else { request };
         let earlier = connection.pipeline_mut().inner_calls_before(before);
-        earlier.map_or(&mut self.monitor_lines, |calls| &mut calls.later_lines).push(line);
+        earlier.map_or(&mut self.lines, |calls| &mut calls.later_lines).push(line);
     }
 
-    /// Sends the lines that are due to all MONITOR clients.
-    pub(crate) fn send_to_monitors(&mut self, core: &mut Core, now: Now) {
-        for line in std::mem::take(&mut self.monitor_lines) {
-            self.outgoing
-                .extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
-            self.send_to_local_monitors(line, core, now);
+    /// Shows the lines of the commands within a completed one.
+    pub(crate) fn show_inner(&mut self, lines: Vec<String>) {
+        self.lines.extend(lines);
+    }
+
+    /// Sends the lines that are due to the other workers, and returns them for this one.
+    #[inline]
+    pub(crate) fn take_lines(&mut self, outbox: &mut Outbox) -> Vec<String> {
+        for line in &self.lines {
+            self.workers.iter().for_each(|worker| outbox.send(*worker, SiblingMessage::Line(line.clone())));
         }
+        std::mem::take(&mut self.lines)
     }
 
-    /// The same for the clients of this worker.
-    pub(crate) fn send_to_local_monitors(&mut self, line: String, core: &mut Core, now: Now) {
-        let connections = &self.connections;
-        // The calling connection is not in `connections` at the moment.
-        let watches = |id: &&ConnectionId| {
-            connections[index_of(**id)].as_ref().is_some_and(|connection| connection.session().is_monitor)
-        };
-        let watching: Vec<ConnectionId> = self.monitors.iter().filter(watches).copied().collect();
-        self.push(&watching, &Reply::Status(line), core, now);
+    /// The clients of this worker that are still in MONITOR mode, except one that is taken.
+    pub(crate) fn clients(&self, connections: &Connections) -> Vec<ConnectionId> {
+        let watches = |id: &ConnectionId| connections.get(*id).is_some_and(|it| it.session().is_monitor);
+        self.clients.iter().copied().filter(watches).collect()
     }
 
     /// Removes clients that have disconnected or left MONITOR mode.
-    pub(crate) fn forget_monitors(&mut self) {
-        let connections = &self.connections;
-        let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
-        self.monitors.retain(|id| {
-            let connection = connections[index_of(*id)].as_ref();
-            connection.is_some_and(|connection| connection.id() == *id && connection.session().is_monitor)
-        });
-        if had_some && self.monitors.is_empty() {
-            self.send_to_siblings(|| SiblingMessage::Monitors(me, false));
+    pub(crate) fn forget_departed(&mut self, connections: &Connections, outbox: &mut Outbox) {
+        let had_some = !self.clients.is_empty();
+        self.clients = self.clients(connections);
+        if had_some && self.clients.is_empty() {
+            outbox.send_to_all(|me| SiblingMessage::Monitors(me, false));
         }
     }
 }

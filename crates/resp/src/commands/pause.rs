@@ -3,15 +3,13 @@
 //! A paused command stays at the head of its connection, so the pause does not count against its
 //! deadline. Commands that have already started complete. Every worker has a copy of the pause.
 
-use crate::connection::{Connection, ParsedCommand};
+use crate::connection::Connection;
 use crate::limits::MAX_CLIENT_PAUSE_MS;
-use crate::{RespFrontend, index_of};
 use bytes::Bytes;
-use node::Core;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, inner_command, resolve};
 use proto::reply::Reply;
-use proto::time::{Mono, Now};
+use proto::time::Mono;
 use std::time::Duration;
 
 /// The pause of a node's clients. The default has ended.
@@ -82,30 +80,4 @@ impl Pause {
 
 fn may_write(row: &Row) -> bool {
     row.is_write() || matches!(row.name, "eval" | "evalsha" | "fcall" | "publish" | "spublish")
-}
-
-impl RespFrontend {
-    /// Puts a command back until the pause ends. Drops it if its client has disconnected.
-    pub(crate) fn hold_paused(&mut self, connection: &mut Connection, head: ParsedCommand) {
-        if connection.is_disconnected() {
-            connection.close();
-        } else {
-            connection.put_back(head);
-            connection.park();
-            self.paused.push((index_of(connection.id()), connection.id()));
-        }
-    }
-
-    /// Lets the paused connections try their commands again, unless their clients have left.
-    pub(crate) fn retry_paused(&mut self, core: &mut Core, now: Now) {
-        for ticket in std::mem::take(&mut self.paused) {
-            if let Some(mut connection) = self.take(ticket) {
-                connection.unpark();
-                if connection.is_disconnected() {
-                    connection.discard_commands();
-                }
-                self.settle(ticket.0, connection, Ok(()), core, now);
-            }
-        }
-    }
 }

@@ -4,11 +4,12 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
-use super::node_scope;
+use crate::admission::queues::Queues;
+use crate::connection::Connection;
 use crate::connection::subscriptions::Kind;
-use crate::connection::{Connection, Queue};
-use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
-use crate::{RespFrontend, index_of};
+use crate::connection::table::Connections;
+use crate::index_of;
+use crate::limits::MAX_SUBSCRIPTIONS;
 use bytes::Bytes;
 use node::Core;
 use proto::commands::{ConnectionCommand, Family, Row, SubscriptionCommand};
@@ -17,6 +18,8 @@ use proto::reply::Reply;
 use proto::resp::Version;
 use proto::subscribers::Subscription;
 use proto::time::{Mono, Now};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::Duration;
 use worker::io::Input;
 
@@ -24,55 +27,63 @@ use worker::io::Input;
 /// reply is imminent and must be sent first.
 const MESSAGE_HOLD_TIMEOUT: Duration = Duration::from_millis(100);
 
-impl RespFrontend {
-    /// The subscribe and unsubscribe commands. Returns a reply for each channel.
-    pub(crate) fn subscribe(
-        &mut self,
-        connection: &mut Connection,
-        command: SubscriptionCommand,
-        row: &Row,
-        argv: &[Bytes],
-        core: &mut Core,
-        now: Now,
-    ) -> Result<Vec<Reply>, Reply> {
-        let (kind, is_on): (Kind, bool) = match command {
-            SubscriptionCommand::Subscribe => (Subscription::Channel, true),
-            SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
-            SubscriptionCommand::PSubscribe => (Subscription::Pattern, true),
-            SubscriptionCommand::PUnsubscribe => (Subscription::Pattern, false),
-            SubscriptionCommand::SSubscribe => (Subscription::ShardChannel, true),
-            SubscriptionCommand::SUnsubscribe => (Subscription::ShardChannel, false),
-        };
-        // A copy: a slice would keep the whole read buffer in memory.
-        let mut named: Vec<Subscription> =
-            argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
-        if named.is_empty() {
-            named.extend(connection.session().subscriptions.of_kind(kind).iter().cloned());
+/// The subscribe and unsubscribe commands. Returns a reply for each channel.
+pub(crate) fn subscribe(
+    connection: &mut Connection,
+    command: SubscriptionCommand,
+    row: &Row,
+    argv: &[Bytes],
+    core: &mut Core,
+    now: Now,
+) -> Result<Vec<Reply>, Reply> {
+    let (kind, is_on): (Kind, bool) = match command {
+        SubscriptionCommand::Subscribe => (Subscription::Channel, true),
+        SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
+        SubscriptionCommand::PSubscribe => (Subscription::Pattern, true),
+        SubscriptionCommand::PUnsubscribe => (Subscription::Pattern, false),
+        SubscriptionCommand::SSubscribe => (Subscription::ShardChannel, true),
+        SubscriptionCommand::SUnsubscribe => (Subscription::ShardChannel, false),
+    };
+    // A copy: a slice would keep the whole read buffer in memory.
+    let mut named: Vec<Subscription> =
+        argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
+    if named.is_empty() {
+        named.extend(connection.session().subscriptions.of_kind(kind).iter().cloned());
+    }
+    if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
+        return Err(Reply::error(format!(
+            "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
+        )));
+    }
+    let mut replies = Vec::new();
+    for subscription in named {
+        if connection.session_mut().subscriptions.set(&subscription, is_on) {
+            let id = connection.id();
+            let subscription = subscription.clone();
+            core.step(now, Input::Subscribe { connection: id, subscription, is_on });
         }
-        if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
-            return Err(Reply::error(format!(
-                "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
-            )));
-        }
-        let mut replies = Vec::new();
-        for subscription in named {
-            if connection.session_mut().subscriptions.set(&subscription, is_on) {
-                let id = connection.id();
-                let subscription = subscription.clone();
-                core.step(now, Input::Subscribe { connection: id, subscription, is_on });
-            }
-            replies.push(confirmation(connection, row, Reply::Bulk(subscription.name().clone())));
-        }
-        if replies.is_empty() {
-            replies.push(confirmation(connection, row, Reply::Nil));
-        }
-        Ok(replies)
+        replies.push(confirmation(connection, row, Reply::Bulk(subscription.name().clone())));
+    }
+    if replies.is_empty() {
+        replies.push(confirmation(connection, row, Reply::Nil));
+    }
+    Ok(replies)
+}
+
+/// The indexes of the connections whose messages wait behind a blocking command, and until when.
+#[derive(Debug, Default)]
+pub(crate) struct DelayedMessages(BTreeMap<usize, Mono>);
+
+impl DelayedMessages {
+    /// Records that a blocked connection has got a message.
+    pub(crate) fn add(&mut self, id: ConnectionId, now: Mono) {
+        self.0.entry(index_of(id)).or_insert(now + MESSAGE_HOLD_TIMEOUT);
     }
 
     /// Lets held messages overtake a blocking command, which may never complete.
-    pub(crate) fn release_messages(&mut self, now: Mono) {
-        self.held_messages.retain(|at, until| {
-            let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
+    pub(crate) fn release(&mut self, connections: &mut Connections, queues: &mut Queues, now: Mono) {
+        self.0.retain(|at, until| {
+            let Some(connection) = connections.at_mut(*at) else { return false };
             let Some(request) = connection.awaited_request().filter(|_| connection.is_blocked()) else {
                 return false;
             };
@@ -83,87 +94,9 @@ impl RespFrontend {
             for message in messages {
                 connection.deliver_now(&message, connection.session().version);
             }
-            if connection.enter(Queue::Flush) {
-                self.dirty.push(*at);
-            }
+            queues.flush_later(connection);
             false
         });
-    }
-
-    /// Sends a published message, except to clients that have unsubscribed since the core routed
-    /// it. They would take it for the reply to their next command.
-    pub(crate) fn push_to_subscribers(
-        &mut self,
-        mut to: Vec<ConnectionId>,
-        message: &Reply,
-        is_local: bool,
-        core: &mut Core,
-        now: Now,
-    ) {
-        if let Some(subscription) = subscription_of(message) {
-            let is_of_other_node = !is_local && node_scope::is_notification(message);
-            to.retain(|id| {
-                let connection = self
-                    .connections
-                    .get(index_of(*id))
-                    .and_then(Option::as_deref)
-                    .filter(|it| !(is_of_other_node && node_scope::applies(it, core)));
-                connection
-                    .is_some_and(|connection| connection.session().subscriptions.contains(&subscription))
-            });
-        }
-        self.push(&to, message, core, now);
-    }
-
-    /// Sends a message to clients, and disconnects those that read too slowly.
-    pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
-        let mut broadcast = self.broadcasts.begin(message, to.len());
-        for id in to {
-            let at = index_of(*id);
-            let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
-            // The message may have been routed before a RESET.
-            let has_left = connection.is_between_sessions() || connection.session().account.is_none();
-            if connection.id() != *id
-                || has_left
-                || connection.restrictions().is_some_and(|rights| !rights.may_receive(message))
-            {
-                continue;
-            }
-            connection.deliver(message, broadcast.as_mut(), now.mono);
-            let shares = connection.recount();
-            if connection.is_blocked() {
-                self.held_messages.entry(at).or_insert(now.mono + MESSAGE_HOLD_TIMEOUT);
-            }
-            if connection.enter(Queue::Flush) {
-                self.dirty.push(at);
-            }
-            let unread_bytes = connection.reply_bytes();
-            self.account(shares);
-            if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
-                let why = format!(
-                    "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
-                );
-                self.disconnect(at, core, now, &why);
-            } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
-                && let Some(mut connection) = self.connections[at].take()
-            {
-                // One turn can deliver any number of messages, so memory must be freed before it
-                // ends.
-                self.write(&mut connection, now);
-                self.settle(at, connection, Ok(()), core, now);
-            }
-        }
-        drop(broadcast);
-        self.count_broadcasts();
-        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
-            self.close_slowest_readers(core, &mut [], now);
-        }
-    }
-
-    /// Brings the shared messages up to date in the node's reply account.
-    pub(crate) fn count_broadcasts(&mut self) {
-        let (bytes, before_bytes) = self.broadcasts.recount();
-        self.shared.buffers.replies.count(bytes, before_bytes);
     }
 }
 
@@ -175,7 +108,7 @@ pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now:
 }
 
 /// The subscription that a published message has matched.
-pub(super) fn subscription_of(message: &Reply) -> Option<Subscription> {
+pub(crate) fn subscription_of(message: &Reply) -> Option<Subscription> {
     let Reply::Push(words) = message else { return None };
     let [Reply::Bulk(kind), Reply::Bulk(name), ..] = &words[..] else { return None };
     Some(match &kind[..] {

@@ -3,15 +3,20 @@
 //! The host writes the file in the background. Meanwhile the client gets a newline each second,
 //! as from Redis. The file follows at the client's pace, and then the connection ends.
 
+use crate::admission::queues::Queues;
+use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
-use crate::connection::{Connection, Queue};
+use crate::connection::table::Connections;
 use crate::security::users::log::Context;
-use crate::{RdbContent, RdbFile, RespFrontend, index_of};
+use crate::state::context::Shared;
+use crate::{RdbContent, RdbFile, access};
 use bytes::Bytes;
 use node::Core;
 use proto::commands::resolve;
+use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 /// The bytes that one connection gets before the others have their turn.
@@ -47,7 +52,7 @@ impl SyncOptions {
 
 /// The file of one connection.
 #[derive(Debug)]
-pub(crate) struct RdbTransfer {
+struct RdbTransfer {
     file: Box<dyn RdbFile>,
     is_written: bool,
 }
@@ -61,11 +66,24 @@ impl RdbTransfer {
     }
 }
 
-impl RespFrontend {
+/// The clients of SYNC.
+#[derive(Debug, Default)]
+pub(crate) struct RdbTransfers(BTreeMap<ConnectionId, RdbTransfer>);
+
+impl RdbTransfers {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn remove(&mut self, id: ConnectionId) {
+        self.0.remove(&id);
+    }
+
     /// SYNC.
-    pub(crate) fn begin_rdb_transfer(
+    pub(crate) fn begin(
         &mut self,
         connection: &mut Connection,
+        shared: &Shared,
         core: &Core,
         now: Now,
     ) -> Dispatch {
@@ -82,22 +100,20 @@ impl RespFrontend {
         } else {
             let (has_keys, has_libraries) = (!options.omits_keys, !options.omits_libraries);
             let members = core.metadata().members.keys().copied().collect();
-            self.check(connection, command, Context::TopLevel, now).and_then(|()| {
-                self.shared.host.start_rdb_file(RdbContent { members, has_keys, has_libraries })
-            })
+            access::check(&shared.security, connection, command, Context::TopLevel, now)
+                .and_then(|()| shared.host.start_rdb_file(RdbContent { members, has_keys, has_libraries }))
         };
         started.map_or_else(Dispatch::Reply, |file| {
-            self.rdb_transfers.insert(connection.id(), RdbTransfer { file, is_written: false });
+            self.0.insert(connection.id(), RdbTransfer { file, is_written: false });
             connection.await_file();
             Dispatch::NoReply
         })
     }
 
     /// Tells the clients whose files have not begun about their progress.
-    pub(crate) fn announce_rdb_files(&mut self, now: Mono) {
-        for (id, transfer) in self.rdb_transfers.iter_mut().filter(|(_, transfer)| !transfer.is_written) {
-            let Some(connection) = self.connections[index_of(*id)].as_mut().filter(|it| !it.is_closing())
-            else {
+    pub(crate) fn announce(&mut self, connections: &mut Connections, queues: &mut Queues, now: Mono) {
+        for (id, transfer) in self.0.iter_mut().filter(|(_, transfer)| !transfer.is_written) {
+            let Some(connection) = connections.get_mut(*id).filter(|it| !it.is_closing()) else {
                 continue;
             };
             match transfer.preamble() {
@@ -107,13 +123,13 @@ impl RespFrontend {
                     connection.close();
                 }
             }
-            self.dirty.extend(connection.enter(Queue::Flush).then_some(index_of(*id)));
+            queues.flush_later(connection);
         }
     }
 
     /// Gives a connection the next part of its file, if it has one and has written the last.
-    pub(crate) fn continue_rdb_transfer(&mut self, connection: &mut Connection, now: Mono) {
-        let transfer = self.rdb_transfers.get_mut(&connection.id()).filter(|transfer| transfer.is_written);
+    pub(crate) fn send_next_part(&mut self, connection: &mut Connection, queues: &mut Queues, now: Mono) {
+        let transfer = self.0.get_mut(&connection.id()).filter(|transfer| transfer.is_written);
         let Some(RdbTransfer { file, .. }) =
             transfer.filter(|_| !connection.has_output() && !connection.is_closing())
         else {
@@ -125,6 +141,6 @@ impl RespFrontend {
             // After an error, the client has less than the announced length.
             Ok(0) | Err(_) => return connection.close(),
         }
-        self.dirty.extend(connection.enter(Queue::Flush).then_some(index_of(connection.id())));
+        queues.flush_later(connection);
     }
 }

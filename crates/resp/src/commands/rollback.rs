@@ -9,14 +9,15 @@
 
 use super::pubsub::subscription_of;
 use super::rdb_transfer::SyncOptions;
+use super::tracking;
+use crate::admission::queues::Queues;
 use crate::connection::rejected::Rejections;
 use crate::connection::subscriptions::ClientSubscriptions;
 use crate::connection::{Connection, ReplyMode, Session};
 use crate::security::users::Account;
 use crate::state::client_cache::Mode;
-use crate::{RespFrontend, index_of};
+use crate::state::context::Shared;
 use bytes::Bytes;
-use node::Core;
 use proto::commands::consistency::Consistency;
 use proto::commands::{ConnectionCommand, Family, Row, TrackingCommand};
 use proto::database::Database;
@@ -25,10 +26,8 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::subscribers::Subscription;
-use proto::time::Now;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use worker::io::Input;
 
 /// The plain values of a session.
 #[derive(Debug, PartialEq, Eq)]
@@ -109,8 +108,27 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
+    /// The state that the queued commands with these rows can change. `None` if there are none.
+    pub(crate) fn take<'a>(
+        shared: &Shared,
+        connection: &Connection,
+        mut rows: impl Iterator<Item = &'a Row> + Clone,
+    ) -> Option<Checkpoint> {
+        rows.clone().next()?;
+        let subscribes = rows.clone().any(|row| matches!(row.family, Family::Subscription(_)));
+        let tracks = rows.any(|row| {
+            matches!(row.family, Family::Connection(ConnectionCommand::Tracking(TrackingCommand::Tracking)))
+        });
+        Some(Checkpoint {
+            settings: Settings::of(connection.session()),
+            account: connection.session().account.clone(),
+            subscriptions: subscribes.then(|| connection.session().subscriptions.clone()),
+            tracking: tracks.then(|| shared.client_caches.mode(connection.id()).cloned()),
+        })
+    }
+
     /// Whether the queued commands have left anything to undo.
-    pub(super) fn is_needed(&self, session: &Session) -> bool {
+    pub(crate) fn is_needed(&self, session: &Session) -> bool {
         self.settings != Settings::of(session)
             || self.account.as_ref().map(Arc::as_ptr) != session.account.as_ref().map(Arc::as_ptr)
             || self.subscriptions.is_some()
@@ -121,17 +139,17 @@ impl Checkpoint {
 /// The checkpoint of a submitted EXEC.
 #[derive(Debug)]
 pub(crate) struct Uncommitted {
-    pub(super) checkpoint: Checkpoint,
+    pub(crate) checkpoint: Checkpoint,
     /// How many confirmations of subscriptions follow its reply in the pipeline.
-    pub(super) confirmations: usize,
+    pub(crate) confirmations: usize,
 }
 
 /// The part of a rollback that needs the core, and waits for the next flush.
 #[derive(Debug)]
 pub(crate) struct RolledBack {
-    connection: ConnectionId,
+    pub(crate) connection: ConnectionId,
     /// The subscriptions that were ended or renewed.
-    subscriptions: BTreeSet<Subscription>,
+    pub(crate) subscriptions: BTreeSet<Subscription>,
 }
 
 impl Connection {
@@ -145,29 +163,29 @@ impl Connection {
     }
 }
 
-impl RespFrontend {
-    /// The state that the queued commands with these rows can change. `None` if there are none.
-    pub(super) fn checkpoint<'a>(
-        &self,
-        connection: &Connection,
-        mut rows: impl Iterator<Item = &'a Row> + Clone,
-    ) -> Option<Checkpoint> {
-        rows.clone().next()?;
-        let subscribes = rows.clone().any(|row| matches!(row.family, Family::Subscription(_)));
-        let tracks = rows.any(|row| {
-            matches!(row.family, Family::Connection(ConnectionCommand::Tracking(TrackingCommand::Tracking)))
-        });
-        Some(Checkpoint {
-            settings: Settings::of(connection.session()),
-            account: connection.session().account.clone(),
-            subscriptions: subscribes.then(|| connection.session().subscriptions.clone()),
-            tracking: tracks.then(|| self.shared.client_caches.mode(connection.id()).cloned()),
-        })
+/// The connections that were rolled back since the last flush.
+#[derive(Debug, Default)]
+pub(crate) struct Rollbacks(Vec<RolledBack>);
+
+impl Rollbacks {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn take(&mut self) -> Vec<RolledBack> {
+        std::mem::take(&mut self.0)
     }
 
     /// Rolls back an EXEC that the core has not committed, before its reply is written.
-    pub(crate) fn abort_exec(&mut self, connection: &mut Connection, request: RequestId, exec: Uncommitted) {
-        self.roll_back(connection, exec.checkpoint);
+    pub(crate) fn abort(
+        &mut self,
+        connection: &mut Connection,
+        request: RequestId,
+        exec: Uncommitted,
+        shared: &mut Shared,
+        queues: &mut Queues,
+    ) {
+        self.restore(connection, exec.checkpoint, shared, queues);
         let (version, subscriptions) =
             (connection.session().version, connection.session().subscriptions.clone());
         let expects_pushes = version == Version::Resp3 || !subscriptions.is_empty();
@@ -181,7 +199,13 @@ impl RespFrontend {
     }
 
     /// Returns a connection to a checkpoint.
-    pub(super) fn roll_back(&mut self, connection: &mut Connection, checkpoint: Checkpoint) {
+    pub(crate) fn restore(
+        &mut self,
+        connection: &mut Connection,
+        checkpoint: Checkpoint,
+        shared: &mut Shared,
+        queues: &mut Queues,
+    ) {
         let Checkpoint { settings, account, subscriptions, tracking } = checkpoint;
         let session = connection.session_mut();
         settings.restore(session);
@@ -200,33 +224,13 @@ impl RespFrontend {
         }
         match tracking {
             None => {}
-            Some(None) => self.stop_tracking(connection.id()),
+            Some(None) => tracking::stop(connection.id(), shared, queues),
             Some(Some(mode)) => {
-                self.start_tracking(connection.id(), mode);
+                tracking::start(connection.id(), mode, shared);
                 // Changes may have been missed under the other options.
-                self.shared.client_caches.invalidate_all(connection.id());
+                shared.client_caches.invalidate_all(connection.id());
             }
         }
-        self.rolled_back.push(RolledBack { connection: connection.id(), subscriptions: changed });
-    }
-
-    /// Whether [`RespFrontend::finish_rollbacks`] has work.
-    #[inline]
-    pub(crate) fn has_rollbacks(&self) -> bool {
-        !self.rolled_back.is_empty()
-    }
-
-    /// Gives the core the restored subscriptions, and checks them against the restored user. Later
-    /// commands may have run, so it reads the connection's current state.
-    pub(crate) fn finish_rollbacks(&mut self, core: &mut Core, now: Now) {
-        for RolledBack { connection: id, subscriptions } in std::mem::take(&mut self.rolled_back) {
-            let Some(mut connection) = self.take((index_of(id), id)) else { continue };
-            for subscription in subscriptions {
-                let is_on = connection.session().subscriptions.contains(&subscription);
-                core.step(now, Input::Subscribe { connection: id, subscription, is_on });
-            }
-            self.reauthorize(&mut connection, core, now);
-            self.settle(index_of(id), connection, Ok(()), core, now);
-        }
+        self.0.push(RolledBack { connection: connection.id(), subscriptions: changed });
     }
 }

@@ -11,22 +11,23 @@
 
 use super::functions;
 use super::transactions::Queued;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::dispatch::Planned;
 use crate::connection::pipeline::ReplyTransform;
 use crate::connection::{Awaited, Connection, ParsedCommand, Progress, replies};
 use crate::limits::MAX_SHARED_SCRIPT_BYTES;
-use crate::{RespFrontend, SiblingMessage, row_number};
+use crate::siblings::{Outbox, SiblingMessage};
 use bytes::Bytes;
 use node::Core;
 use proto::admin::AdminMessage;
-use proto::command::{Command, Request};
-use proto::commands::{Meta, ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
+use proto::command::Command;
+use proto::commands::{ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
 use proto::ops::{Condition, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::time::Now;
+use scripts::CpuClock;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use worker::io::Input;
 
@@ -50,6 +51,7 @@ const SHA1_DIGITS: usize = 40;
 pub(crate) struct ScriptCache {
     /// Checks the syntax for SCRIPT LOAD.
     compiler: scripts::LuaScripts,
+    clock: CpuClock,
     by_name: BTreeMap<Bytes, Bytes>,
     sources: BTreeSet<Bytes>,
     order: VecDeque<Bytes>,
@@ -57,10 +59,10 @@ pub(crate) struct ScriptCache {
 }
 
 impl ScriptCache {
-    pub(crate) fn new(host: &dyn crate::Host) -> ScriptCache {
-        let compiler = scripts::LuaScripts::new(Default::default(), host.cpu_clock());
+    pub(crate) fn new(clock: CpuClock) -> ScriptCache {
+        let compiler = scripts::LuaScripts::new(Default::default(), clock);
         let (by_name, sources, order) = Default::default();
-        ScriptCache { compiler, by_name, sources, order, bytes: 0 }
+        ScriptCache { compiler, clock, by_name, sources, order, bytes: 0 }
     }
 
     /// Caches a script under its SHA-1.
@@ -81,6 +83,41 @@ impl ScriptCache {
                 self.sources.remove(&source);
             }
         }
+    }
+
+    /// Caches a script for the clients of all workers. Returns whether it is new.
+    pub(crate) fn keep(&mut self, source: &Bytes, outbox: &mut Outbox) -> bool {
+        let is_new = !self.sources.contains(source);
+        if is_new {
+            // Copied, because the source is a slice of the connection's read buffer.
+            let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
+            outbox.send_to_all(|_| SiblingMessage::Script(name.clone(), source.clone()));
+            self.keep_as(name, source);
+        }
+        is_new
+    }
+
+    /// Caches a script, and sends it to the other nodes if it is new.
+    pub(crate) fn keep_everywhere(&mut self, source: &Bytes, outbox: &mut Outbox, core: &mut Core, now: Now) {
+        if self.keep(source, outbox) {
+            share(source, core, now);
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        *self = ScriptCache::new(self.clock);
+    }
+
+    /// Empties the script caches of all workers.
+    pub(crate) fn forget(&mut self, outbox: &mut Outbox) {
+        self.clear();
+        outbox.send_to_all(|_| SiblingMessage::ForgetScripts);
+    }
+
+    /// Empties the script caches of all nodes.
+    pub(crate) fn forget_everywhere(&mut self, outbox: &mut Outbox, core: &mut Core, now: Now) {
+        self.forget(outbox);
+        send_to_nodes(&AdminMessage::ForgetScripts, core, now);
     }
 
     /// The number of cached scripts.
@@ -111,227 +148,150 @@ fn read_of(call: StoredCall, name: &Bytes) -> (Command, Awaited) {
     (Command::Read { slot, read }, Awaited::Script { name: name.to_ascii_lowercase().into() })
 }
 
-impl RespFrontend {
-    /// Caches a script for the clients of all workers. Returns whether it is new.
-    pub(crate) fn keep_script(&mut self, source: &Bytes) -> bool {
-        let is_new = !self.shared.scripts.sources.contains(source);
-        if is_new {
-            // Copied, because the source is a slice of the connection's read buffer.
-            let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
-            self.send_to_siblings(|| SiblingMessage::Script(name.clone(), source.clone()));
-            self.shared.scripts.keep_as(name, source);
+/// Sends a script to the caches of the other nodes.
+pub(crate) fn share(source: &Bytes, core: &mut Core, now: Now) {
+    if source.len() <= MAX_SHARED_SCRIPT_BYTES {
+        send_to_nodes(&AdminMessage::Script(source.clone()), core, now);
+    }
+}
+
+fn send_to_nodes(message: &AdminMessage, core: &mut Core, now: Now) {
+    let others: Vec<_> =
+        core.metadata().members.keys().copied().filter(|node| *node != core.node()).collect();
+    for to in others {
+        core.step(now, Input::Admin { to, message: message.clone() });
+    }
+}
+
+/// How a command that may need a stored script continues.
+pub(crate) enum ScriptStep {
+    /// It is executed again after this read from the stored scripts.
+    Read((Command, Awaited)),
+    /// It runs as this EVAL.
+    Eval(Vec<Bytes>),
+    Submit(Planned),
+    Reply(Reply),
+}
+
+/// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
+pub(crate) fn call(
+    connection: &mut Connection,
+    head: &mut ParsedCommand,
+    call: StoredCall,
+    cache: &ScriptCache,
+) -> ScriptStep {
+    let (read, name) = (head.take_script(), call.name(&head.argv));
+    let found = if call.is_function {
+        // A function is read when its call is queued, which is before a queued change applies.
+        let changes = connection.session().transaction.library_changes();
+        if read.as_ref().map_or(!changes.is_empty(), |read| read.as_ref().is_ok_and(Bytes::is_empty)) {
+            let search = (functions::search(name, changes), Awaited::Function { is_exact: false });
+            return ScriptStep::Read(search);
         }
-        is_new
-    }
-
-    /// Empties the script caches of all workers.
-    pub(crate) fn forget_scripts(&mut self) {
-        self.shared.scripts = ScriptCache::new(&*self.shared.host);
-        self.send_to_siblings(|| SiblingMessage::ForgetScripts);
-    }
-
-    /// Empties the script caches of all nodes.
-    pub(crate) fn forget_scripts_everywhere(&mut self, core: &mut Core, now: Now) {
-        self.forget_scripts();
-        self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
-    }
-
-    /// Caches a script, and sends it to the other nodes if it is new.
-    pub(crate) fn cache_everywhere(&mut self, source: &Bytes, core: &mut Core, now: Now) {
-        if self.keep_script(source) {
-            self.share_script(source, core, now);
+        read.map(|function| functions::as_eval(call, &head.argv, &function?))
+    } else if name.len() == SHA1_DIGITS {
+        let source = read.or_else(|| cache.find(&name.to_ascii_lowercase()).cloned().map(Ok));
+        source.map(|source| match source? {
+            source if connection.session().transaction.flushes_script(&source) => Err(Reply::error(UNKNOWN)),
+            source => Ok(call.as_eval(&head.argv, source)),
+        })
+    } else {
+        Some(Err(Reply::error(UNKNOWN)))
+    };
+    let is_in_multi = connection.session().transaction.is_open();
+    match found {
+        None => ScriptStep::Read(read_of(call, name)),
+        Some(Err(rejection)) if is_in_multi => ScriptStep::Reply(connection.queue_known(rejection)),
+        Some(Err(rejection)) => ScriptStep::Reply(rejection),
+        Some(Ok(eval)) if is_in_multi => {
+            ScriptStep::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
         }
+        Some(Ok(eval)) => ScriptStep::Eval(eval),
     }
+}
 
-    /// Sends a script to the caches of the other nodes.
-    pub(crate) fn share_script(&self, source: &Bytes, core: &mut Core, now: Now) {
-        if source.len() <= MAX_SHARED_SCRIPT_BYTES {
-            self.send_to_nodes(&AdminMessage::Script(source.clone()), core, now);
+/// SCRIPT FLUSH. A cross-shard transaction cannot list the stored scripts, so inside MULTI
+/// their names are read when the command is queued.
+pub(crate) fn flush(
+    connection: &mut Connection,
+    head: &mut ParsedCommand,
+    cache: &mut ScriptCache,
+    outbox: &mut Outbox,
+    core: &mut Core,
+    now: Now,
+) -> ScriptStep {
+    let (names, argv, transaction) =
+        (head.take_script(), &head.argv, &mut connection.session_mut().transaction);
+    let is_mode = |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
+    let planned = match names {
+        _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {
+            Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"))
         }
-    }
-
-    fn send_to_nodes(&self, message: &AdminMessage, core: &mut Core, now: Now) {
-        let others: Vec<_> =
-            core.metadata().members.keys().copied().filter(|node| *node != self.me).collect();
-        for to in others {
-            core.step(now, Input::Admin { to, message: message.clone() });
+        _ if !transaction.is_open() => {
+            cache.forget_everywhere(outbox, core, now);
+            Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
         }
-    }
-
-    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
-    pub(crate) fn call_stored(
-        &mut self,
-        connection: &mut Connection,
-        mut head: ParsedCommand,
-        call: StoredCall,
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let (read, name) = (head.take_script(), call.name(&head.argv));
-        let found = if call.is_function {
-            // A function is read when its call is queued, which is before a queued change applies.
-            let changes = connection.session().transaction.library_changes();
-            if read.as_ref().map_or(!changes.is_empty(), |read| read.as_ref().is_ok_and(Bytes::is_empty)) {
-                let search = (functions::search(name, changes), Awaited::Function { is_exact: false });
-                return self.read_stored(connection, head, search, meta, core, now);
-            }
-            read.map(|function| functions::as_eval(call, &head.argv, &function?))
-        } else if name.len() == SHA1_DIGITS {
-            let source =
-                read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
-            source.map(|source| match source? {
-                source if connection.session().transaction.flushes_script(&source) => {
-                    Err(Reply::error(UNKNOWN))
-                }
-                source => Ok(call.as_eval(&head.argv, source)),
-            })
-        } else {
-            Some(Err(Reply::error(UNKNOWN)))
-        };
-        let is_in_multi = connection.session().transaction.is_open();
-        match found {
-            None => {
-                let read = read_of(call, name);
-                self.read_stored(connection, head, read, meta, core, now)
-            }
-            Some(Err(rejection)) if is_in_multi => Dispatch::Reply(connection.queue_known(rejection)),
-            Some(Err(rejection)) => Dispatch::Reply(rejection),
-            Some(Ok(eval)) if is_in_multi => {
-                Dispatch::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
-            }
-            Some(Ok(eval)) => {
-                let dispatch = self.data_command(connection, &eval, meta, core, now);
-                connection.keep_arguments(head.argv, &dispatch);
-                dispatch
-            }
+        None => {
+            return ScriptStep::Read((functions::on_scripts(NAMES, Vec::new()), Awaited::ScriptNames));
         }
-    }
-
-    /// Reads from the stored scripts. The command is executed again when the reply has arrived.
-    fn read_stored(
-        &mut self,
-        connection: &mut Connection,
-        head: ParsedCommand,
-        (command, awaited): (Command, Awaited),
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let counted_as = if matches!(awaited, Awaited::Function { .. }) { "function" } else { "script" };
-        let (deadline_ms, level_chosen) = connection.deadline_and_choice(&head.argv);
-        let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
-        // The metrics count the call itself once, when it runs.
-        let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
-        let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
-        match self.submit(
-            connection,
-            ParsedRequest { request, meta: Meta::Off },
-            silent,
-            ReplyTransform::Unchanged,
-            core,
-            now,
-        ) {
-            Ok(request) => {
-                connection.put_back(head);
-                connection.await_reply(request, awaited);
-                Dispatch::NoReply
-            }
-            Err(rejection) => Dispatch::Reply(rejection),
+        Some(Err(error)) => Err(error),
+        Some(Ok(names)) => {
+            let loads = transaction.lines().iter().filter(|line| line.row.name == "script|load");
+            // The empty script is added because a deletion needs at least one key.
+            let sources = loads.map(|line| &line.argv[2][..]).chain([&b""[..]]);
+            let queued = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
+            let keys = names.chunks(SHA1_DIGITS).map(stored).chain(queued).collect();
+            let delete = on_scripts(Write::Key(KeyWrite::Del { keys }));
+            return ScriptStep::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
         }
-    }
+    };
+    ScriptStep::Submit(planned)
+}
 
-    /// SCRIPT FLUSH. A cross-shard transaction cannot list the stored scripts, so inside MULTI
-    /// their names are read when the command is queued.
-    pub(crate) fn flush_scripts(
-        &mut self,
-        connection: &mut Connection,
-        mut head: ParsedCommand,
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let (names, argv, transaction) =
-            (head.take_script(), &head.argv, &mut connection.session_mut().transaction);
-        let is_mode =
-            |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
-        let planned = match names {
-            _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {
-                Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"))
-            }
-            _ if !transaction.is_open() => {
-                self.forget_scripts_everywhere(core, now);
-                Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
-            }
-            None => {
-                let read = (functions::on_scripts(NAMES, Vec::new()), Awaited::ScriptNames);
-                return self.read_stored(connection, head, read, meta, core, now);
-            }
-            Some(Err(error)) => Err(error),
-            Some(Ok(names)) => {
-                let loads = transaction.lines().iter().filter(|line| line.row.name == "script|load");
-                // The empty script is added because a deletion needs at least one key.
-                let sources = loads.map(|line| &line.argv[2][..]).chain([&b""[..]]);
-                let queued = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
-                let keys = names.chunks(SHA1_DIGITS).map(stored).chain(queued).collect();
-                let delete = on_scripts(Write::Key(KeyWrite::Del { keys }));
-                return Dispatch::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
-            }
-        };
-        self.submit_planned(connection, argv, planned, meta, core, now)
-    }
-
-    /// SCRIPT and FUNCTION.
-    pub(crate) fn script_command(
-        &mut self,
-        connection: &mut Connection,
-        command: ScriptCommand,
-        argv: &[Bytes],
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let planned = match command {
-            ScriptCommand::Load if let Err(error) = self.shared.scripts.compiler.check(&argv[2]) => {
-                Err(error)
-            }
-            ScriptCommand::Load => {
-                let name = scripts::sha1_hex(&argv[2]);
-                self.keep_script(&argv[2]);
-                let set = StringWrite::Set {
-                    key: stored(name.as_bytes()),
-                    value: argv[2].clone(),
-                    expiry: SetExpiry::Never,
-                    condition: Condition::Always,
-                    get: false,
-                    integer_reply: false,
-                };
-                Ok((on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name))))
-            }
-            ScriptCommand::Exists => {
-                let names = &argv[2..];
-                let cached = names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()));
-                let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
-                let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
-                let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
-                let keys = names.iter().map(|name| stored(name)).collect();
-                let read = Read::String(StringRead::MGet { keys });
-                Ok((Command::Read { slot, read }, ReplyTransform::ScriptExists(known)))
-            }
-            ScriptCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
-            ScriptCommand::Function(command) => {
-                return self.function_command(connection, command, argv, meta, core, now);
-            }
-            // `call_stored` and `flush_scripts` handle the last two.
-            ScriptCommand::Help | ScriptCommand::Flush | ScriptCommand::Call => Err(help("script")),
-        };
-        self.submit_planned(connection, argv, planned, meta, core, now)
+/// SCRIPT and FUNCTION.
+pub(crate) fn plan(
+    connection: &Connection,
+    command: ScriptCommand,
+    argv: &[Bytes],
+    cache: &mut ScriptCache,
+    outbox: &mut Outbox,
+    core: &Core,
+) -> Planned {
+    match command {
+        ScriptCommand::Load if let Err(error) = cache.compiler.check(&argv[2]) => Err(error),
+        ScriptCommand::Load => {
+            let name = scripts::sha1_hex(&argv[2]);
+            cache.keep(&argv[2], outbox);
+            let set = StringWrite::Set {
+                key: stored(name.as_bytes()),
+                value: argv[2].clone(),
+                expiry: SetExpiry::Never,
+                condition: Condition::Always,
+                get: false,
+                integer_reply: false,
+            };
+            Ok((on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name))))
+        }
+        ScriptCommand::Exists => {
+            let names = &argv[2..];
+            let cached = names.iter().map(|name| cache.find(&name.to_ascii_lowercase()));
+            let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
+            let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
+            let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+            let keys = names.iter().map(|name| stored(name)).collect();
+            let read = Read::String(StringRead::MGet { keys });
+            Ok((Command::Read { slot, read }, ReplyTransform::ScriptExists(known)))
+        }
+        ScriptCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+        ScriptCommand::Function(command) => functions::plan(connection, command, argv, cache.clock, core),
+        // `call` and `flush` handle the last two.
+        ScriptCommand::Help | ScriptCommand::Flush | ScriptCommand::Call => Err(help("script")),
     }
 }
 
 impl Connection {
     /// The deadline of a call of a stored script, and whether the client chose a level for it.
-    fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
+    pub(crate) fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
         let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
         let consistency = &self.session().consistency;
         match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {

@@ -5,32 +5,22 @@
 //! command with invalid options is queued, and its error is one of the replies. One that
 //! exceeds a `SizeLimit` cannot be queued.
 
-use super::deferred::{DeferredCommand, DeferredExec, Risk, is_deferred};
+use super::deferred::{DeferredExec, Risk, is_deferred};
 use super::functions;
 use super::rollback::Uncommitted;
-use crate::access::exec_aborted;
-use crate::calls::InnerCalls;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
-use crate::connection::{Awaited, Connection};
-use crate::security::users::log::Context;
-use crate::{RespFrontend, Sibling};
+use crate::connection::Connection;
+use crate::connection::dispatch::Dispatch;
+use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
-use node::Core;
-use proto::command::{Command, Request};
-use proto::commands::{
-    ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, SizeLimit, TransactionCommand,
-    resolve,
-};
-use proto::database::{Database, plain};
+use proto::command::Command;
+use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
+use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::subscribers::ToSubscribers;
 use proto::time::Now;
-use std::collections::VecDeque;
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
 
@@ -71,6 +61,13 @@ impl QueuedLine {
     }
 }
 
+/// The content of a transaction at EXEC.
+pub(crate) struct Executable {
+    pub commands: Vec<Queued>,
+    pub lines: Vec<QueuedLine>,
+    pub watches: Vec<Watch>,
+}
+
 /// The transaction of a connection, and the keys that it watches.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
@@ -81,7 +78,7 @@ pub(crate) struct Transaction {
     /// The EXEC in progress, if it has deferred commands.
     pub(crate) deferred: Option<Box<DeferredExec>>,
     /// How to undo the EXEC in progress, if it has changed the connection.
-    pub(super) uncommitted: Option<Box<Uncommitted>>,
+    pub(crate) uncommitted: Option<Box<Uncommitted>>,
 }
 
 #[derive(Debug, Default)]
@@ -312,7 +309,18 @@ impl Transaction {
         self.is_watch_lost = true;
     }
 
-    fn unwatch(&mut self) {
+    /// Ends it for EXEC. Returns its content, or the error if it was aborted.
+    pub(crate) fn take(&mut self) -> Result<Executable, Reply> {
+        let Transaction { queue, watches, is_watch_lost, .. } = std::mem::take(self);
+        let Queue { commands, lines, is_broken, .. } = queue.unwrap_or_default();
+        if is_broken || is_watch_lost {
+            let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
+            return Err(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
+        }
+        Ok(Executable { commands, lines, watches })
+    }
+
+    pub(crate) fn unwatch(&mut self) {
         (self.watches, self.is_watch_lost) = (Vec::new(), false);
     }
 }
@@ -327,230 +335,9 @@ fn is_allowed(row: &Row) -> bool {
         || !row.flags.contains(&"admin")
 }
 
-/// What remains of a transaction after the frontend has done its part. The numbers are positions in
-/// the reply of EXEC.
-#[derive(Default)]
-struct Prepared {
-    commands: Vec<Command>,
-    known: Vec<(usize, Reply)>,
-    transforms: Vec<(usize, ReplyTransform)>,
-    /// Of a subscription command's confirmations, all but the first follow the reply of EXEC.
-    confirmations: Vec<Reply>,
-    deferred: VecDeque<DeferredCommand>,
-    scripts_after_flush: Option<Vec<Bytes>>,
-}
-
-impl RespFrontend {
-    /// MULTI, EXEC, DISCARD, UNWATCH.
-    pub(crate) fn transaction(
-        &mut self,
-        connection: &mut Connection,
-        command: TransactionCommand,
-        meta: CommandMeta,
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let database = connection.session().database;
-        let transaction = &mut connection.session_mut().transaction;
-        Dispatch::Reply(match (command, transaction.is_open()) {
-            (TransactionCommand::Multi, true) => Reply::error("ERR MULTI calls can not be nested"),
-            (TransactionCommand::Multi, false) => {
-                transaction.begin(database, true);
-                Reply::OK
-            }
-            (TransactionCommand::Unwatch, true) => transaction.queue(Queued::Known(Reply::OK), &[]),
-            (TransactionCommand::Unwatch, false) => {
-                transaction.unwatch();
-                Reply::OK
-            }
-            (TransactionCommand::Discard, true) => {
-                *transaction = Transaction::default();
-                Reply::OK
-            }
-            (TransactionCommand::Exec, true) => return self.exec(connection, meta, core, others, now),
-            (TransactionCommand::Discard, false) => Reply::error("ERR DISCARD without MULTI"),
-            (TransactionCommand::Exec, false) => Reply::error("ERR EXEC without MULTI"),
-        })
-    }
-
-    fn exec(
-        &mut self,
-        connection: &mut Connection,
-        meta: CommandMeta,
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let Transaction { queue, watches, is_watch_lost, .. } =
-            std::mem::take(&mut connection.session_mut().transaction);
-        let queue = queue.unwrap_or_default();
-        if queue.is_broken || is_watch_lost {
-            let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
-            return Dispatch::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
-        }
-        for QueuedLine { row, argv, database, .. } in &queue.lines {
-            if let Err(denied) = self.check(connection, (row, argv, *database), Context::Transaction, now) {
-                return Dispatch::Reply(exec_aborted(denied));
-            }
-        }
-        for watch in connection.restrictions().map_or(&[][..], |_| &watches) {
-            let argv = [Bytes::from_static(b"WATCH"), watch.key.slice_ref(plain(&watch.key))];
-            let command = (resolve(&argv).expect("WATCH has one key"), &argv[..], Database::of(&watch.key));
-            if let Err(denied) = self.check(connection, command, Context::Transaction, now) {
-                return Dispatch::Reply(exec_aborted(denied));
-            }
-        }
-        // A queued AUTH takes effect below. The other commands were checked for this user.
-        let (account, restrictions) =
-            (connection.session().account.clone(), connection.restrictions().cloned());
-        let own = queue.commands.iter().filter_map(|queued| match queued {
-            Queued::Own(row, _) => Some(*row),
-            _ => None,
-        });
-        let checkpoint = self.checkpoint(connection, own);
-        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
-            self.prepare(connection, queue.commands, core, others, now);
-        let mut exec = DeferredExec {
-            meta,
-            commands: deferred,
-            scripts_after_flush,
-            transform: ReplyTransform::Unchanged,
-            level_chosen: false,
-            reply: Reply::Nil,
-            confirmations,
-            calls: InnerCalls { queued: queue.lines, ..InnerCalls::default() },
-        };
-        if commands.is_empty() && watches.is_empty() {
-            exec.reply = Reply::Array(known.into_iter().map(|(_, reply)| reply).collect());
-            if !exec.has_work() {
-                self.record_inner(connection, std::mem::take(&mut exec.calls), &exec.reply);
-            }
-            return connection.finish_exec(exec, now);
-        }
-        let mut request = Request::new(Command::Transaction { watches, commands });
-        connection.fill(&mut request, now.mono);
-        let parsed = ParsedRequest { request, meta: Meta::Off };
-        let mut transform = ReplyTransform::Transaction { own: known, transforms };
-        if let Some(rights) = restrictions {
-            let listings = exec.calls.queued.iter().filter(|line| line.row.lists_keys());
-            let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
-            transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
-        }
-        let is_deferred = exec.has_work();
-        if is_deferred {
-            (exec.transform, exec.level_chosen) =
-                (std::mem::take(&mut transform), parsed.request.level_chosen);
-        }
-        let meta = CommandMeta { is_silent: meta.is_silent || is_deferred, ..meta };
-        let next_account = std::mem::replace(&mut connection.session_mut().account, account);
-        let submitted = self.submit(connection, parsed, meta, transform, core, now);
-        connection.session_mut().account = next_account;
-        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(connection.session()));
-        let request = match submitted {
-            Ok(request) => request,
-            Err(rejection) => {
-                checkpoint.into_iter().for_each(|checkpoint| self.roll_back(connection, checkpoint));
-                return Dispatch::Reply(rejection);
-            }
-        };
-        if is_deferred || checkpoint.is_some() {
-            connection.await_reply(request, Awaited::Exec(None));
-        }
-        let confirmations = if is_deferred { 0 } else { exec.confirmations.len() };
-        connection.session_mut().transaction.uncommitted =
-            checkpoint.map(|checkpoint| Box::new(Uncommitted { checkpoint, confirmations }));
-        if is_deferred {
-            connection.finish_exec(exec, now)
-        } else {
-            if let Some(calls) = connection.pipeline_mut().inner_calls(request) {
-                *calls = exec.calls;
-            }
-            connection.reply_all(exec.confirmations, now)
-        }
-    }
-
-    /// Runs the queued commands of the frontend, and collects those of the core.
-    fn prepare(
-        &mut self,
-        connection: &mut Connection,
-        queue: Vec<Queued>,
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Prepared {
-        let mut prepared = Prepared::default();
-        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
-            &mut prepared;
-        for (queued, at) in queue.into_iter().zip(0..) {
-            match queued {
-                Queued::Data(Command::ToSubscribers(request)) => {
-                    let reply = core.subscriber_counts().reply(&request);
-                    if let ToSubscribers::Publish(_) = request {
-                        commands.push(Command::ToSubscribers(request));
-                        transforms.push((at, ReplyTransform::Replace(reply)));
-                    } else {
-                        known.push((at, reply));
-                    }
-                }
-                Queued::Data(command) => {
-                    if let Command::Script(script) = &command {
-                        match scripts_after_flush {
-                            Some(sources) => sources.push(script.source.clone()),
-                            None => self.cache_everywhere(&script.source, core, now),
-                        }
-                    }
-                    commands.push(command);
-                }
-                Queued::Translated(command, transform) => {
-                    commands.push(command);
-                    transforms.push((at, transform));
-                }
-                Queued::Known(reply) => known.push((at, reply)),
-                Queued::ScriptFlush(delete) => {
-                    *scripts_after_flush = Some(Vec::new());
-                    commands.push(delete);
-                    transforms.push((at, ReplyTransform::Replace(Reply::OK)));
-                }
-                Queued::Own(row, argv) => {
-                    self.shared.figures = None; // they lack the effects of the commands before it
-                    let dispatch =
-                        self.run_queued(connection, (row, &argv), confirmations, core, others, now);
-                    known.push((at, connection.reply_in_exec(dispatch)));
-                }
-                Queued::Deferred(row, argv) => {
-                    known.push((at, Reply::Nil));
-                    deferred.push_back((at, row, argv));
-                }
-            }
-        }
-        prepared
-    }
-
-    /// Runs a queued command that needs no other node.
-    pub(super) fn run_queued(
-        &mut self,
-        connection: &mut Connection,
-        (row, argv): (&'static Row, &[Bytes]),
-        confirmations: &mut Vec<Reply>,
-        core: &mut Core,
-        others: &mut [Sibling<'_>],
-        now: Now,
-    ) -> Dispatch {
-        let Family::Subscription(command) = row.family else {
-            return self.run_local(connection, row, argv, core, others, now);
-        };
-        let replies = self.subscribe(connection, command, row, argv, core, now);
-        let mut replies = replies.unwrap_or_else(|error| vec![error]).into_iter();
-        let first = replies.next();
-        confirmations.extend(replies);
-        first.map_or(Dispatch::NoReply, Dispatch::Reply)
-    }
-}
-
 impl Connection {
     /// Sends the reply of EXEC, unless deferred commands must run first.
-    fn finish_exec(&mut self, exec: DeferredExec, now: Now) -> Dispatch {
+    pub(crate) fn finish_exec(&mut self, exec: DeferredExec, now: Now) -> Dispatch {
         if exec.has_work() {
             self.defer(Box::new(exec));
             return Dispatch::NoReply;
@@ -563,7 +350,7 @@ impl Connection {
     }
 
     /// The result of a queued command as an element of the reply of EXEC.
-    pub(super) fn reply_in_exec(&mut self, dispatch: Dispatch) -> Reply {
+    pub(crate) fn reply_in_exec(&mut self, dispatch: Dispatch) -> Reply {
         if matches!(dispatch, Dispatch::ReplyAndClose(_)) {
             self.close();
         }
@@ -577,7 +364,7 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::commands::parse;
+    use proto::commands::{parse, resolve};
     use proto::outcome::Certificate;
 
     fn argv(line: &str) -> Vec<Bytes> {

@@ -4,18 +4,16 @@
 //! change at a time, because each is computed from the result of the one before
 //! (`metadata::users`).
 
-use crate::RespFrontend;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::connection::{Awaited, Connection};
 use crate::limits::MAX_PENDING_USER_CHANGES;
+use crate::node_wide::relayed::Caller;
+use crate::security::Security;
+use crate::state::context::Shared;
 use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::Core;
 use proto::acl::{DEFAULT_USER, User, check_name, file};
 use proto::commands::{AclCommand, resolve};
 use proto::database::Database;
-use proto::ids::{ConnectionId, RequestId};
-use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
@@ -32,8 +30,8 @@ const UNKNOWN: &str = "UNKNOWN not all nodes applied the change in time, but the
 
 /// A client that waits for its change.
 #[derive(Debug)]
-pub(crate) struct PendingUserChange {
-    client: (ConnectionId, RequestId),
+struct PendingUserChange {
+    caller: Caller,
     command: AclCommand,
     proposal: Proposal,
     until: Mono,
@@ -52,125 +50,134 @@ fn reply_of(command: AclCommand, proposal: &Proposal) -> Reply {
     }
 }
 
-impl RespFrontend {
-    /// Starts a change.
-    pub(crate) fn change_users(
-        &mut self,
-        connection: &mut Connection,
+/// Whether some user can still apply an ACL file after this one.
+fn keeps_an_administrator(security: &Security, file: &BTreeMap<String, User>) -> bool {
+    let (users, argv) = (&security.users, ["QUARTET", "USERS", ""].map(Bytes::from));
+    let table = users.table();
+    let kept = table.accounts().map(|account| &account.user).filter(|user| {
+        users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)
+    });
+    let row = resolve(&argv).expect("it is in the table");
+    let has_client_ca = security.options.has_client_ca;
+    kept.chain(file.values())
+        .filter(|user| table.admits(user, has_client_ca))
+        .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
+}
+
+fn parse_edit(security: &Security, command: AclCommand, argv: &[Bytes]) -> Result<Edit, String> {
+    let changeable = |name: &str| match security.users.is_fixed(name) {
+        true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
+        false => Ok(name.to_owned()),
+    };
+    let sets_login = |rule: &Bytes| {
+        matches!(rule.first(), Some(b'>' | b'#'))
+            || ["nopass", "resetpass", "reset", "off"]
+                .iter()
+                .any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    match (command, &argv[2..]) {
+        (AclCommand::SetUser, [name, rules @ ..])
+            if name == DEFAULT_USER && !rules.iter().any(sets_login) && !security.better_protected_peers().is_empty() =>
+        {
+            Err("this node has no password, so the change would remove that of the other nodes; add >PASSWORD, or send it to one of them".to_owned())
+        }
+        (AclCommand::SetUser, [name, rules @ ..]) => {
+            Ok(Edit::Set(changeable(check_name(name)?)?, rules.to_vec()))
+        }
+        (AclCommand::DelUser, names) => {
+            let valid = names.iter().filter_map(|name| check_name(name).ok());
+            valid.map(changeable).collect::<Result<_, _>>().map(Edit::Delete)
+        }
+        (_, [text, options @ ..])
+            if options.len() <= 1 && options.iter().all(|word| word.eq_ignore_ascii_case(b"dryrun")) =>
+        {
+            let users = file::parse(text).map_err(|error| format!("invalid ACL file: {error}"))?;
+            users.keys().try_for_each(|name| changeable(name).map(drop))?;
+            if !keeps_an_administrator(security, &users) {
+                return Err("no enabled user could change the users afterwards; add one with +@admin and a password, or start this node with --admin-password-file".to_owned());
+            }
+            Ok(Edit::Replace(users))
+        }
+        _ => Err("syntax error".to_owned()),
+    }
+}
+
+/// The clients that wait until all nodes have their change of users, in arrival order.
+#[derive(Debug, Default)]
+pub(crate) struct UserChanges(Vec<PendingUserChange>);
+
+impl UserChanges {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the change that a command asks for, or else its reply.
+    pub(crate) fn prepare(
+        &self,
         command: AclCommand,
         argv: &[Bytes],
-        meta: CommandMeta,
+        shared: &Shared,
         core: &Core,
-        now: Now,
-    ) -> Dispatch {
+    ) -> Result<Proposal, Reply> {
+        let edit =
+            parse_edit(&shared.security, command, argv).map_err(|why| Reply::error(format!("ERR {why}")))?;
+        let id = u64::from_le_bytes(shared.host.random()).max(1);
+        let mut proposal = Proposal::new(edit, id, shared.security.users.default.clone());
         let is_dry_run = command == AclCommand::Apply && argv.len() > 3;
-        let mut proposal = match self.parse_edit(command, argv) {
-            Ok(edit) => Proposal::new(
-                edit,
-                u64::from_le_bytes(self.shared.host.random()).max(1),
-                self.shared.security.users.default.clone(),
-            ),
-            Err(why) => return Dispatch::Reply(Reply::error(format!("ERR {why}"))),
-        };
         if is_dry_run {
-            return Dispatch::Reply(match proposal.poll(&core.metadata().users) {
+            return Err(match proposal.poll(&core.metadata().users) {
                 Progress::Invalid(why) => Reply::error(format!("ERR {why}")),
                 _ => reply_of(command, &proposal),
             });
         }
-        if self.user_changes.len() >= MAX_PENDING_USER_CHANGES {
+        if self.0.len() >= MAX_PENDING_USER_CHANGES {
             let why = format!("TRYAGAIN {MAX_PENDING_USER_CHANGES} changes of users are already waiting");
-            return Dispatch::Reply(Reply::error(why));
+            return Err(Reply::error(why));
         }
-        let request = connection.reserve_reply(meta);
-        connection.await_reply(request, Awaited::Cluster);
-        let (client, until) = ((connection.id(), request), now.mono + TIMEOUT);
-        self.user_changes.push(PendingUserChange {
-            client,
+        Ok(proposal)
+    }
+
+    /// Adds a change that this generation of the users has authorized.
+    pub(crate) fn add(
+        &mut self,
+        caller: Caller,
+        command: AclCommand,
+        proposal: Proposal,
+        generation: u64,
+        now: Mono,
+    ) {
+        self.0.push(PendingUserChange {
+            caller,
             command,
             proposal,
-            until,
+            until: now + TIMEOUT,
             proposed_at: None,
             is_applied: false,
-            generation: self.users_generation,
+            generation,
         });
-        Dispatch::NoReply
     }
 
-    /// Whether some user can still apply an ACL file after this one.
-    fn keeps_an_administrator(&self, file: &BTreeMap<String, User>) -> bool {
-        let (users, argv) = (&self.shared.security.users, ["QUARTET", "USERS", ""].map(Bytes::from));
-        let table = users.table();
-        let kept = table.accounts().map(|account| &account.user).filter(|user| {
-            users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)
-        });
-        let row = resolve(&argv).expect("it is in the table");
-        let has_client_ca = self.shared.security.options.has_client_ca;
-        kept.chain(file.values())
-            .filter(|user| table.admits(user, has_client_ca))
-            .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
-    }
-
-    fn parse_edit(&self, command: AclCommand, argv: &[Bytes]) -> Result<Edit, String> {
-        let changeable = |name: &str| match self.shared.security.users.is_fixed(name) {
-            true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
-            false => Ok(name.to_owned()),
-        };
-        let sets_login = |rule: &Bytes| {
-            matches!(rule.first(), Some(b'>' | b'#'))
-                || ["nopass", "resetpass", "reset", "off"]
-                    .iter()
-                    .any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
-        };
-        match (command, &argv[2..]) {
-            (AclCommand::SetUser, [name, rules @ ..])
-                if name == DEFAULT_USER && !rules.iter().any(sets_login) && !self.shared.security.better_protected_peers().is_empty() =>
-            {
-                Err("this node has no password, so the change would remove that of the other nodes; add >PASSWORD, or send it to one of them".to_owned())
-            }
-            (AclCommand::SetUser, [name, rules @ ..]) => {
-                Ok(Edit::Set(changeable(check_name(name)?)?, rules.to_vec()))
-            }
-            (AclCommand::DelUser, names) => {
-                let valid = names.iter().filter_map(|name| check_name(name).ok());
-                valid.map(changeable).collect::<Result<_, _>>().map(Edit::Delete)
-            }
-            (_, [text, options @ ..])
-                if options.len() <= 1 && options.iter().all(|word| word.eq_ignore_ascii_case(b"dryrun")) =>
-            {
-                let users = file::parse(text).map_err(|error| format!("invalid ACL file: {error}"))?;
-                users.keys().try_for_each(|name| changeable(name).map(drop))?;
-                if !self.keeps_an_administrator(&users) {
-                    return Err("no enabled user could change the users afterwards; add one with +@admin and a password, or start this node with --admin-password-file".to_owned());
-                }
-                Ok(Edit::Replace(users))
-            }
-            _ => Err("syntax error".to_owned()),
-        }
-    }
-
-    /// Proposes the next change, and replies to those that have ended.
-    pub(crate) fn poll_user_changes(&mut self, core: &mut Core, now: Now) {
+    /// Proposes the next change, and returns the replies to those that have ended.
+    pub(crate) fn poll(&mut self, security: &Security, core: &mut Core, now: Now) -> Vec<(Caller, Reply)> {
+        let mut replies = Vec::new();
         let mut is_blocked = false;
-        for mut change in std::mem::take(&mut self.user_changes) {
+        for mut change in std::mem::take(&mut self.0) {
             // The client may have sent it after its user was revoked.
-            let is_doubtful = !change.is_applied
-                && self.shared.security.users.has_missed_revocation_since(change.generation);
+            let is_doubtful =
+                !change.is_applied && security.users.has_missed_revocation_since(change.generation);
             let mut reply = if is_blocked || is_doubtful { None } else { change.advance(core, now) };
             if reply.is_none() && (is_doubtful || now.mono >= change.until) {
                 reply = Some(Reply::error(if change.proposed_at.is_some() { UNKNOWN } else { NO_QUORUM }));
             }
             match reply {
-                Some(reply) => {
-                    let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-                    self.complete(change.client.0, change.client.1, outcome, Achieved::default(), now.mono);
-                }
+                Some(reply) => replies.push((change.caller, reply)),
                 None => {
                     is_blocked |= !change.is_applied;
-                    self.user_changes.push(change);
+                    self.0.push(change);
                 }
             }
         }
+        replies
     }
 }
 

@@ -5,21 +5,17 @@
 //! and must be a data command with a key. If one is invalid or denied, none runs.
 
 use super::transactions::QueuedLine;
-use crate::RespFrontend;
+use crate::access;
 use crate::connection::Connection;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
-use crate::connection::pipeline::ReplyTransform;
+use crate::security::Security;
 use crate::security::users::log::Context;
 use bytes::Bytes;
-use node::Core;
-use observe::metrics::OutcomeClass;
 use proto::command::Command;
 use proto::commands::number::parse_u64;
 use proto::commands::{Family, ParsedRequest, inner_command, parse_request_in, resolve};
 use proto::limits::MAX_TRANSACTION_COMMANDS;
 use proto::reply::Reply;
 use proto::time::Now;
-use std::time::Duration;
 
 /// The words after `DO MULTI`, if these arguments of WITH have that form.
 pub(crate) fn queued_words(argv: &[Bytes]) -> Option<&[Bytes]> {
@@ -48,79 +44,52 @@ pub(crate) fn split(mut words: &[Bytes]) -> Result<Vec<&[Bytes]>, Reply> {
     if commands.is_empty() { Err(malformed()) } else { Ok(commands) }
 }
 
-impl RespFrontend {
-    /// Submits the transaction. `words` are the `queued_words` of `argv`.
-    pub(crate) fn with_multi(
-        &mut self,
-        connection: &mut Connection,
-        (argv, words): (&[Bytes], &[Bytes]),
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let (mut parsed, queued) = match self.parse_with_multi(connection, argv, words, now) {
-            Ok(parsed) => parsed,
-            Err(rejection) => {
-                self.tally_of(connection).count("with", OutcomeClass::Error, Duration::ZERO);
-                return Dispatch::Reply(rejection);
-            }
-        };
-        connection.fill(&mut parsed.request, now.mono);
-        self.shared.trace.record_command(connection.trace_number(), argv);
-        let submitted = self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now);
-        if let Some(calls) = submitted.as_ref().ok().and_then(|it| connection.pipeline_mut().inner_calls(*it))
-        {
-            calls.queued = queued;
+/// The request and its commands. `words` are the `queued_words` of `argv`.
+pub(crate) fn parse(
+    security: &Security,
+    connection: &Connection,
+    argv: &[Bytes],
+    words: &[Bytes],
+    now: Now,
+) -> Result<(ParsedRequest, Vec<QueuedLine>), Reply> {
+    let (database, key) = (connection.session().database, &argv[1]);
+    let permit = |line: &[Bytes]| {
+        let row = resolve(line)?;
+        access::check(security, connection, (row, line, database), Context::Transaction, now).map(|()| row)
+    };
+    // The options are those of a write of the key.
+    let options = &argv[..argv.len() - words.len() - 1];
+    let write = [Bytes::from_static(b"DEL"), key.clone()];
+    let mut parsed = parse_request_in(database, &[options, &write].concat())?;
+    permit(&[Bytes::from_static(b"MULTI")])?;
+    permit(&[Bytes::from_static(b"EXEC")])?;
+    let (mut commands, mut queued, mut has_key) = (Vec::new(), Vec::new(), false);
+    for line in split(words)? {
+        let row = permit(line)?;
+        let unsupported =
+            || Reply::error(format!("ERR DO MULTI does not support '{}'; use MULTI and EXEC", row.name));
+        if !matches!(row.family, Family::Data(_)) || !row.takes_level() {
+            return Err(unsupported());
         }
-        submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)
+        let request = parse_request_in(database, line)?.request;
+        if request.level_chosen {
+            return Err(Reply::error(
+                "ERR a command after DO MULTI cannot have a level suffix; put the level after the key of WITH",
+            ));
+        }
+        let keys = row.key_positions(line);
+        if keys.is_empty() || request.command.clone().into_step().is_none() {
+            return Err(unsupported());
+        }
+        has_key |= keys.into_iter().any(|at| line[at] == key);
+        queued.push(QueuedLine::new(commands.len(), row, line, database));
+        commands.push(request.command);
     }
-
-    fn parse_with_multi(
-        &self,
-        connection: &Connection,
-        argv: &[Bytes],
-        words: &[Bytes],
-        now: Now,
-    ) -> Result<(ParsedRequest, Vec<QueuedLine>), Reply> {
-        let (database, key) = (connection.session().database, &argv[1]);
-        let permit = |line: &[Bytes]| {
-            let row = resolve(line)?;
-            self.check(connection, (row, line, database), Context::Transaction, now).map(|()| row)
-        };
-        // The options are those of a write of the key.
-        let options = &argv[..argv.len() - words.len() - 1];
-        let write = [Bytes::from_static(b"DEL"), key.clone()];
-        let mut parsed = parse_request_in(database, &[options, &write].concat())?;
-        permit(&[Bytes::from_static(b"MULTI")])?;
-        permit(&[Bytes::from_static(b"EXEC")])?;
-        let (mut commands, mut queued, mut has_key) = (Vec::new(), Vec::new(), false);
-        for line in split(words)? {
-            let row = permit(line)?;
-            let unsupported =
-                || Reply::error(format!("ERR DO MULTI does not support '{}'; use MULTI and EXEC", row.name));
-            if !matches!(row.family, Family::Data(_)) || !row.takes_level() {
-                return Err(unsupported());
-            }
-            let request = parse_request_in(database, line)?.request;
-            if request.level_chosen {
-                return Err(Reply::error(
-                    "ERR a command after DO MULTI cannot have a level suffix; put the level after the key of WITH",
-                ));
-            }
-            let keys = row.key_positions(line);
-            if keys.is_empty() || request.command.clone().into_step().is_none() {
-                return Err(unsupported());
-            }
-            has_key |= keys.into_iter().any(|at| line[at] == key);
-            queued.push(QueuedLine::new(commands.len(), row, line, database));
-            commands.push(request.command);
-        }
-        if !has_key {
-            return Err(Reply::error("ERR the key after WITH must be a key of a command after DO MULTI"));
-        }
-        parsed.request.command = Command::Transaction { watches: Vec::new(), commands };
-        Ok((parsed, queued))
+    if !has_key {
+        return Err(Reply::error("ERR the key after WITH must be a key of a command after DO MULTI"));
     }
+    parsed.request.command = Command::Transaction { watches: Vec::new(), commands };
+    Ok((parsed, queued))
 }
 
 #[cfg(test)]

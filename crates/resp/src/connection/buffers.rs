@@ -3,6 +3,11 @@
 //!
 //! Each frontend counts its own bytes and synchronizes with the others once per turn.
 
+use crate::limits::{
+    MAX_CONNECTION_UNREAD_BYTES, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
+    MAX_NODE_REQUEST_BYTES,
+};
+use proto::ids::ConnectionId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -14,6 +19,38 @@ const STEP_BYTES: usize = 256 * 1024;
 pub(crate) struct Buffers {
     pub(crate) requests: Account,
     pub(crate) replies: Account,
+    /// The one connection that may continue a large command while the budget is exhausted.
+    privileged: Option<ConnectionId>,
+}
+
+impl Buffers {
+    /// Whether the node's request budget is exhausted.
+    pub(crate) fn are_requests_full(&self) -> bool {
+        self.requests.bytes() > MAX_NODE_REQUEST_BYTES
+    }
+
+    /// How many reply bytes any one connection may leave unread now.
+    pub(crate) fn unread_allowance(&self) -> usize {
+        if self.replies.bytes() < MAX_NODE_REPLY_BYTES / 2 {
+            MAX_CONNECTION_UNREAD_BYTES
+        } else {
+            MAX_CROWDED_CONNECTION_UNREAD_BYTES
+        }
+    }
+
+    /// Makes this connection the privileged one, unless another is. Returns whether it is.
+    pub(crate) fn claim_privilege(&mut self, id: ConnectionId) -> bool {
+        *self.privileged.get_or_insert(id) == id
+    }
+
+    pub(crate) fn release_privilege(&mut self, id: ConnectionId) {
+        self.privileged.take_if(|privileged| *privileged == id);
+    }
+
+    /// Whether a large command of this connection must wait for that of another.
+    pub(crate) fn delays_large(&self, id: ConnectionId) -> bool {
+        self.are_requests_full() && self.privileged.is_some_and(|other| other != id)
+    }
 }
 
 /// The bytes of one kind.

@@ -9,11 +9,11 @@
 //!
 //! `pipeline` keeps the replies in order.
 
-use super::{Connection, Queue};
+use super::Connection;
+use super::table::{Connections, Timers};
+use crate::admission::queues::Queues;
 use crate::limits::MAX_CORKED_BYTES;
-use crate::{ConnectionRef, RespFrontend, index_of};
 use proto::time::Mono;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// About the time of a durable write on a busy node.
@@ -21,7 +21,7 @@ const MAX_CORK_DELAY: Duration = Duration::from_millis(2);
 
 /// The corked connections, each with its deadline.
 #[derive(Debug, Default)]
-pub(crate) struct Corks(BTreeSet<(Mono, ConnectionRef)>);
+pub(crate) struct Corks(Timers);
 
 impl Corks {
     /// Whether this connection's buffered replies should wait for more.
@@ -31,32 +31,25 @@ impl Corks {
             || connection.pipeline.is_empty() && connection.has_commands())
             && (1..MAX_CORKED_BYTES).contains(&connection.out.len_bytes())
             && now < until;
-        let cork = (until, (index_of(connection.id), connection.id));
         match (connection.corked_until.is_some(), holds) {
-            (false, true) => drop(self.0.insert(cork)),
-            (true, false) => drop(self.0.remove(&cork)),
+            (false, true) => self.0.set(connection.id, until),
+            (true, false) => self.0.cancel(connection.id, until),
             _ => {}
         }
         connection.corked_until = holds.then_some(until);
         holds
     }
-}
 
-impl RespFrontend {
-    /// When the frontend next needs a flush.
-    pub fn next_deadline(&self) -> Option<Mono> {
-        self.corks.0.first().map(|(until, _)| *until)
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.0.earliest()
     }
 
-    /// Lets this flush write the replies that have waited long enough.
-    pub(crate) fn uncork_due(&mut self, now: Mono) {
-        while self.next_deadline().is_some_and(|until| until <= now)
-            && let Some((_, (at, id))) = self.corks.0.pop_first()
-        {
-            if let Some(connection) = self.connections[at].as_mut().filter(|connection| connection.id == id)
-                && connection.enter(Queue::Flush)
-            {
-                self.dirty.push(at);
+    /// Lets the next flush write the replies that have waited long enough.
+    #[inline]
+    pub(crate) fn release(&mut self, connections: &mut Connections, queues: &mut Queues, now: Mono) {
+        while let Some(id) = self.0.pop_due(now) {
+            if let Some(connection) = connections.get_mut(id) {
+                queues.flush_later(connection);
             }
         }
     }
@@ -98,7 +91,7 @@ mod tests {
         assert!(corks.holds(&mut connection, Mono(5)));
         complete(&mut connection, 2, Reply::OK);
         assert!(!corks.holds(&mut connection, Mono(6)));
-        assert!(corks.0.is_empty());
+        assert_eq!(corks.next_deadline(), None);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The input and result types of command handlers, and errors that several share.
 
+use super::pipeline::ReplyTransform;
+use proto::command::Command;
 use proto::commands::Row;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -35,3 +37,6 @@ pub(crate) enum Dispatch {
 pub(crate) fn misrouted(row: &Row) -> Reply {
     Reply::error(format!("ERR internal error: '{}' reached the wrong handler", row.name))
 }
+
+/// The core command that a frontend command was translated to, or its error.
+pub(crate) type Planned = Result<(Command, ReplyTransform), Reply>;

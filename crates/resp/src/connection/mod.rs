@@ -12,6 +12,7 @@
 //! * `buffers`: node-wide accounts of request and reply bytes.
 //! * `listing`: its line in CLIENT LIST. `exchanging`: how one for an HTTP request differs.
 //! * `rejected`: the effect of a rejected command on those pipelined after it.
+//! * `table`: all connections of a worker.
 
 pub(super) mod blocked;
 pub(super) mod broadcast;
@@ -28,6 +29,7 @@ pub(super) mod reply_buffer;
 mod session;
 mod stream;
 pub(super) mod subscriptions;
+pub(super) mod table;
 pub(super) mod timeouts;
 pub(super) mod transport;
 mod waiting;
@@ -36,12 +38,12 @@ pub(crate) use input::{ParsedCommand, Progress};
 pub(crate) use session::{ReplyMode, Session};
 pub(crate) use waiting::Awaited;
 
-use super::admission::port::Port;
-use super::exchange::Exchange;
-use super::failover::Usage;
-use super::state::command_stats::ErrorCounts;
+use crate::admission::port::Port;
+use crate::exchange::Exchange;
+use crate::failover::Usage;
 use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_CONNECTION_UNREAD_BYTES};
 use crate::security::ClientCertificate;
+use crate::state::command_stats::ErrorCounts;
 use core::net::SocketAddr;
 use dispatch::CommandMeta;
 use input::InputBuffer;

@@ -7,7 +7,7 @@ use super::blocked::Blocked;
 use super::input::{ParsedCommand, Progress};
 use super::rejected::Setting;
 use super::stream::ClientSide;
-use crate::ScriptCache;
+use crate::commands::scripts::ScriptCache;
 use bytes::Bytes;
 use proto::ids::RequestId;
 use proto::outcome::Outcome;

@@ -4,6 +4,7 @@
 //! slow command are recent. All workers read the same board, so no client sees a counter fall.
 
 use crate::connection::Connection;
+use crate::connection::table::Connections;
 use crate::lock::{Mutex, locked};
 use crate::state::command_stats::CommandStats;
 use crate::state::context::{Counts, Shared};
@@ -51,13 +52,8 @@ pub(crate) struct WorkerFigures {
 }
 
 impl WorkerFigures {
-    pub(crate) fn take(
-        core: &Core,
-        connections: &[Option<Box<Connection>>],
-        shared: &Shared,
-        now: Now,
-    ) -> WorkerFigures {
-        let connections = connections.iter().filter_map(Option::as_deref);
+    pub(crate) fn take(core: &Core, connections: &Connections, shared: &Shared, now: Now) -> WorkerFigures {
+        let connections = connections.iter();
         WorkerFigures {
             worker: core.layout().me,
             core: core.figures(now),
@@ -140,7 +136,7 @@ impl Board {
         locked(&self.figures).insert(figures.worker, Arc::new(figures));
     }
 
-    pub(super) fn post_clients(&self, worker: CoreId, clients: Arc<[ListedClient]>) {
+    pub(crate) fn post_clients(&self, worker: CoreId, clients: Arc<[ListedClient]>) {
         locked(&self.clients).insert(worker, clients);
     }
 

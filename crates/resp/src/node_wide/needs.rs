@@ -1,7 +1,6 @@
 //! What each command needs of the node's other workers.
 
 use super::rounds::Detail;
-use crate::RespFrontend;
 use crate::connection::Connection;
 use bytes::Bytes;
 use node::Core;
@@ -46,6 +45,20 @@ impl Need {
         (!is_met).then_some(need)
     }
 
+    /// What a client's command must be parked for.
+    pub(crate) fn of_client(connection: &Connection, row: &Row, argv: &[Bytes], core: &Core) -> Option<Need> {
+        let transaction = &connection.session().transaction;
+        match row.family {
+            _ if connection.session().account.is_none() => None,
+            Family::Transaction(TransactionCommand::Exec) => {
+                let need = transaction.own().filter_map(|(row, argv)| Need::of(row, argv, core)).max()?;
+                Some(if let Need::Worker(_) = need { Need::AllWorkers } else { need })
+            }
+            _ if transaction.is_open() => None,
+            _ => Need::of(row, argv, core).filter(|need| !matches!(need, Need::Worker(_))),
+        }
+    }
+
     fn of_server(command: ServerCommand, argv: &[Bytes], core: &Core) -> Option<Need> {
         use ServerCommand::*;
         match command {
@@ -88,26 +101,4 @@ impl Need {
 /// The worker that has the shard of a key.
 pub(crate) fn worker_of(key: &[u8], core: &Core) -> CoreId {
     core.layout().core_of(core.routing().shard_of(slot_of(key)).group())
-}
-
-impl RespFrontend {
-    /// What a client's command must be parked for, unless it has just been.
-    pub(crate) fn unmet_need(
-        &self,
-        connection: &Connection,
-        row: &Row,
-        argv: &[Bytes],
-        core: &Core,
-    ) -> Option<Need> {
-        let transaction = &connection.session().transaction;
-        match row.family {
-            _ if connection.session().account.is_none() || self.shared.figures.is_some() => None,
-            Family::Transaction(TransactionCommand::Exec) => {
-                let need = transaction.own().filter_map(|(row, argv)| Need::of(row, argv, core)).max()?;
-                Some(if let Need::Worker(_) = need { Need::AllWorkers } else { need })
-            }
-            _ if transaction.is_open() => None,
-            _ => Need::of(row, argv, core).filter(|need| !matches!(need, Need::Worker(_))),
-        }
-    }
 }

@@ -51,7 +51,7 @@ impl<T> Rounds<T> {
     }
 
     #[inline]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting[0].is_empty() && self.waiting[1].is_empty()
     }
 
@@ -61,13 +61,13 @@ impl<T> Rounds<T> {
         self.has_work
     }
 
-    pub(super) fn push(&mut self, request: T, detail: Detail) {
+    pub(crate) fn push(&mut self, request: T, detail: Detail) {
         (self.newest, self.has_work) = (self.newest + 1, true);
         self.waiting[detail as usize].push_back((self.newest, request));
     }
 
     /// The questions to send now.
-    pub(super) fn ask(&mut self) -> impl Iterator<Item = (CoreId, Round)> {
+    pub(crate) fn ask(&mut self) -> impl Iterator<Item = (CoreId, Round)> {
         let wanted = self.waiting.each_ref().map(|queue| queue.back().map_or(0, |(number, _)| *number));
         let up_to = self.newest;
         self.siblings.iter_mut().filter(|it| !it.is_asked).filter_map(move |it| {
@@ -89,7 +89,7 @@ impl<T> Rounds<T> {
 
     /// Takes the requests that can be served, at most `limit` of each kind. Also returns whether a
     /// slow worker has not posted for some of them.
-    pub(super) fn take_due(&mut self, limit: usize, is_slow: &dyn Fn(CoreId) -> bool) -> (Vec<T>, bool) {
+    pub(crate) fn take_due(&mut self, limit: usize, is_slow: &dyn Fn(CoreId) -> bool) -> (Vec<T>, bool) {
         let (mut due, mut newest) = (Vec::new(), 0);
         self.has_work = false;
         for detail in [Detail::Figures, Detail::Clients] {

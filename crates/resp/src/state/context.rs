@@ -8,16 +8,18 @@ use super::latency::Latency;
 use super::rates::Rates;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
+use super::trace::Trace;
 use crate::commands::backup::Backups;
 use crate::commands::pause::Pause;
 use crate::commands::scripts::ScriptCache;
 use crate::connection::Connection;
+use crate::connection::buffers::Buffers;
+use crate::connection::table::Connections;
 use crate::lock::locked;
 use crate::node_wide::figures::{Board, NodeFigures, Totals, WorkerFigures};
 use crate::security::Security;
 use crate::security::users::log::MAX_LEN_SETTING;
-use crate::state::trace::Trace;
-use crate::{Buffers, Host, NodeSetup, Port, Sentinel, Sibling};
+use crate::{Host, NodeSetup, Port, Sentinel, Sibling};
 use bytes::Bytes;
 use core::net::SocketAddr;
 use node::{Core, InfoStats, WholeNode};
@@ -151,7 +153,7 @@ impl Shared {
             hot_keys: Default::default(),
             figures_before: Default::default(),
             allows_debug: setup.allows_debug,
-            scripts: ScriptCache::new(&*setup.host),
+            scripts: ScriptCache::new(setup.host.cpu_clock()),
             pause: Default::default(),
             latency: Default::default(),
             command_stats: Default::default(),
@@ -204,8 +206,8 @@ pub(crate) struct Context<'a> {
     pub port: Port,
     /// The core of this connection.
     pub core: &'a Core,
-    /// The worker's connections. The entry of the calling connection is empty.
-    pub connections: &'a [Option<Box<Connection>>],
+    /// The worker's connections. The calling one is taken.
+    pub connections: &'a Connections,
     /// The other workers, if they are borrowed (`node_wide`).
     pub siblings: &'a [Sibling<'a>],
     /// Shared by all connections.
@@ -230,7 +232,7 @@ impl<'a> Context<'a> {
         self.shared.figures.clone().unwrap_or_else(|| {
             let board = &self.shared.board;
             for Sibling { core, frontend } in self.siblings {
-                board.post(WorkerFigures::take(core, &frontend.connections, &frontend.shared, self.now));
+                board.post(WorkerFigures::take(core, frontend.connections(), frontend.shared(), self.now));
             }
             let mut own = WorkerFigures::take(self.core, self.connections, self.shared, self.now);
             own.clients.connected += 1; // the caller
@@ -243,8 +245,7 @@ impl<'a> Context<'a> {
     pub(crate) fn others(&self) -> impl Iterator<Item = &Connection> {
         self.siblings
             .iter()
-            .flat_map(|other| &other.frontend.connections)
-            .chain(self.connections)
-            .filter_map(Option::as_deref)
+            .flat_map(|other| other.frontend.connections().iter())
+            .chain(self.connections.iter())
     }
 }

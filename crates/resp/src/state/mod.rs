@@ -16,4 +16,5 @@ pub(super) mod script_diagnostics;
 mod setting_values;
 pub(super) mod settings;
 pub(super) mod slow_log;
+pub(super) mod tallies;
 pub(super) mod trace;

@@ -12,10 +12,11 @@ use worker::stable_cut::StableStatus;
 impl Driver {
     /// Sends fault commands to the nodes, and their results to the clients.
     pub(super) fn faults(&mut self, now: Mono) {
-        let asked = self.worker.resp.fault_commands().into_iter().map(|(connection, request, words)| {
-            let command = FaultCommand::from_words(&words).expect("the host has validated it");
-            (FaultClient::Resp(connection, request), command)
-        });
+        let asked =
+            self.worker.resp.outbox().fault_commands().into_iter().map(|(connection, request, words)| {
+                let command = FaultCommand::from_words(&words).expect("the host has validated it");
+                (FaultClient::Resp(connection, request), command)
+            });
         let asked: Vec<(FaultClient, FaultCommand)> =
             asked.chain(self.runtime.calls.fault_commands()).collect();
         let links = &mut self.runtime.links;

@@ -18,13 +18,14 @@ impl Driver {
 
     /// Advances the relayed commands, the HTTP reports, and the commands that need all workers.
     pub(super) fn run_node_commands(&mut self, now: Now) -> Result<(), ServerError> {
-        for (relayer, reply) in self.worker.resp.relayed_replies() {
+        for (relayer, reply) in self.worker.resp.outbox().relayed_replies() {
             match relayer {
                 Relayer::Admin(node, number) => self.admin.completed(node, number, reply),
                 Relayer::Playground(node, number) => self.playground.reply((node, number), reply),
             }
         }
-        let (of_http, of_resp) = (self.runtime.calls.admin_requests(), self.worker.resp.admin_requests());
+        let (of_http, of_resp) =
+            (self.runtime.calls.admin_requests(), self.worker.resp.outbox().admin_requests());
         if !of_http.is_empty() || !of_resp.is_empty() || self.admin.wants_a_turn(now.mono) {
             self.admin.turn(&mut self.worker, of_http, of_resp, self.runtime.clock.now());
             self.drain()?;

@@ -153,7 +153,7 @@ impl Worker {
     /// Writes the replies. Messages to other frontends are sent first, so they arrive before the
     /// client's next command.
     pub(crate) fn flush(&mut self) {
-        for (to, note) in self.resp.take_messages() {
+        for (to, note) in self.resp.outbox().take_messages() {
             self.mailbox.send(to, ThreadMessage::Note(note));
         }
         for (to, client) in self.sockets.take_outgoing() {

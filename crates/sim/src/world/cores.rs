@@ -272,11 +272,11 @@ impl Cores {
         // The driver schedules the second clock reading for a lease, because a pause can precede
         // it.
         let flushes_again = resp.finish_delivery(core, || now) && !core.needs_lease_recheck();
-        for (connection, request, _) in resp.admin_requests() {
+        for (connection, request, _) in resp.outbox().admin_requests() {
             let error = Reply::error("ERR a simulated node does not relay administrative commands");
             resp.complete_admin(connection, request, error, now.mono);
         }
-        let messages = resp.take_messages();
+        let messages = resp.outbox().take_messages();
         if !flushes_again {
             resp.flush(core, now);
         }

@@ -55,7 +55,7 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
                 (resp::Relayer::Admin(core.node(), number), proto::commands::resolve(&argv).unwrap());
             frontend.begin_relayed(from, row, &argv, core, now);
         }
-        frontend.relayed_replies()
+        frontend.outbox().relayed_replies()
     });
     assert!(matches!(&rejected[..], [(_, proto::reply::Reply::Error(text))] if text.starts_with("TRYAGAIN")));
 }

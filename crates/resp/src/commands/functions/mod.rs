@@ -5,8 +5,7 @@
 //! as an EVAL. It reads it every time, because the library may have been replaced through another
 //! node.
 
-use crate::RespFrontend;
-use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::dispatch::Planned;
 use crate::connection::pipeline::ReplyTransform;
 use crate::connection::{Connection, Progress};
 use crate::limits::MAX_RESTORED_LIBRARIES;
@@ -21,7 +20,6 @@ use proto::ops::{HashRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
-use proto::time::Now;
 use rdb::output::{LIBRARY, Payload};
 use rdb::{Damaged, Input, Text};
 use scripts::{CpuClock, Library, load_library};
@@ -122,7 +120,7 @@ pub(crate) fn on_scripts(source: &'static str, arguments: Vec<Bytes>) -> Command
 }
 
 /// FUNCTION LOAD [REPLACE] text
-fn load(argv: &[Bytes], clock: CpuClock) -> Result<(Command, ReplyTransform), Reply> {
+fn load(argv: &[Bytes], clock: CpuClock) -> Planned {
     let (action, text) = match argv {
         [_, _, text] => ("load", text),
         [_, _, word, text] if word.eq_ignore_ascii_case(b"replace") => ("replace", text),
@@ -252,55 +250,48 @@ pub(crate) fn as_eval(call: StoredCall, argv: &[Bytes], function: &Bytes) -> Res
     }
 }
 
-impl RespFrontend {
-    /// FUNCTION.
-    pub(crate) fn function_command(
-        &mut self,
-        connection: &mut Connection,
-        command: FunctionCommand,
-        argv: &[Bytes],
-        meta: CommandMeta,
-        core: &mut Core,
-        now: Now,
-    ) -> Dispatch {
-        let clock = self.shared.host.cpu_clock();
-        let all = || on_libraries(HashRead::GetAll { key: stored(LIBRARIES) });
-        let change = |words: &[&[u8]]| {
-            Ok((
-                on_scripts(CHANGE, words.iter().map(|word| Bytes::copy_from_slice(word)).collect()),
-                ReplyTransform::Unchanged,
-            ))
-        };
-        let mut planned = match command {
-            FunctionCommand::Load => load(argv, clock),
-            FunctionCommand::Dump => Ok((all(), ReplyTransform::Listing(Listing::Dump, clock))),
-            FunctionCommand::Restore => {
-                restore(argv, clock).map(|command| (command, ReplyTransform::Unchanged))
+/// FUNCTION.
+pub(crate) fn plan(
+    connection: &Connection,
+    command: FunctionCommand,
+    argv: &[Bytes],
+    clock: CpuClock,
+    core: &Core,
+) -> Planned {
+    let all = || on_libraries(HashRead::GetAll { key: stored(LIBRARIES) });
+    let change = |words: &[&[u8]]| {
+        Ok((
+            on_scripts(CHANGE, words.iter().map(|word| Bytes::copy_from_slice(word)).collect()),
+            ReplyTransform::Unchanged,
+        ))
+    };
+    let mut planned = match command {
+        FunctionCommand::Load => load(argv, clock),
+        FunctionCommand::Dump => Ok((all(), ReplyTransform::Listing(Listing::Dump, clock))),
+        FunctionCommand::Restore => restore(argv, clock).map(|command| (command, ReplyTransform::Unchanged)),
+        FunctionCommand::Delete => change(&[b"delete", &argv[2], b"", b"0"]),
+        FunctionCommand::Flush => match &argv[2..] {
+            [] => change(&[b"flush"]),
+            [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {
+                change(&[b"flush"])
             }
-            FunctionCommand::Delete => change(&[b"delete", &argv[2], b"", b"0"]),
-            FunctionCommand::Flush => match &argv[2..] {
-                [] => change(&[b"flush"]),
-                [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {
-                    change(&[b"flush"])
-                }
-                [_] => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
-                _ => Err(too_many_arguments("flush")),
-            },
-            FunctionCommand::List => {
-                list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing, clock)))
-            }
-            FunctionCommand::Stats => Ok((all(), ReplyTransform::Listing(Listing::Statistics, clock))),
-            FunctionCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
-            FunctionCommand::Help => Err(help("function")),
-        };
-        // A cluster client sends the same change to every node.
-        if let Ok((Command::Script(script), _)) = &mut planned
-            && super::node_scope::applies(connection, core)
-        {
-            script.arguments[0] = [&script.arguments[0], &b" again"[..]].concat().into();
+            [_] => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
+            _ => Err(too_many_arguments("flush")),
+        },
+        FunctionCommand::List => {
+            list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing, clock)))
         }
-        self.submit_planned(connection, argv, planned, meta, core, now)
+        FunctionCommand::Stats => Ok((all(), ReplyTransform::Listing(Listing::Statistics, clock))),
+        FunctionCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+        FunctionCommand::Help => Err(help("function")),
+    };
+    // A cluster client sends the same change to every node.
+    if let Ok((Command::Script(script), _)) = &mut planned
+        && super::node_scope::applies(connection, core)
+    {
+        script.arguments[0] = [&script.arguments[0], &b" again"[..]].concat().into();
     }
+    planned
 }
 
 impl Connection {

@@ -390,7 +390,7 @@ impl Calls {
     /// Replies to the calls about the whole node whose figures have arrived, and requests the next.
     #[inline]
     pub(crate) fn report(&mut self, core: &Core, resp: &mut RespFrontend) {
-        if let Some(figures) = resp.take_figures() {
+        if let Some(figures) = resp.outbox().take_figures() {
             self.report_with(core, &figures);
         }
         if self.reporting.is_empty() && !self.reports.is_empty() {

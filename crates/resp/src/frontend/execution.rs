@@ -1,24 +1,28 @@
 //! Dispatches one command: to the core, to the connection's transaction queue, or to a handler in
-//! the frontend.
+//! `commands`.
 
-use super::access::audit::Audited;
-use super::access::exec_aborted;
-use super::commands::transactions::Queued;
-use super::commands::{
-    acl, cluster, cluster_settings, cluster_wide, connection_commands, debug, monitor, node_scope, pubsub,
-    sentinel, server_commands, standalone, with_multi,
+use super::STOPPING;
+use crate::access::audit::Audited;
+use crate::access::exec_aborted;
+use crate::commands::admin::{AdminRequest, check_relayed_size};
+use crate::commands::client_kill::NO_SUCH_CLIENT;
+use crate::commands::cluster_wide::Gathered;
+use crate::commands::transactions::Queued;
+use crate::commands::{
+    acl, admin, client_kill, cluster, cluster_settings, cluster_wide, connection_commands, debug,
+    dump_restore, migration, monitor, pubsub, scripts, sentinel, server_commands, standalone, tracking,
+    with_multi,
 };
-use super::connection::dispatch::{CommandMeta, Dispatch};
-use super::connection::pipeline::ReplyTransform;
-use super::connection::rejected::{self, Setting};
-use super::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode};
-use super::node_wide::needs::Need;
-use super::state::context::Context;
-use super::state::hot_keys::HotKeys;
-use super::{RespFrontend, STOPPING, Sibling, row_number};
+use crate::connection::dispatch::{CommandMeta, Dispatch};
+use crate::connection::rejected::Setting;
+use crate::connection::{Awaited, Connection, ParsedCommand, Progress, ReplyMode, rejected};
+use crate::node_wide::needs::Need;
+use crate::node_wide::relayed::{self, Caller};
+use crate::state::context::Context;
+use crate::state::hot_keys::HotKeys;
+use crate::{RespFrontend, Sibling, access, row_number};
 use bytes::Bytes;
 use node::Core;
-use observe::metrics::OutcomeClass;
 use proto::command::Command;
 use proto::commands::{
     AclCommand, ConnectionCommand, Family, ParsedRequest, Row, ScriptCommand, ServerCommand, StoredCall,
@@ -27,8 +31,6 @@ use proto::commands::{
 use proto::reply::Reply;
 use proto::script_calls::Ending;
 use proto::time::Now;
-use proto::watch::WatchRequest;
-use std::time::Duration;
 use worker::io::Input;
 
 impl RespFrontend {
@@ -60,18 +62,22 @@ impl RespFrontend {
             ..
         }) = row
         {
-            let Some(undelayed) = self.delay_login(connection, head, now) else { return };
+            let Some(undelayed) = self.parking.delay_login(connection, head, &self.shared.security, now)
+            else {
+                return;
+            };
             head = undelayed;
         }
         if self.shared.pause.is_active(now.mono)
             && row.as_ref().is_ok_and(|row| self.shared.pause.delays(connection, row, &head.argv))
         {
-            return self.hold_paused(connection, head);
+            return self.parking.pause(connection, head);
         }
         if let Ok(row) = row
             && !matches!(row.family, Family::Data(_))
             && others.is_empty()
-            && let Some(need) = self.unmet_need(connection, row, &head.argv, core)
+            && self.shared.figures.is_none()
+            && let Some(need) = Need::of_client(connection, row, &head.argv, core)
         {
             connection.put_back(head);
             return self.park_client(connection, need);
@@ -91,7 +97,7 @@ impl RespFrontend {
             }
             _ if self.drains_until.is_some() => Dispatch::ReplyAndClose(Reply::error(STOPPING)),
             Err(_) if rejected::is_http(&head.argv) && !connection.is_exchange() => {
-                return self.reject_http(connection, now.mono);
+                return self.acceptor.reject_http(connection, now.mono);
             }
             Err(rejection) => Dispatch::Reply(self.reject_unresolved(connection, &head.argv, rejection)),
             Ok(row) => {
@@ -153,7 +159,7 @@ impl RespFrontend {
         now: Now,
     ) -> Option<Dispatch> {
         let (row, unmet) = (&table()[number], connection.begin_command(number, now.mono));
-        let rejection = self.authorize(connection, row, argv, now).or(unmet)?;
+        let rejection = access::authorize(&self.shared.security, connection, row, argv, now).or(unmet)?;
         self.shared.command_stats.count(number, Ending::Rejected, 1);
         // The commands of an exchange must not run outside of their transaction.
         let is_last = connection.is_exchange() && row.name == "multi";
@@ -173,7 +179,8 @@ impl RespFrontend {
         let row = &table()[meta.row];
         let (database, request) = (connection.session().database, connection.pipeline().next_request());
         let line = self
-            .is_monitored()
+            .monitors
+            .is_active()
             .then(|| monitor::client_line(&*self.shared.host, connection, (row, &head.argv, database)))
             .flatten();
         // Other commands of the frontend are too short to be worth a clock reading.
@@ -193,10 +200,10 @@ impl RespFrontend {
             return dispatch;
         }
         if let Some(audited) = audited {
-            self.audit_dispatched(connection, audited, &dispatch);
+            self.audits.dispatched(connection, audited, &dispatch);
         }
         if let Some(line) = line {
-            self.show(connection, row, request, line);
+            self.monitors.show(connection, row, request, line);
             self.send_to_monitors(core, now);
         }
         if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
@@ -216,7 +223,7 @@ impl RespFrontend {
     fn dispatch_command(
         &mut self,
         connection: &mut Connection,
-        head: ParsedCommand,
+        mut head: ParsedCommand,
         meta: CommandMeta,
         core: &mut Core,
         others: &mut [Sibling<'_>],
@@ -237,7 +244,10 @@ impl RespFrontend {
         if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
             return match pubsub::restriction_error(connection, row) {
                 Some(rejection) => Dispatch::Reply(rejection),
-                None => self.call_stored(connection, head, call, meta, core, now),
+                None => {
+                    let step = scripts::call(connection, &mut head, call, &self.shared.scripts);
+                    self.continue_script(connection, head, step, meta, core, now)
+                }
             };
         }
         if let Some(rejection) = standalone::rejection(connection.peer().port, row) {
@@ -270,18 +280,29 @@ impl RespFrontend {
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
-            Family::Scripts(ScriptCommand::Flush) => self.flush_scripts(connection, head, meta, core, now),
-            Family::Scripts(command) => self.script_command(connection, command, argv, meta, core, now),
-            Family::Payload(command) => self.payload_command(connection, command, argv, meta, core, now),
+            Family::Scripts(ScriptCommand::Flush) => {
+                let cache = &mut self.shared.scripts;
+                let step = scripts::flush(connection, &mut head, cache, &mut self.outbox, core, now);
+                self.continue_script(connection, head, step, meta, core, now)
+            }
+            Family::Scripts(command) => {
+                let cache = &mut self.shared.scripts;
+                let planned = scripts::plan(connection, command, argv, cache, &mut self.outbox, core);
+                self.submit_planned(connection, argv, planned, meta, core, now)
+            }
+            Family::Payload(command) => {
+                let planned = dump_restore::plan(connection, command, argv, core);
+                self.submit_planned(connection, argv, planned, meta, core, now)
+            }
             Family::Subscription(command) => {
-                let subscribed = self.subscribe(connection, command, row, argv, core, now);
+                let subscribed = pubsub::subscribe(connection, command, row, argv, core, now);
                 subscribed.map_or_else(Dispatch::Reply, |replies| connection.reply_all(replies, now))
             }
             Family::Server(ServerCommand::QuartetFault) => {
-                self.fault(connection, argv, meta).map_or(Dispatch::NoReply, Dispatch::Reply)
+                admin::submit_fault(connection, argv, meta, &*self.shared.host, &mut self.outbox)
             }
             Family::Server(ServerCommand::QuartetDoctor | ServerCommand::QuartetRelay) => {
-                self.submit_admin(connection, argv, meta)
+                admin::submit(connection, argv, meta, &mut self.outbox)
             }
             Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
                 self.set_cluster_settings(connection, argv, meta, core, now)
@@ -290,7 +311,7 @@ impl RespFrontend {
                 Dispatch::Reply(debug::run(argv, &self.shared, core, others))
             }
             Family::Server(ServerCommand::QuartetMigration) => {
-                Dispatch::Reply(self.migration_command(connection, argv, core))
+                Dispatch::Reply(migration::run(connection, argv, &mut self.shared, core))
             }
             Family::Server(ServerCommand::QuartetFeed) => {
                 self.feed_command(connection, argv, meta, core, now)
@@ -298,13 +319,17 @@ impl RespFrontend {
             Family::Server(ServerCommand::ReplConf) => {
                 Dispatch::Reply(connection.session_mut().sync.set(&argv[1..]))
             }
-            Family::Server(ServerCommand::Sync) => self.begin_rdb_transfer(connection, core, now),
-            Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
+            Family::Server(ServerCommand::Sync) => {
+                self.rdb_transfers.begin(connection, &self.shared, core, now)
+            }
+            Family::Server(ServerCommand::Monitor) => {
+                Dispatch::Reply(self.monitors.add(connection, &mut self.outbox))
+            }
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
                 self.change_users(connection, command, argv, meta, core, now)
             }
             Family::Server(_) if let Some(Need::Worker(worker)) = Need::of(row, argv, core) => {
-                self.forward(worker, connection, argv, meta)
+                relayed::forward(worker, connection, argv, meta, &mut self.outbox)
             }
             _ if cluster_wide::is_cluster_wide(connection.peer().port, row) => {
                 self.run_everywhere(connection, argv, meta, core, others, now)
@@ -326,9 +351,6 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         match row.family {
-            Family::Connection(ConnectionCommand::Tracking(command)) => {
-                return Dispatch::Reply(self.tracking_command(connection, command, argv, others));
-            }
             Family::Acl(command) => {
                 return Dispatch::Reply(acl::run(connection, command, row, argv, &self.shared.security));
             }
@@ -339,7 +361,7 @@ impl RespFrontend {
                 return Dispatch::Reply(self.hot_keys(argv, others, now));
             }
             Family::Connection(ConnectionCommand::ClientUnblock) => {
-                return self.client_unblock(argv, core, others, now);
+                return client_kill::unblock(argv, &self.connections, core, others, now);
             }
             Family::Connection(ConnectionCommand::ClientPause) => {
                 return Dispatch::Reply(self.shared.pause.extend(argv, now.mono));
@@ -349,7 +371,7 @@ impl RespFrontend {
                 return Dispatch::Reply(Reply::OK);
             }
             Family::Connection(ConnectionCommand::Reset) => {
-                self.stop_tracking(connection.id());
+                tracking::stop(connection.id(), &mut self.shared, &mut self.queues);
                 pubsub::unsubscribe_all(connection, core, now);
             }
             _ => {}
@@ -363,6 +385,9 @@ impl RespFrontend {
             shared: &mut self.shared,
         };
         match row.family {
+            Family::Connection(ConnectionCommand::Tracking(command)) => {
+                Dispatch::Reply(tracking::run(connection, command, argv, &mut context, &mut self.queues))
+            }
             Family::Connection(command) => connection_commands::run(connection, command, row, argv, &context),
             Family::Cluster(command) => Dispatch::Reply(cluster::run(command, argv, &context, self.me)),
             _ => Dispatch::Reply(server_commands::run(row, argv, &mut context)),
@@ -375,8 +400,35 @@ impl RespFrontend {
         HotKeys::run(others.chain([&mut self.shared.hot_keys]).collect(), argv, &*self.shared.host, now)
     }
 
-    /// Parses and submits a command on keys.
-    pub(super) fn data_command(
+    /// Runs a command of `cluster_wide`. Later commands of its connection wait for it.
+    pub(super) fn run_everywhere(
+        &mut self,
+        connection: &mut Connection,
+        argv: &[Bytes],
+        meta: CommandMeta,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let row = &table()[meta.row];
+        if let Err(error) = check_relayed_size(argv) {
+            return Dispatch::Reply(error);
+        }
+        let dispatch = self.run_local(connection, row, argv, core, others, now);
+        let own = connection.reply_in_exec(dispatch);
+        if matches!(&own, Reply::Error(text) if text != NO_SUCH_CLIENT) {
+            return Dispatch::Reply(own);
+        }
+        let (gathered, request) =
+            (Gathered::new(row, connection.restrictions().cloned(), own), connection.reserve_reply(meta));
+        connection.await_reply(request, Awaited::Cluster);
+        let everywhere = AdminRequest::Everywhere { words: argv.to_vec(), gathered };
+        self.outbox.queue_admin((connection.id(), request, everywhere));
+        Dispatch::NoReply
+    }
+
+    /// CONFIG SET that includes cluster settings.
+    pub(super) fn set_cluster_settings(
         &mut self,
         connection: &mut Connection,
         argv: &[Bytes],
@@ -384,93 +436,61 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let mut parsed = match parse_request_in(connection.session().database, argv) {
-            Ok(parsed) => parsed,
-            Err(rejection) => {
-                self.tally_of(connection).count(table()[meta.row].name, OutcomeClass::Error, Duration::ZERO);
-                if table()[meta.row].name == "watch" {
-                    connection.session_mut().transaction.lose_watch();
-                }
-                return Dispatch::Reply(rejection);
-            }
-        };
-        if let Some(mut watch) = WatchRequest::of(&parsed.request.command) {
-            connection.restrict_watch(&mut watch, &table()[meta.row], argv);
-            parsed.request.command = Command::Changes(watch);
-        }
-        connection.fill(&mut parsed.request, now.mono);
-        let awaited = match &parsed.request.command {
-            Command::Watch { keys } => return self.watch_keys(connection, keys.clone(), meta, core, now),
-            // Later commands do not start until it completes.
-            Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
-            Command::Changes(watch) if !watch.blocks() => Some(Awaited::Attempt),
-            Command::Blocking(_) | Command::Changes(_) => Some(Awaited::Element(Default::default())),
-            Command::SessionResume { .. } => Some(Awaited::Session { sends_reply: !meta.is_silent }),
-            Command::Script(script) => {
-                if self.keep_script(&script.source) && !table()[meta.row].calls_stored_script() {
-                    self.share_script(&script.source, core, now);
-                }
-                None
-            }
-            _ => None,
-        };
-        self.shared.trace.record_command(connection.trace_number(), argv);
-        let row = &table()[meta.row];
-        let transform = match parsed.request.command {
-            Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
-            _ => connection.hiding_keys(row, node_scope::limit(&mut parsed.request, connection, core)),
-        };
-        match self.submit(connection, parsed, meta, transform, core, now) {
-            Ok(request) => {
-                if let Some(awaited) = awaited {
-                    connection.await_reply(request, awaited);
-                }
-                Dispatch::NoReply
-            }
-            Err(rejection) => Dispatch::Reply(rejection),
+        cluster_settings::prepare(argv, &mut self.shared, core).map_or_else(Dispatch::Reply, |settings| {
+            self.setting_changes.add(
+                Caller::waiting(connection, meta),
+                settings,
+                self.users_generation,
+                now.mono,
+            );
+            self.poll_pending_settings(core, now);
+            Dispatch::NoReply
+        })
+    }
+
+    pub(super) fn poll_pending_settings(&mut self, core: &mut Core, now: Now) {
+        for (caller, reply) in self.setting_changes.poll(&self.shared.security, core, now) {
+            self.reply_to(caller, reply, now.mono);
         }
     }
 
-    /// WATCH of keys with these stored names.
-    pub(super) fn watch_keys(
+    /// Starts a change of users.
+    pub(super) fn change_users(
         &mut self,
         connection: &mut Connection,
-        keys: Vec<Bytes>,
+        command: AclCommand,
+        argv: &[Bytes],
         meta: CommandMeta,
-        core: &mut Core,
+        core: &Core,
         now: Now,
     ) -> Dispatch {
-        if connection.session().transaction.is_open() {
-            return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
-        }
-        let submitted =
-            self.submit_linearizable(connection, Command::Watch { keys: keys.clone() }, meta, core, now);
-        if submitted.is_err() {
-            connection.session_mut().transaction.lose_watch();
-        }
-        submitted.map_or_else(Dispatch::Reply, |request| {
-            connection.await_reply(request, Awaited::Versions { keys });
-            Dispatch::NoReply
-        })
+        self.user_changes.prepare(command, argv, &self.shared, core).map_or_else(
+            Dispatch::Reply,
+            |proposal| {
+                let caller = Caller::waiting(connection, meta);
+                self.user_changes.add(caller, command, proposal, self.users_generation, now.mono);
+                Dispatch::NoReply
+            },
+        )
     }
 }
 
 impl Connection {
     /// Keeps the arguments of the command just dispatched, if it is in flight.
-    pub(super) fn keep_arguments(&mut self, words: Vec<Bytes>, dispatch: &Dispatch) {
+    pub(crate) fn keep_arguments(&mut self, words: Vec<Bytes>, dispatch: &Dispatch) {
         if matches!(dispatch, Dispatch::NoReply) {
             self.keep_submitted(words);
         }
     }
 
     /// Sends several replies to one command.
-    pub(super) fn reply_all(&mut self, replies: Vec<Reply>, now: Now) -> Dispatch {
+    pub(crate) fn reply_all(&mut self, replies: Vec<Reply>, now: Now) -> Dispatch {
         replies.into_iter().for_each(|reply| self.reply(reply, now.mono));
         Dispatch::NoReply
     }
 
     /// Queues a command for EXEC.
-    pub(super) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
+    pub(crate) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
         let (port, transaction) = (self.peer().port, &mut self.session_mut().transaction);
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
@@ -492,7 +512,7 @@ impl Connection {
     }
 
     /// Queues a reply that is already known for EXEC.
-    pub(super) fn queue_known(&mut self, reply: Reply) -> Reply {
+    pub(crate) fn queue_known(&mut self, reply: Reply) -> Reply {
         self.session_mut().transaction.queue(Queued::Known(reply), &[])
     }
 }

@@ -1,0 +1,237 @@
+//! Fair scheduling: reads sockets, and starts a few commands per connection at a time.
+//!
+//! Invariant: a connection that is taken for a turn ends in `settle` or in `remove`.
+
+use crate::admission::queues::Lane;
+use crate::admission::{
+    COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, read_ahead_bytes,
+};
+use crate::connection::timeouts::SWEEP_INTERVAL;
+use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES, Share};
+use crate::limits::MAX_NODE_REQUEST_BYTES;
+use crate::{Readiness, RespFrontend, index_of};
+use node::Core;
+use proto::ids::ConnectionId;
+use proto::time::Now;
+use worker::io::Input;
+
+/// The resources of one turn of the event loop.
+struct Turn<'a> {
+    core: &'a mut Core,
+    now: Now,
+    scratch: &'a mut [u8],
+    /// How many more commands may start in it.
+    left: usize,
+}
+
+impl RespFrontend {
+    /// Records a readiness event, unless the connection has ended.
+    pub fn ready(&mut self, connection: ConnectionId, readiness: Readiness) {
+        if self.connections.get(connection).is_some() {
+            self.ready_at(index_of(connection), readiness);
+        }
+    }
+
+    /// The same for the connection with this [index](RespFrontend::next_index).
+    pub fn ready_at(&mut self, at: usize, readiness: Readiness) {
+        let Some(connection) = self.connections.at_mut(at) else { return };
+        if connection.note_readiness(readiness) {
+            // Sent now, because a wake-up for the connection may arrive before its turn.
+            self.shared.core_inputs.push(Input::StopWaiting { connection: connection.id() });
+        }
+        if readiness.is_readable {
+            // Clients that do not pipeline have priority.
+            self.queues.push(if connection.is_idle() { Lane::Idle } else { Lane::Ready }, connection);
+        }
+        if readiness.is_writable && connection.has_output() {
+            self.queues.flush_later(connection);
+        }
+    }
+
+    /// Reads the clients' input through `scratch`, and submits complete commands to the core.
+    pub fn turn(&mut self, core: &mut Core, now: Now, scratch: &mut [u8]) {
+        self.shared.backups.expire(now.mono);
+        self.follow_users(core, now);
+        if self.failover.is_due(now.mono) {
+            for connection in
+                self.failover.check(&mut self.connections, &self.shared.sentinel, core, now.mono)
+            {
+                self.remove(connection, core, now);
+            }
+        }
+        while let Some(id) = self.parking.pop_login(now.mono) {
+            if let Some(mut connection) = self.connections.take(id) {
+                connection.unpark();
+                self.settle(connection, core, now);
+            }
+        }
+        if self.parking.has_paused() && !self.shared.pause.is_active(now.mono) {
+            self.retry_paused(core, now);
+        }
+        if !self.setting_changes.is_empty() {
+            self.poll_pending_settings(core, now);
+        }
+        self.admission.tick(self.queues.len(Lane::Admission) > 0, now.mono);
+        // These connections usually send one command each, and have their own quota.
+        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN };
+        self.serve(Lane::Idle, &mut turn);
+        turn.left = COMMANDS_PER_TURN;
+        self.serve(Lane::Ready, &mut turn);
+        self.serve(Lane::Admission, &mut turn);
+        if !self.user_changes.is_empty() {
+            for (caller, reply) in self.user_changes.poll(&self.shared.security, turn.core, now) {
+                self.reply_to(caller, reply, now.mono);
+            }
+        }
+        if now.mono - self.last_sweep >= SWEEP_INTERVAL {
+            self.last_sweep = now.mono;
+            self.sweep(turn.core, now);
+        }
+        self.step_core_inputs(turn.core, now);
+    }
+
+    /// Gives a turn to the connections that are in a lane now, while commands may start.
+    #[inline]
+    fn serve(&mut self, lane: Lane, turn: &mut Turn<'_>) {
+        for _ in 0..self.queues.len(lane) {
+            if turn.left == 0 || lane == Lane::Admission && !self.admission.has_room() {
+                break;
+            }
+            if let Some(connection) = self.queues.pop(lane, &mut self.connections) {
+                self.visit(connection, turn);
+            }
+        }
+    }
+
+    /// A connection's turn.
+    fn visit(&mut self, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
+        let result = self.pump(&mut connection, turn);
+        connection.close_if_ended();
+        if connection.has_output() {
+            self.queues.flush_later(&mut connection);
+        }
+        if result.is_err() {
+            return self.remove(*connection, turn.core, turn.now);
+        }
+        if connection.has_commands() {
+            self.queues.push(Lane::Admission, &mut connection);
+        }
+        self.settle(connection, turn.core, turn.now);
+    }
+
+    /// Starts buffered commands and reads more, up to the connection's share of the turn.
+    fn pump(&mut self, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), ConnectionEnd> {
+        let now = turn.now;
+        if let (Some(_), Some(transport)) =
+            (connection.lingering_since(), self.connections.transport(connection.id()))
+        {
+            return connection.discard_input(transport, turn.scratch);
+        }
+        let (mut read, mut skipped, mut quota) = (0, 0, COMMANDS_PER_VISIT.min(turn.left));
+        loop {
+            while quota > 0 && connection.may_parse() {
+                match connection.parse(now.mono) {
+                    Ok(true) if connection.is_head_pointless() => {
+                        connection.take_head();
+                        skipped += 1;
+                        if skipped == SKIPS_PER_COMMAND {
+                            (skipped, quota, turn.left) = (0, quota - 1, turn.left - 1);
+                        }
+                    }
+                    Ok(true)
+                        if self
+                            .admission
+                            .admits(connection.pipeline().in_flight, connection.accounted().in_flight) =>
+                    {
+                        let head = connection.take_head().expect("just parsed");
+                        (quota, turn.left) = (quota - 1, turn.left - 1);
+                        self.execute(connection, head, turn.core, &mut [], now);
+                    }
+                    Ok(_) => break,
+                    Err(error) => connection.reject_input(&error, turn.core.planted(), now.mono),
+                }
+            }
+            if !self.should_read(connection) || read >= READ_PER_TURN_BYTES {
+                return Ok(());
+            }
+            if connection.is_blocked() {
+                if connection.overflows(self.shared.buffers.are_requests_full()) {
+                    return Ok(());
+                }
+            } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
+                && connection.request_bytes() > SMALL_BYTES
+                && !self.shared.buffers.claim_privilege(connection.id())
+            {
+                return Ok(()); // the sweep gives it another turn
+            }
+            let Some(transport) = self.connections.transport(connection.id()) else { return Ok(()) };
+            match connection.read(transport, turn.scratch, now.mono) {
+                0 => return Ok(()),
+                n => {
+                    read += n;
+                    self.shared.counts.input_bytes += n as u64;
+                    self.tallies.of(connection).input_bytes += n as u64;
+                }
+            }
+        }
+    }
+
+    /// Whether to read more from this connection.
+    fn should_read(&self, connection: &Connection) -> bool {
+        let ahead = connection.ahead_bytes();
+        let may_be_ahead = read_ahead_bytes(self.acceptor.open());
+        connection.may_read()
+            && (ahead < may_be_ahead || !connection.has_unstarted() || connection.is_blocked())
+    }
+
+    /// Puts a connection back after its turn and queues the next turn if needed, or closes it.
+    pub(super) fn settle(&mut self, mut connection: Box<Connection>, core: &mut Core, now: Now) {
+        let is_over = match self.connections.transport(connection.id()) {
+            Some(transport) => connection.finish(transport, now.mono),
+            None => connection.finish_exchange(),
+        };
+        if is_over {
+            return self.remove(*connection, core, now);
+        }
+        self.account(connection.recount());
+        connection.end_turn(self.shared.buffers.unread_allowance(), now.mono);
+        let is_large = connection.accounted().request_bytes > SMALL_BYTES;
+        if !is_large {
+            self.shared.buffers.release_privilege(connection.id());
+        }
+        if connection.must_stop_waiting() {
+            core.step(now, Input::StopWaiting { connection: connection.id() });
+        }
+        let waits_for_budget = is_large && self.shared.buffers.delays_large(connection.id());
+        let may_begin = connection.has_commands()
+            && (!connection.is_in(Queue::Admission) || connection.pipeline().in_flight == 0);
+        let may_read = match connection.lingering_since() {
+            Some(_) => connection.is_readable(),
+            None => self.should_read(&connection) && !waits_for_budget,
+        };
+        if may_begin || may_read {
+            self.queues.push(Lane::Ready, &mut connection);
+        }
+        self.connections.put_back(connection);
+    }
+
+    /// Changes a connection's share of the accounts.
+    pub(super) fn account(&mut self, (now, before): (Share, Share)) {
+        self.shared.buffers.requests.count(now.request_bytes, before.request_bytes);
+        self.shared.buffers.replies.count(now.reply_bytes, before.reply_bytes);
+        self.admission.count(now.in_flight, before.in_flight);
+    }
+
+    /// Lets the paused connections try their commands again, unless their clients have left.
+    pub(super) fn retry_paused(&mut self, core: &mut Core, now: Now) {
+        for id in self.parking.take_paused() {
+            if let Some(mut connection) = self.connections.take(id) {
+                connection.unpark();
+                if connection.is_disconnected() {
+                    connection.discard_commands();
+                }
+                self.settle(connection, core, now);
+            }
+        }
+    }
+}
