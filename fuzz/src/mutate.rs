@@ -1,25 +1,7 @@
 //! The mutations that CI runs: small changes to corpus files, generated from fixed seeds so that
 //! every machine runs the same ones. Longer, coverage-guided runs use libFuzzer.
 
-/// SplitMix64.
-#[derive(Clone, Debug)]
-pub struct Rng(pub u64);
-
-impl Rng {
-    /// The next number.
-    pub fn number(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    }
-
-    /// A number below `bound`; 0 if that is 0.
-    pub fn below(&mut self, bound: usize) -> usize {
-        if bound == 0 { 0 } else { (self.number() % bound as u64) as usize }
-    }
-}
+use seeded::Random;
 
 /// Boundary values and delimiters that often trip up decoders.
 const ODD: &[&[u8]] = &[
@@ -52,45 +34,45 @@ const ODD: &[&[u8]] = &[
 ];
 
 /// A file of the corpus, changed in a few places.
-pub fn mutated(rng: &mut Rng, corpus: &[Vec<u8>], longest_bytes: usize) -> Vec<u8> {
-    let mut bytes = corpus.get(rng.below(corpus.len())).cloned().unwrap_or_default();
-    for _ in 0..1 + rng.below(5) {
-        let at = rng.below(bytes.len() + 1);
-        match rng.below(9) {
+pub fn mutated(rng: &mut Random, corpus: &[Vec<u8>], longest_bytes: usize) -> Vec<u8> {
+    let mut bytes = corpus.get(rng.index(corpus.len())).cloned().unwrap_or_default();
+    for _ in 0..1 + rng.index(5) {
+        let at = rng.index(bytes.len() + 1);
+        match rng.index(9) {
             0 | 1 => {
                 if let Some(byte) = bytes.get_mut(at) {
-                    *byte ^= 1 << rng.below(8);
+                    *byte ^= 1 << rng.index(8);
                 }
             }
             2 => {
-                let new = rng.number() as u8;
+                let new = rng.bits() as u8;
                 if let Some(byte) = bytes.get_mut(at) {
                     *byte = new;
                 }
             }
             3 => {
-                let odd = ODD[rng.below(ODD.len())];
+                let odd = ODD[rng.index(ODD.len())];
                 bytes.splice(at..at, odd.iter().copied());
             }
             4 => {
-                let odd = ODD[rng.below(ODD.len())];
+                let odd = ODD[rng.index(ODD.len())];
                 let end = (at + odd.len()).min(bytes.len());
                 bytes.splice(at..end, odd.iter().copied());
             }
             5 => {
-                let end = (at + rng.below(16)).min(bytes.len());
+                let end = (at + rng.index(16)).min(bytes.len());
                 bytes.drain(at..end);
             }
             6 => {
-                let end = (at + rng.below(40)).min(bytes.len());
+                let end = (at + rng.index(40)).min(bytes.len());
                 let part = bytes[at..end].to_vec();
-                let to = rng.below(bytes.len() + 1);
+                let to = rng.index(bytes.len() + 1);
                 bytes.splice(to..to, part);
             }
             7 => {
-                let other = corpus.get(rng.below(corpus.len())).cloned().unwrap_or_default();
-                let from = rng.below(other.len() + 1);
-                let end = (from + rng.below(200)).min(other.len());
+                let other = corpus.get(rng.index(corpus.len())).cloned().unwrap_or_default();
+                let from = rng.index(other.len() + 1);
+                let end = (from + rng.index(200)).min(other.len());
                 bytes.splice(at..at, other[from..end].iter().copied());
             }
             _ => bytes.truncate(at),

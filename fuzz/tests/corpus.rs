@@ -4,8 +4,9 @@
 //! announced length fails the test. Each test therefore needs its own process, which nextest
 //! provides.
 
-use fuzz::mutate::{Rng, mutated};
+use fuzz::mutate::mutated;
 use fuzz::{TARGETS, Target};
+use seeded::Random;
 use std::path::PathBuf;
 
 /// The memory that the inputs of a target may take, besides what the process has before them.
@@ -60,7 +61,7 @@ fn run_all(target: &Target, corpus: Vec<(PathBuf, Vec<u8>)>) {
     let files: Vec<Vec<u8>> = corpus.into_iter().map(|(_, bytes)| bytes).collect();
     let rounds = std::env::var("QUARTET_FUZZ_ROUNDS").ok().and_then(|text| text.parse().ok());
     for round in 0..rounds.unwrap_or(target.rounds) {
-        let bytes = mutated(&mut Rng(round), &files, target.longest_bytes);
+        let bytes = mutated(&mut Random::new(round), &files, target.longest_bytes);
         run(target, &format!("round {round}"), &bytes);
     }
 }

@@ -2,10 +2,11 @@
 //! correct, buggy and corrupted. Few distinct values and many unknown outcomes maximize the number
 //! of explanations.
 
-use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, corrupt, history};
+use crate::register::{EVERYTHING, NUMBERS, Shape, TEXTS, corrupt, history};
 use checker::{
     Operation, Record, SearchLimits, Verdict, check_by_search, check_by_search_of_values, check_by_version,
 };
+use seeded::Random;
 
 fn operations(records: &[(usize, Record)]) -> Vec<Operation> {
     for (_, record) in records {
@@ -65,7 +66,7 @@ const SOAK_SEEDS: std::ops::Range<u64> = 4_000..400_000;
 fn correct_store(seeds: std::ops::Range<u64>) {
     let mut tally = Tally::default();
     for seed in seeds {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let shape = shape(&mut random, None);
         let records = history(&mut random, shape);
         assert!(
@@ -80,7 +81,7 @@ fn correct_store(seeds: std::ops::Range<u64>) {
 fn store_with_bugs(seeds: std::ops::Range<u64>) {
     let mut tally = Tally::default();
     for seed in seeds {
-        let mut random = Random(seed ^ 0xB06);
+        let mut random = Random::new(seed ^ 0xB06);
         let shape = shape(&mut random, Some(5));
         let records = history(&mut random, shape);
         check_both(seed, &records, &mut tally);
@@ -92,7 +93,7 @@ fn store_with_bugs(seeds: std::ops::Range<u64>) {
 fn corrupted_histories(seeds: std::ops::Range<u64>) {
     let mut tally = Tally::default();
     for seed in seeds {
-        let mut random = Random(seed ^ 0x5B01_1ED0);
+        let mut random = Random::new(seed ^ 0x5B01_1ED0);
         let shape = shape(&mut random, None);
         let mut records = history(&mut random, shape);
         for _ in 0..1 + random.below(3) {

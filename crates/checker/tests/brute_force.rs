@@ -8,8 +8,9 @@
 use crate::brute::generator::{GeneratorOptions, corrupt, draw, untie};
 use crate::brute::{causal, linearizable, sequential};
 use crate::lines::text;
-use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};
+use crate::register::{EVERYTHING, NUMBERS, Shape, TEXTS};
 use checker::{Class, History, Level, SearchLimits, check_history};
+use seeded::Random;
 
 const CI_HISTORIES: u64 = 20_000;
 const SOAK_HISTORIES: u64 = 1_000_000;
@@ -50,7 +51,7 @@ fn compare(seed: u64, level: Level, history: &History, holds: impl Fn() -> bool,
 fn of_linearizable(seeds: std::ops::Range<u64>) -> Tally {
     let mut tally = Tally::default();
     for seed in seeds {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let shape = Shape {
             clients: 2 + random.below(3),
             operations: 3 + random.below(6),
@@ -78,7 +79,7 @@ fn of_generator(
 ) -> Tally {
     let mut tally = Tally::default();
     for seed in seeds {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let options = GeneratorOptions {
             operations: 8,
             careless_one_in: 1 + random.below(3),

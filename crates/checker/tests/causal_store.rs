@@ -8,11 +8,11 @@
 //! no effects, no gc floor and no lost disks.
 
 use crate::lines::{check_level, text};
-use crate::register::Random;
 use checker::{
     Class, Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Rule, Scope, SearchLimits, Status,
     check_history,
 };
+use seeded::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NODES: usize = 3;
@@ -380,7 +380,7 @@ impl Store {
 #[test]
 fn a_correct_store_always_passes() {
     for seed in 0..1_500 {
-        let history = Store::run(&mut Random(seed), DisabledRule::Nothing, 70);
+        let history = Store::run(&mut Random::new(seed), DisabledRule::Nothing, 70);
         for level in [Level::Sequential, Level::Causal, Level::Eventual] {
             if !history.records.iter().any(|(_, record)| record.level.as_deref() == Some(level.as_str())) {
                 continue;
@@ -405,7 +405,7 @@ fn as_clients_see_it(random: &mut Random, mut history: History) -> History {
 
 #[track_caller]
 fn is_kept_as_clients_see_it(seed: u64, steps: u64) {
-    let random = &mut Random(seed);
+    let random = &mut Random::new(seed);
     let history = Store::run(random, DisabledRule::Nothing, steps);
     let history = as_clients_see_it(random, history);
     let report = check_history(&history, Scope::All, SearchLimits::default()).unwrap();
@@ -435,7 +435,7 @@ fn a_store_with_a_disabled_rule_is_found() {
     ];
     for (off, level, rule) in cases {
         let found = (0..300).any(|seed| {
-            let history = Store::run(&mut Random(seed), off, 70);
+            let history = Store::run(&mut Random::new(seed), off, 70);
             check_level(&history, level).violations.iter().any(|violation| violation.rule == rule)
         });
         assert!(found, "{off:?} was never found as {rule:?}");
@@ -446,7 +446,7 @@ fn a_store_with_a_disabled_rule_is_found() {
 fn a_corrupted_reply_is_found() {
     let mut found: BTreeMap<Rule, u32> = BTreeMap::new();
     for seed in 0..600 {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let mut history = Store::run(random, DisabledRule::Nothing, 70);
         let level = if random.one_in(2) { Level::Causal } else { Level::Eventual };
         let replies: Vec<usize> = (0..history.records.len())

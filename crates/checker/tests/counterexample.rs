@@ -2,11 +2,11 @@
 
 use crate::cluster::Cluster;
 use crate::lines::{history, text};
-use crate::register::Random;
 use checker::{
     Class, Counterexample, History, Level, Rule, Scope, SearchLimits, ShrinkLimits, check_history,
     counterexamples, to_svg,
 };
+use seeded::Random;
 
 fn found(history: &History, scope: Scope, limits: ShrinkLimits) -> Vec<Counterexample> {
     let search = SearchLimits::default();
@@ -131,7 +131,7 @@ fn a_search_that_hits_its_limit_reports_that() {
 /// and without any one of its operations it is not.
 #[test]
 fn no_operation_of_a_counterexample_can_be_left_out() {
-    let mut random = Random(7);
+    let mut random = Random::new(7);
     let (mut examples, mut smallest, mut largest) = (0, usize::MAX, 0);
     for _ in 0..400 {
         let mut history = Cluster::run(&mut random, 60).history;

@@ -3,12 +3,13 @@
 //!
 //! No time is measured. A checker returns *undecided* beyond its bounds, and then the test fails.
 
-use crate::register::{EVERYTHING, Random, Shape, TEXTS, history};
+use crate::register::{EVERYTHING, Shape, TEXTS, history};
 use checker::{Class, Level, OpName, Record, SearchLimits, check_records};
+use seeded::Random;
 
 fn records(seed: u64, operations: u64, texts: u64, mix: &'static [OpName]) -> Vec<(usize, Record)> {
     let shape = Shape { clients: 8, operations, unknown_one_in: 5, texts, mix, bug_one_in: None };
-    history(&mut Random(seed), shape)
+    history(&mut Random::new(seed), shape)
 }
 
 #[track_caller]

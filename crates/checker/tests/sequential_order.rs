@@ -5,8 +5,8 @@
 
 use crate::cluster::Cluster;
 use crate::lines::{check_level, text};
-use crate::register::Random;
 use checker::{Class, History, Level, OpName, Record, Rule, SearchLimits, Status, check_history};
+use seeded::Random;
 use std::collections::BTreeMap;
 
 /// A place in the order: the timestamp, and whether it is a read, which is ordered after the
@@ -204,7 +204,7 @@ fn make_room(history: &mut History) {
 fn agree(seeds: std::ops::Range<u64>) {
     let (mut legal, mut wrong) = (0, 0);
     for seed in seeds {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut history = Cluster::small(&mut random).history;
         for _ in 0..random.below(7) {
             crate::cluster::corrupt(&mut random, &mut history);
@@ -235,7 +235,7 @@ fn the_checker_agrees_with_a_search_of_all_orders() {
 #[test]
 fn a_correct_store_always_passes() {
     for seed in 0..600 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let history = Cluster::run(&mut random, 120).history;
         let report = check_level(&history, Level::Sequential);
         assert_eq!(report.class, Class::Legal, "seed {seed}: {report}\n{}", text(&history));
@@ -293,7 +293,7 @@ fn surely_wrong(random: &mut Random, history: &mut History) -> Option<&'static [
 fn a_corrupted_reply_is_found() {
     let mut found: BTreeMap<Rule, u32> = BTreeMap::new();
     for seed in 0..1_500 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut history = Cluster::run(&mut random, 60).history;
         let Some(rules) = surely_wrong(&mut random, &mut history) else { continue };
         let report = check_level(&history, Level::Sequential);

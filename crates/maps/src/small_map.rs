@@ -241,11 +241,10 @@ mod tests {
     #[test]
     fn it_behaves_as_a_b_tree_does() {
         let (mut map, mut model) = (SmallMap::new(), BTreeMap::new());
-        let mut random = 1_u64;
+        let mut random = seeded::Random::new(1);
         for value in 0..5_000_u64 {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let key = (random >> 40) % 24;
-            match random >> 61 {
+            let key = random.below(24);
+            match random.below(8) {
                 0..3 => assert_eq!(map.insert(key, value), model.insert(key, value)),
                 3 => assert_eq!(map.remove(&key), model.remove(&key)),
                 4 | 5 => assert_eq!(map.entry(key).or_insert(value), model.entry(key).or_insert(value)),

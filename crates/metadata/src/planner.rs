@@ -223,6 +223,7 @@ fn runs(shards: &[usize]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seeded::Random;
 
     fn nodes(count: u64) -> BTreeSet<NodeId> {
         (1..=count).map(NodeId).collect()
@@ -239,18 +240,6 @@ mod tests {
 
     fn spread(loads: &[usize]) -> usize {
         loads.iter().max().unwrap_or(&0) - loads.iter().min().unwrap_or(&0)
-    }
-
-    struct Random(u64);
-
-    impl Random {
-        fn below(&mut self, bound: u64) -> u64 {
-            self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let mut z = self.0;
-            z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-            (z ^ (z >> 31)) % bound
-        }
     }
 
     /// A map with randomly placed replicas.
@@ -362,7 +351,7 @@ mod tests {
 
     #[test]
     fn for_any_placement_only_eligible_replicas_lead_and_the_plan_is_optimal() {
-        let mut random = Random(1);
+        let mut random = Random::new(1);
         for _ in 0..2_000 {
             let map = scattered(&mut random);
             let eligible = some_of(&mut random, &map);

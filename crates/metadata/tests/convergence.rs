@@ -9,20 +9,12 @@ use metadata::capacity::{Capacities, Capacity};
 use metadata::moves::{Situation, plan};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use proto::ids::{GroupId, LogIndex, NodeId};
+use seeded::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const GIB: u64 = 1 << 30;
 /// A cluster has settled after this many rounds without a move.
 const QUIET_ROUNDS: usize = 40;
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 24) % bound
-    }
-}
 
 struct World {
     random: Random,
@@ -35,7 +27,7 @@ struct World {
 
 impl World {
     fn draw(seed: u64) -> World {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let shards = [2, 8, 16, 32][random.below(4) as usize];
         let mut state = upgraded(cluster(3 + random.below(4) as u16, random.below(6) as u16, shards));
         let (zones, regions, is_cache) = (random.below(5), random.below(6), random.below(3) == 0);
@@ -166,7 +158,7 @@ fn a_cache_that_refills_at_once_is_balanced_by_count() {
     }
     let limits = state.members.keys().map(|node| (*node, GIB)).collect();
     let sizes: BTreeMap<_, _> = state.map.shards.iter().map(|it| (it.shard.group(), GIB)).collect();
-    let mut world = World { random: Random(1), state, limits, growth: Some(sizes.clone()), sizes };
+    let mut world = World { random: Random::new(1), state, limits, growth: Some(sizes.clone()), sizes };
     assert_eq!(world.converge(), Ok(()));
     assert_eq!(loads(&world.state).into_values().collect::<Vec<_>>(), [16; 6]);
 }

@@ -336,14 +336,8 @@ fn transactions_are_atomic_under_random_faults() {
 }
 
 fn storm(seed: u64) {
-    let state = Rc::new(Cell::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1));
-    let draws = state.clone();
-    let draw = move |below: u64| {
-        let next =
-            draws.get().wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        draws.set(next);
-        (next >> 33) % below
-    };
+    let random = Rc::new(std::cell::RefCell::new(seeded::Random::new(seed)));
+    let draw = move |below| random.borrow_mut().below(below);
     let mut cluster = started(3, 4);
     let lossy = draw.clone();
     cluster.lost = Some(Box::new(move |_| lossy(100) == 0));

@@ -260,11 +260,8 @@ fn programs_give_the_same_results_as_in_one_shard() {
         .collect();
     let (mut clusters, commands) =
         ([five, Cluster::new(1, 1).upgraded()], COMMANDS.split(';').collect::<Vec<_>>());
-    let mut state = 1u64;
-    let mut draw = |below: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) as usize % below
-    };
+    let mut random = seeded::Random::new(1);
+    let mut draw = |below| random.index(below);
     let padding = "p".repeat(60);
     for _ in 0..25 {
         // Most keys of a round have the same type, so that commands of several keys succeed.

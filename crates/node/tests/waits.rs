@@ -211,12 +211,11 @@ fn acks_beyond_a_quorum_succeed_despite_lost_messages() {
     assert!(matches!(cluster.answers.remove(&(0, request)), Some(Outcome::Done { .. })));
 
     // Half of the messages about tentative writes are lost.
-    let mut draw = 1_u64;
+    let mut random = seeded::Random::new(1);
     cluster.lost = Some(Box::new(move |message| {
-        draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let is_of_a_write =
             matches!(message, Message::TentativeStored { .. } | Message::ReplicateTentative { .. });
-        is_of_a_write && draw >> 63 == 1
+        is_of_a_write && random.one_in(2)
     }));
     for round in 0..200 {
         let line = format!("WITH key{round} causal ACKS 3 DEADLINE 5000 DO INCR key{round}");

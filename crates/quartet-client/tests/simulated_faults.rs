@@ -12,25 +12,13 @@
 use proto::time::Mono;
 use quartet_client::core::{Attempt, Call, Command, Core, Failed, Step};
 use quartet_client::{Bytes, Error, ErrorKind, Reply, Terms};
+use seeded::Random;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const NODES: [&str; 3] = ["a:1", "b:1", "c:1"];
 const DEADLINE: Duration = Duration::from_secs(3);
 const ATTEMPT: Duration = Duration::from_millis(400);
-
-/// splitmix64
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % n
-    }
-}
 
 /// The counter, and its replies by request ID.
 #[derive(Default)]
@@ -158,7 +146,7 @@ fn run(world: &mut World, random: &mut Random, core: &mut Core, begin: Mono) -> 
 fn results_match_what_was_applied() {
     let mut kinds = BTreeMap::new();
     for seed in 0..3_000 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut world = World::default();
         let addresses: Vec<String> = NODES.iter().map(|node| (*node).to_owned()).collect();
         let mut core = Core::new(&addresses, u128::from(seed)).expect("a core");
@@ -198,7 +186,7 @@ fn results_match_what_was_applied() {
 #[test]
 fn same_seed_gives_the_same_trace() {
     let trace = |seed| {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut world = World::default();
         let mut core = Core::new(&["a:1".to_owned()], 1).expect("a core");
         let ended = run(&mut world, &mut random, &mut core, Mono(0));

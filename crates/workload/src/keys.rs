@@ -25,27 +25,3 @@ pub fn value(number: u64, bytes: u32) -> Vec<u8> {
     value.resize(bytes as usize, b'v');
     value
 }
-
-/// A linear congruential generator that uses its high bits. It produces the same sequence in every
-/// run.
-#[derive(Debug)]
-pub struct Rng(u64);
-
-impl Default for Rng {
-    fn default() -> Rng {
-        Rng(0x853c_49e6_748f_ea9b)
-    }
-}
-
-impl Rng {
-    /// A generator with another sequence for each seed.
-    pub fn seeded(seed: u64) -> Rng {
-        Rng(seed)
-    }
-
-    /// Returns a number below `end`.
-    pub fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        ((u128::from(self.0) * u128::from(end)) >> 64) as u64
-    }
-}

@@ -3,7 +3,7 @@
 //! This is the generator of Gray et al. ("Quickly generating billion-record synthetic databases",
 //! 1994), with YCSB's constant of 0.99.
 
-use crate::keys::Rng;
+use seeded::Random;
 
 const THETA: f64 = 0.99;
 
@@ -26,7 +26,7 @@ impl Zipf {
     }
 
     /// Returns the next number.
-    pub fn sample(&self, rng: &mut Rng) -> u64 {
+    pub fn sample(&self, rng: &mut Random) -> u64 {
         let share = rng.below(1 << 53) as f64 / (1_u64 << 53) as f64;
         let weight = share * self.zeta;
         if weight < 1.0 || self.count == 1 {
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn low_numbers_dominate_and_all_are_in_range() {
         for count in [1, 2, 3, 1_000] {
-            let (zipf, mut rng, mut seen) = (Zipf::new(count), Rng::default(), vec![0_u32; count as usize]);
+            let (zipf, mut rng, mut seen) = (Zipf::new(count), Random::new(0), vec![0_u32; count as usize]);
             (0..100_000).for_each(|_| seen[zipf.sample(&mut rng) as usize] += 1);
             assert!(seen.is_sorted_by(|first, second| f64::from(*first) * 1.3 + 50.0 > f64::from(*second)));
             if count == 1_000 {

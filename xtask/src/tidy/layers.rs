@@ -8,7 +8,7 @@ use crate::workspace::Dependency;
 
 /// From the lowest.
 const LAYERS: &[&[&str]] = &[
-    &["proto", "tls"],
+    &["proto", "tls", "seeded"],
     &["storage", "metadata", "checker", "workload", "rdb", "maps", "instruments"],
     &["datatypes", "consensus", "scripts", "quartet-client"],
     &["shard", "worker", "console"],

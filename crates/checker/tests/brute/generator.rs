@@ -2,11 +2,10 @@
 //! between nodes, and it sometimes skips a wait. One seed determines everything, and all keys share
 //! one log.
 
+use seeded::Random;
 use std::collections::BTreeSet;
 
 use checker::{Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Status};
-
-use crate::register::Random;
 
 #[derive(Clone, Debug)]
 struct Entry {

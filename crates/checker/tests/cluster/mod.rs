@@ -5,8 +5,8 @@
 //! It models the guarantees, not the implementation: all shards are in one struct, and the lag is
 //! deliberate.
 
-use crate::register::Random;
 use checker::{Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Status};
+use seeded::Random;
 
 const SESSIONS: usize = 4;
 

@@ -8,50 +8,34 @@ use proto::ids::NodeId;
 use proto::versions::Versions;
 use quartet_client::SetOptions;
 use resp::limits::MAX_NODE_REPLY_BYTES;
+use seeded::Random;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
 const MIB: u64 = 1024 * 1024;
 
-/// splitmix64, so that the bytes are the same each time.
-struct Random(u64);
+fn noise(random: &mut Random, n: usize) -> Vec<u8> {
+    (0..n).map(|_| random.bits() as u8).collect()
+}
 
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, n: usize) -> usize {
-        (self.next() % n as u64) as usize
-    }
-
-    fn bytes(&mut self, n: usize) -> Vec<u8> {
-        (0..n).map(|_| self.next() as u8).collect()
-    }
-
-    /// A good message with a few wrong bytes.
-    fn mutated(&mut self, seed: &[u8]) -> Vec<u8> {
-        let mut bytes = seed.to_vec();
-        for _ in 0..=self.below(4) {
-            let at = self.below(bytes.len());
-            match self.below(5) {
-                0 => bytes[at] = self.next() as u8,
-                1 => bytes.truncate(at + 1),
-                2 => bytes.insert(at, self.next() as u8),
-                3 => bytes[at] ^= 1 << self.below(8),
-                _ => {
-                    let piece = bytes[at..].to_vec();
-                    bytes.extend(piece);
-                }
+/// A good message with a few wrong bytes.
+fn mutated(random: &mut Random, seed: &[u8]) -> Vec<u8> {
+    let mut bytes = seed.to_vec();
+    for _ in 0..=random.index(4) {
+        let at = random.index(bytes.len());
+        match random.index(5) {
+            0 => bytes[at] = random.bits() as u8,
+            1 => bytes.truncate(at + 1),
+            2 => bytes.insert(at, random.bits() as u8),
+            3 => bytes[at] ^= 1 << random.index(8),
+            _ => {
+                let piece = bytes[at..].to_vec();
+                bytes.extend(piece);
             }
         }
-        bytes
     }
+    bytes
 }
 
 const RESP: [&[u8]; 6] = [
@@ -114,7 +98,7 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
     let client = cluster.client();
     client.set("good", "kept", &SetOptions::new()).expect("a write");
     let node = cluster.node(1).clone();
-    let mut random = Random(7);
+    let mut random = Random::new(7);
     let peer = peer_messages();
     for round in 0..10_000 {
         let (at, seeds): (&str, &[&[u8]]) = match round % 3 {
@@ -122,14 +106,14 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
             1 => (&node.http, &HTTP),
             _ => (&node.peer, &[&peer]),
         };
-        let bytes = match random.below(4) {
+        let bytes = match random.index(4) {
             0 => {
-                let length = 1 + random.below(400);
-                random.bytes(length)
+                let length = 1 + random.index(400);
+                noise(&mut random, length)
             }
             _ => {
-                let seed = seeds[random.below(seeds.len())];
-                random.mutated(seed)
+                let seed = seeds[random.index(seeds.len())];
+                mutated(&mut random, seed)
             }
         };
         throw(at, &bytes);

@@ -308,11 +308,9 @@ mod tests {
 
     #[test]
     fn a_search_matches_a_full_scan() {
-        let (mut sorted, mut seed) = (SortedSet::default(), 7_u64);
-        let mut draw = |from: f64, to: f64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            from + (seed >> 11) as f64 / (1_u64 << 53) as f64 * (to - from)
-        };
+        let (mut sorted, mut random) = (SortedSet::default(), seeded::Random::new(7));
+        let mut draw =
+            |from: f64, to: f64| from + (random.bits() >> 11) as f64 / (1_u64 << 53) as f64 * (to - from);
         for number in 0..4_000 {
             let place = geo::encode(draw(-180.0, 180.0), draw(-85.0, 85.0)).expect("on the map");
             sorted.insert(format!("m{number}").as_bytes(), Score::new(place as f64).expect("a number"));

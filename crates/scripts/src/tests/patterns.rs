@@ -50,11 +50,8 @@ fn the_fast_paths_agree_with_lua_too() {
 
 fn agree_after(prologue: &str, rounds: usize) {
     let (original, mut scripts) = (mlua::Lua::new(), LuaScripts::default());
-    let mut state = 1_u64;
-    let mut draw = |below: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) as usize % below
-    };
+    let mut random = seeded::Random::new(1);
+    let mut draw = |below| random.index(below);
     for _ in 0..rounds {
         let mut cases = Vec::new();
         for _ in 0..100 {

@@ -71,9 +71,10 @@ impl<'a> InsertionOrder<'a> {
 
 #[cfg(test)]
 mod tests {
-    use crate::state::packed_tests::Rng;
+    use crate::state::packed_tests::random_content;
     use crate::state::{Collection, Hash, Item, ItemError, decode_item, encode_item};
     use proto::hlc::Timestamp;
+    use seeded::Random;
 
     fn item(hash: &Hash) -> Item {
         Item::new(hash.clone().into_value(), Timestamp(2), None)
@@ -88,18 +89,19 @@ mod tests {
     #[test]
     fn a_hash_matches_a_vector_through_all_forms_and_snapshots() {
         for longest in [10, 3_000] {
-            let (mut rng, mut hash) = (Rng(longest as u64), Hash::created(true));
+            let (mut rng, mut hash) = (Random::new(longest as u64), Hash::created(true));
             let mut model: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
             for step in 0..3_000 {
-                let (name, value) = (rng.below(500).to_string().into_bytes(), rng.content(longest));
+                let (name, value) =
+                    (rng.index(500).to_string().into_bytes(), random_content(&mut rng, longest));
                 let known = model.iter().position(|(other, _)| *other == name);
-                if step % 1_500 < 1_000 && rng.below(10) > 0 || model.len() < 2 {
+                if step % 1_500 < 1_000 && rng.index(10) > 0 || model.len() < 2 {
                     assert_eq!(hash.insert(&name, &value), known.is_none());
                     if let Some(at) = known { model[at].1 = value } else { model.push((name, value)) }
                 } else if step % 5 == 0 {
                     hash.expire(&name, 9);
                 } else {
-                    assert!(hash.remove(&model.remove(rng.below(model.len())).0));
+                    assert!(hash.remove(&model.remove(rng.index(model.len())).0));
                 }
                 if step % 10 == 0 {
                     let expected = model.iter().map(|(name, value)| (name[..].into(), value[..].into()));

@@ -190,9 +190,10 @@ impl List {
 mod tests {
     use super::*;
     use crate::state::fingerprint::tests::sum_of;
-    use crate::state::packed_tests::Rng;
+    use crate::state::packed_tests::random_content;
     use crate::state::{Collection, Item, decode_item, encode_item, weight};
     use proto::hlc::Timestamp;
+    use seeded::Random;
 
     fn check(list: &List, model: &[Blob]) {
         #[cfg(debug_assertions)]
@@ -208,15 +209,16 @@ mod tests {
     #[test]
     fn a_list_matches_a_vector_of_blobs() {
         for longest in [10, 2_200, 6_000] {
-            let (mut rng, mut list, mut model) = (Rng(longest as u64), List::default(), Vec::new());
+            let (mut rng, mut list, mut model) = (Random::new(longest as u64), List::default(), Vec::new());
             for step in 0..1_500 {
-                let (element, at) = (Blob::from(rng.content(longest)), rng.below(model.len() + 1));
-                let end = [ListEnd::Front, ListEnd::Back][rng.below(2)];
+                let (element, at) =
+                    (Blob::from(random_content(&mut rng, longest)), rng.index(model.len() + 1));
+                let end = [ListEnd::Front, ListEnd::Back][rng.index(2)];
                 let earlier = (step % 60 == 0).then(|| (list.clone(), model.clone()));
-                match rng.below(if step % 750 < 500 { 6 } else { 12 }) {
+                match rng.index(if step % 750 < 500 { 6 } else { 12 }) {
                     0 => {
                         let more: Vec<Blob> =
-                            (0..rng.below(80)).map(|_| rng.content(longest).into()).collect();
+                            (0..rng.index(80)).map(|_| random_content(&mut rng, longest).into()).collect();
                         list.push_all(end, more.iter().map(Piece::from));
                         more.into_iter().for_each(|element| model.insert(end.index(model.len()), element));
                     }
@@ -233,9 +235,9 @@ mod tests {
                         model[at] = element;
                     }
                     6..=8 => {
-                        let share = [15, 500][rng.below(2)];
+                        let share = [15, 500][rng.index(2)];
                         let indices: Vec<usize> =
-                            (0..model.len()).filter(|_| rng.below(share) == 0).collect();
+                            (0..model.len()).filter(|_| rng.index(share) == 0).collect();
                         list.remove_all(&indices);
                         indices.iter().rev().for_each(|index| drop(model.remove(*index)));
                     }

@@ -9,34 +9,25 @@ use super::{Collection, Hash, Item, Pair, Piece, Set, SortedSet, Value, decode_i
 use bytes::BytesMut;
 use proto::hlc::Timestamp;
 use proto::score::Score;
+use seeded::Random;
 
-/// A seeded generator, so that failures are reproducible.
-pub(super) struct Rng(pub(super) u64);
-
-impl Rng {
-    pub(super) fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % bound
+/// One of 300 texts and integers. A few have up to `longest` bytes.
+pub(super) fn random_content(rng: &mut Random, longest: usize) -> Vec<u8> {
+    let number = rng.index(300);
+    match number % 5 {
+        0 => number.to_string(),
+        1 => (-(number as i64).pow(7)).to_string(),
+        2 if number < 50 => "z".repeat(longest * (number - 2) / 45),
+        _ => format!("0{number}{}", "y".repeat(number % 29)),
     }
-
-    /// One of 300 texts and integers. A few have up to `longest` bytes.
-    pub(super) fn content(&mut self, longest: usize) -> Vec<u8> {
-        let number = self.below(300);
-        match number % 5 {
-            0 => number.to_string(),
-            1 => (-(number as i64).pow(7)).to_string(),
-            2 if number < 50 => "z".repeat(longest * (number - 2) / 45),
-            _ => format!("0{number}{}", "y".repeat(number % 29)),
-        }
-        .into_bytes()
-    }
+    .into_bytes()
 }
 
 const STEPS: usize = 1_600;
 
 /// Whether a step adds an element. The collection grows and shrinks twice.
-fn adds(rng: &mut Rng, step: usize) -> bool {
-    rng.below(10) < if (step / (STEPS / 4)).is_multiple_of(2) { 9 } else { 2 }
+fn adds(rng: &mut Random, step: usize) -> bool {
+    rng.index(10) < if (step / (STEPS / 4)).is_multiple_of(2) { 9 } else { 2 }
 }
 
 /// Checks that a value encodes these elements, and that it survives a snapshot.
@@ -56,16 +47,16 @@ fn check_encoding<E: Element>(value: Value, model: &Elements<E>) {
 fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs<P>) -> Value) {
     for longest in [40, 300, 9_000] {
         let (mut rng, mut pairs, mut model) =
-            (Rng(longest as u64), Pairs::<P>::default(), Elements::<E>::default());
+            (Random::new(longest as u64), Pairs::<P>::default(), Elements::<E>::default());
         let mut changes_of_form = 0;
         for step in 0..STEPS {
-            let (name, value) = (rng.content(longest), rng.content(longest));
+            let (name, value) = (random_content(&mut rng, longest), random_content(&mut rng, longest));
             let value = if P::HAS_VALUE { Piece::from(&value[..]) } else { Piece::EMPTY };
             let (pair, was_packed) = (Pair { name: name[..].into(), value }, pairs.packed().is_some());
             if adds(&mut rng, step) {
                 assert_eq!(pairs.insert(pair), model.insert(E::of(pair)).is_none());
             } else if step % 4 == 0 {
-                let indices: Vec<usize> = (0..model.len()).filter(|_| rng.below(12) == 0).collect();
+                let indices: Vec<usize> = (0..model.len()).filter(|_| rng.index(12) == 0).collect();
                 pairs.remove_all(&indices);
                 model.remove_all(&indices);
             } else {
@@ -76,11 +67,11 @@ fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs
                 (pairs.len(), pairs.sum(), pairs.weight()),
                 (model.len(), model.sum(), model.weight())
             );
-            let name = rng.content(longest);
+            let name = random_content(&mut rng, longest);
             assert_eq!(pairs.contains(&name), model.contains(&name));
             assert!(!P::HAS_VALUE || pairs.value(&name) == model.get(&name).map(|it| it.pair().value));
             if step % 8 == 0 {
-                let (from, position) = (rng.below(model.len() + 2), (rng.below(256) as u64) << 40);
+                let (from, position) = (rng.index(model.len() + 2), (rng.index(256) as u64) << 40);
                 assert!(pairs.iter_from(from).eq(model.iter_from(from).map(E::pair)));
                 let (found, next) = model.scan(position, 9, 200);
                 assert_eq!(pairs.scan(position, 9, 200), (found.into_iter().map(E::pair).collect(), next));
@@ -111,13 +102,13 @@ fn a_sorted_set_matches_a_tree() {
         [f64::NEG_INFINITY, f64::INFINITY, 0.5, 1e300, i64::MAX as f64, i64::MIN as f64, 1e18, 1e-9];
     for longest in [40, 9_000] {
         let (mut rng, mut sorted, mut model) =
-            (Rng(longest as u64), SortedSet::default(), SortedTree::default());
+            (Random::new(longest as u64), SortedSet::default(), SortedTree::default());
         for step in 0..STEPS {
-            let (name, number) = (rng.content(longest), rng.below(40));
+            let (name, number) = (random_content(&mut rng, longest), rng.index(40));
             let score =
                 Score::new(SCORES.get(number).copied().unwrap_or(number as f64 - 20.0)).expect("a number");
-            let start = rng.below(model.len() + 1);
-            let ranks = start..model.len().min(start + rng.below(5));
+            let start = rng.index(model.len() + 1);
+            let ranks = start..model.len().min(start + rng.index(5));
             if adds(&mut rng, step) {
                 assert_eq!(sorted.insert(&name, score), model.insert(&name, score));
             } else if step % 3 == 0 {
@@ -131,7 +122,7 @@ fn a_sorted_set_matches_a_tree() {
                 (sorted.len(), sorted.sum(), sorted.weight()),
                 (model.len(), members.sum(), members.weight())
             );
-            let name = rng.content(longest);
+            let name = random_content(&mut rng, longest);
             assert_eq!((sorted.score(&name), sorted.rank(&name)), (model.score(&name), model.rank(&name)));
             assert_eq!(
                 sorted.partition_point(|it| it.score < score),
@@ -141,7 +132,7 @@ fn a_sorted_set_matches_a_tree() {
                 model.order().range(ranks.clone()).rev().map(|it| (it.score, Piece::from(&it.name)));
             assert!(sorted.range(ranks).rev().map(|it| (it.score, it.name)).eq(expected));
             if step % 8 == 0 {
-                let position = (rng.below(256) as u64) << 40;
+                let position = (rng.index(256) as u64) << 40;
                 let ((found, next), expected) =
                     (sorted.scan(position, 9, 200), members.scan(position, 9, 200));
                 assert!(
@@ -157,13 +148,13 @@ fn a_sorted_set_matches_a_tree() {
 #[test]
 fn a_collection_that_is_built_at_once_equals_one_that_has_grown() {
     for seed in 1..200 {
-        let mut rng = Rng(seed);
-        let (len, longest) = (rng.below(300), [3, 40, 400][rng.below(3)]);
-        let names: Vec<Vec<u8>> = (0..len).map(|_| rng.content(longest)).collect();
+        let mut rng = Random::new(seed);
+        let (len, longest) = (rng.index(300), [3, 40, 400][rng.index(3)]);
+        let names: Vec<Vec<u8>> = (0..len).map(|_| random_content(&mut rng, longest)).collect();
         let (mut set, mut sorted) = (Set::default(), SortedSet::default());
         for name in &names {
             set.insert(&name[..]);
-            sorted.insert(name, Score::new(rng.below(9) as f64 / 2.0).expect("a number"));
+            sorted.insert(name, Score::new(rng.index(9) as f64 / 2.0).expect("a number"));
         }
         let built = [
             names.iter().map(|name| Piece::from(&name[..])).collect::<Set>().into_value(),

@@ -2,15 +2,16 @@
 
 use super::item_pages::ItemPages;
 use super::models::item_trie::ItemTrie;
-use super::packed_tests::Rng;
 use super::page::{NewRecord, Record};
 use super::page_nodes::Order;
 use super::page_tree::PageTree;
 use super::slot::position_of;
 use super::{Collection, Hash, Item, List, ListEnd, Past, Place, Set, ShardState, SortedSet, Value};
+use crate::state::packed_tests::random_content;
 use proto::hlc::Timestamp;
 use proto::score::Score;
 use proto::slots::slot_of;
+use seeded::Random;
 
 /// A record begins with a number, whose higher bits are its rank. Many records have the same rank.
 #[derive(Clone, Debug)]
@@ -50,13 +51,13 @@ fn put(tree: &mut PageTree<Numbered>, (number, padding, held): (u32, usize, Opti
 fn a_tree_and_its_clones_match_a_sorted_vector() {
     for (seed, longest) in [(1, 20), (2, 150), (3, 660)] {
         let (mut rng, mut tree, mut model, mut clones) =
-            (Rng(seed), PageTree::default(), Model::new(), vec![]);
+            (Random::new(seed), PageTree::default(), Model::new(), vec![]);
         for step in 0..12_000 {
-            let adds = rng.below(10) < if step < 5_000 { 9 } else { 2 };
+            let adds = rng.index(10) < if step < 5_000 { 9 } else { 2 };
             let number = if adds || model.is_empty() {
-                rng.below(8_000) as u32
+                rng.index(8_000) as u32
             } else {
-                model[rng.below(model.len())].0
+                model[rng.index(model.len())].0
             };
             let known = model.binary_search_by_key(&number, |record| record.0);
             let rank = u64::from(number / 64);
@@ -64,7 +65,7 @@ fn a_tree_and_its_clones_match_a_sorted_vector() {
             assert_eq!(found.map(|spot| tree.index_of(spot)), known.ok());
             assert_eq!(tree.count_below(rank), model.partition_point(|it| it.0 / 64 < number / 64));
             assert_eq!(tree.partition_point(|it| number_of(it) < number), known.unwrap_or_else(|at| at));
-            let record = (number, rng.below(longest), (rng.below(3) == 0).then_some(step));
+            let record = (number, rng.index(longest), (rng.index(3) == 0).then_some(step));
             match (known, found) {
                 (Ok(at), Some(spot)) if !adds => {
                     tree.remove(spot);
@@ -95,22 +96,23 @@ fn pages_stay_full_whatever_the_order_of_insertions_and_removals() {
     let orders: [(NumberAt, usize); 3] =
         [(|step| step, 97), (|step| 20_000 - step, 75), (|step| step.wrapping_mul(2_654_435_761), 86)];
     for (number_at, least) in orders {
-        let (mut tree, mut rng) = (PageTree::default(), Rng(1));
+        let (mut tree, mut rng) = (PageTree::default(), Random::new(1));
         (0..8_000).for_each(|step| put(&mut tree, (number_at(step), 43, None)));
         assert!(fill(&tree) >= least, "{} % after insertions", fill(&tree));
         while tree.len() > 1_000 {
-            tree.remove(tree.get(rng.below(tree.len())).expect("a record").0);
+            tree.remove(tree.get(rng.index(tree.len())).expect("a record").0);
         }
         assert!(fill(&tree) >= 70, "{} % after removals", fill(&tree));
     }
 }
 
 /// A value of any form.
-fn value(rng: &mut Rng) -> Value {
-    let elements: Vec<Vec<u8>> = (0..[1, 3, 30, 200][rng.below(4)]).map(|_| rng.content(400)).collect();
+fn value(rng: &mut Random) -> Value {
+    let elements: Vec<Vec<u8>> =
+        (0..[1, 3, 30, 200][rng.index(4)]).map(|_| random_content(rng, 400)).collect();
     let (mut set, mut hash, mut sorted) =
-        (Set::default(), Hash::created(rng.below(2) == 0), SortedSet::default());
-    match rng.below(12) {
+        (Set::default(), Hash::created(rng.index(2) == 0), SortedSet::default());
+    match rng.index(12) {
         0 => elements.iter().for_each(|name| _ = set.insert(&name[..])),
         1 => elements.iter().for_each(|name| _ = hash.insert(name, b"v")),
         2 => elements.iter().for_each(|name| _ = sorted.insert(name, Score::default())),
@@ -119,34 +121,34 @@ fn value(rng: &mut Rng) -> Value {
             list.push_all(ListEnd::Back, elements.iter().map(|element| element[..].into()));
             return list.into_value();
         }
-        _ => return Value::string(&vec![b'x'; rng.below(300)]),
+        _ => return Value::string(&vec![b'x'; rng.index(300)]),
     }
-    if rng.below(4) == 0 {
+    if rng.index(4) == 0 {
         hash.expire(&elements[0], 1 << 45);
     }
     let all = [set.into_value(), hash.into_value(), sorted.into_value()];
     all.into_iter().find(|value| value.elements() > 0).expect("one was filled")
 }
 
-fn item(rng: &mut Rng) -> Item {
-    let (now_ms, expiry) = (1 << 40, [None, Some(1 << 44), Some(u64::MAX)][rng.below(3)]);
+fn item(rng: &mut Random) -> Item {
+    let (now_ms, expiry) = (1 << 40, [None, Some(1 << 44), Some(u64::MAX)][rng.index(3)]);
     let mut item = Item::new(value(rng), Timestamp::from_wall_ms(now_ms), expiry);
-    let born_ms = [0, now_ms, now_ms - 1, now_ms - u64::from(u32::MAX), 5, now_ms + 1][rng.below(6)];
-    item.past = Past::born_at(born_ms).with_open(rng.below(5) == 0).with_compacted(rng.below(5) == 0);
-    if rng.below(5) == 0 { item.edited() } else { item }
+    let born_ms = [0, now_ms, now_ms - 1, now_ms - u64::from(u32::MAX), 5, now_ms + 1][rng.index(6)];
+    item.past = Past::born_at(born_ms).with_open(rng.index(5) == 0).with_compacted(rng.index(5) == 0);
+    if rng.index(5) == 0 { item.edited() } else { item }
 }
 
 #[test]
 fn items_of_every_form_match_a_trie() {
-    let (mut rng, mut pages, mut trie) = (Rng(5), ItemPages::default(), ItemTrie::default());
+    let (mut rng, mut pages, mut trie) = (Random::new(5), ItemPages::default(), ItemTrie::default());
     for step in 0..2_500 {
-        let number = rng.below(600);
+        let number = rng.index(600);
         let key = format!("{number:0width$}", width = [1, 16, 200, 201, 5_000][number % 5]).into_bytes();
         let position = position_of(&key);
         let found = pages.find(position, &key);
         assert_eq!(found.map(|(_, item)| item), trie.get(position, &key).map(Item::view));
         match found.map(|(handle, _)| handle) {
-            Some(handle) if rng.below(2_500) < step => {
+            Some(handle) if rng.index(2_500) < step => {
                 pages.remove(handle);
                 trie.remove(position, &key);
             }
@@ -185,7 +187,7 @@ fn a_slot_stores_hashes_with_more_lists_of_names_than_its_table_has() {
 
 #[test]
 fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
-    let (mut rng, mut state) = (Rng(9), ShardState::new(slot_of(b"k"), 2));
+    let (mut rng, mut state) = (Random::new(9), ShardState::new(slot_of(b"k"), 2));
     state.use_later_kinds();
     (0..400).for_each(|number| state.put(format!("{{k}}{number}").as_bytes(), item(&mut rng)));
     state.put_string(b"{k}flat", &[1; 5_000], Timestamp(1), None);

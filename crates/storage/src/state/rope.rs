@@ -443,6 +443,7 @@ impl<L: Leaf> IncrementalFree for Nodes<L> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seeded::Random;
     use std::cell::Cell;
 
     thread_local! {
@@ -510,18 +511,17 @@ mod tests {
 
     #[test]
     fn a_rope_matches_a_vector() {
-        let (mut rng, mut rope, mut model) =
-            (crate::state::packed_tests::Rng(3), Rope::default(), Vec::new());
+        let (mut rng, mut rope, mut model) = (Random::new(3), Rope::default(), Vec::new());
         for step in 0..12_000 {
-            let at = [0, model.len(), rng.below(model.len() + 1)][rng.below(3)];
-            if rng.below(100) < if step % 4_000 < 3_000 { 97 } else { 30 } {
+            let at = [0, model.len(), rng.index(model.len() + 1)][rng.index(3)];
+            if rng.index(100) < if step % 4_000 < 3_000 { 97 } else { 30 } {
                 insert(&mut rope, at, step);
                 model.insert(at, step);
             } else if at < model.len() && step % 2 == 0 {
                 rope.edit(at, |leaf, at| leaf.0.drain(at..=at).filter_map(|_| None).collect());
                 model.remove(at);
             } else {
-                let range = at..model.len().min(at + rng.below(if step % 51 == 0 { 900 } else { 9 }));
+                let range = at..model.len().min(at + rng.index(if step % 51 == 0 { 900 } else { 9 }));
                 rope.remove(range.clone());
                 model.drain(range);
             }

@@ -465,7 +465,7 @@ impl<T: Clone> Nodes<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::packed_tests::Rng;
+    use seeded::Random;
 
     fn check(sequence: &Sequence<u32>, model: &[u32]) {
         assert_eq!(sequence.len(), model.len());
@@ -489,24 +489,24 @@ mod tests {
     #[test]
     fn sequence_matches_a_vector() {
         for (seed, bias) in [(1, 60), (2, 50), (3, 40), (4, 90)] {
-            let (mut rng, mut sequence, mut model) = (Rng(seed), Sequence::default(), Vec::new());
+            let (mut rng, mut sequence, mut model) = (Random::new(seed), Sequence::default(), Vec::new());
             for step in 0..6000 {
                 // Waves of growing and shrinking, at random places and at the ends.
                 let bias = if (step / 1500) % 2 == 0 { bias } else { 100 - bias };
-                if model.is_empty() || rng.below(100) < bias {
-                    let at = match rng.below(4) {
+                if model.is_empty() || rng.index(100) < bias {
+                    let at = match rng.index(4) {
                         0 => 0,
                         1 => model.len(),
-                        _ => rng.below(model.len() + 1),
+                        _ => rng.index(model.len() + 1),
                     };
                     sequence.insert(at, step);
                     model.insert(at, step);
                 } else {
-                    let at = rng.below(model.len());
+                    let at = rng.index(model.len());
                     assert_eq!(sequence.remove(at), model.remove(at));
                 }
                 if !model.is_empty() {
-                    let at = rng.below(model.len());
+                    let at = rng.index(model.len());
                     assert_eq!(sequence.get(at), Some(&model[at]));
                     *sequence.get_mut(at) += 1;
                     model[at] += 1;
@@ -520,7 +520,7 @@ mod tests {
             assert!(sequence.range(from..to).eq(model[from..to].iter()));
             assert!(sequence.range(from..usize::MAX).rev().eq(model[from..].iter().rev()));
             while !model.is_empty() {
-                let at = rng.below(model.len());
+                let at = rng.index(model.len());
                 assert_eq!(sequence.remove(at), model.remove(at));
             }
             check(&sequence, &model);
@@ -530,8 +530,8 @@ mod tests {
     #[test]
     fn a_sorted_sequence_finds_places() {
         let mut sequence = Sequence::default();
-        let mut rng = Rng(9);
-        let mut model: Vec<u32> = (0..5000).map(|_| rng.below(100_000) as u32).collect();
+        let mut rng = Random::new(9);
+        let mut model: Vec<u32> = (0..5000).map(|_| rng.index(100_000) as u32).collect();
         for number in &model {
             sequence.insert(sequence.partition_point(|other| other < number), *number);
         }
@@ -575,10 +575,10 @@ mod tests {
 
     #[test]
     fn bulk_removal_matches_the_model() {
-        let mut rng = Rng(5);
+        let mut rng = Random::new(5);
         for (len, share) in [(1, 50), (64, 3), (65, 99), (5_000, 1), (5_000, 30), (5_000, 97), (70_000, 60)] {
             let original: Sequence<u32> = (0..len).collect();
-            let indices: Vec<usize> = (0..len as usize).filter(|_| rng.below(100) < share).collect();
+            let indices: Vec<usize> = (0..len as usize).filter(|_| rng.index(100) < share).collect();
             let mut sequence = original.clone();
             sequence.remove_all(&indices);
             let left = |index: &u32| indices.binary_search(&(*index as usize)).is_err();

@@ -298,9 +298,10 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::packed_tests::Rng;
+    use crate::state::packed_tests::random_content;
     use crate::state::{PendingEntry, weight};
     use bytes::BytesMut;
+    use seeded::Random;
     use xxhash_rust::xxh3::xxh3_128;
 
     fn id(ms: u64) -> StreamId {
@@ -366,14 +367,14 @@ mod tests {
         xxh3_128(&[&[2], &id[..], &(content.len() as u32).to_le_bytes(), content].concat())
     }
 
-    fn random_entry(rng: &mut Rng, last: StreamId, longest: usize) -> Entry {
-        let id = match rng.below(40) {
+    fn random_entry(rng: &mut Random, last: StreamId, longest: usize) -> Entry {
+        let id = match rng.index(40) {
             0 if last.ms < 1 << 63 => StreamId { ms: last.ms + (1 << 63), number: u64::MAX - 9 },
             1..20 => last.next().expect("there is a next ID"),
-            _ => StreamId { ms: last.ms + 1 + rng.below(300) as u64, number: rng.below(2) as u64 },
+            _ => StreamId { ms: last.ms + 1 + rng.index(300) as u64, number: rng.index(2) as u64 },
         };
-        let [name, first, second] = [(); 3].map(|()| rng.content(longest));
-        match rng.below(60) {
+        let [name, first, second] = [(); 3].map(|()| random_content(rng, longest));
+        match rng.index(60) {
             0 => Entry { id, content: Blob::from(name) },
             1 => Entry::new(id, [].into_iter()),
             2..6 => Entry::new(id, [(&name[..], &first[..])].into_iter()),
@@ -385,15 +386,15 @@ mod tests {
     fn a_stream_matches_a_vector_of_entries() {
         for longest in [10, 2_200] {
             let (mut rng, mut stream, mut model) =
-                (Rng(longest as u64), Stream::default(), Vec::<Entry>::new());
+                (Random::new(longest as u64), Stream::default(), Vec::<Entry>::new());
             for step in 0..6_000 {
-                let at = rng.below(model.len() + 1);
+                let at = rng.index(model.len() + 1);
                 let id = model.get(at).map_or(StreamId::MAX, |entry| entry.id);
                 let id = StreamId { number: id.number ^ u64::from(step % 5 == 0), ..id };
                 let place = model.partition_point(|entry| entry.id < id);
                 let found = model.get(place).filter(|entry| entry.id == id);
                 assert_eq!((stream.place(id), stream.get(id)), (place, found.map(Entry::view)));
-                if rng.below(10) < if step % 3_000 < 1_700 { 9 } else { 1 } {
+                if rng.index(10) < if step % 3_000 < 1_700 { 9 } else { 1 } {
                     model.push(random_entry(&mut rng, stream.counters().last, longest));
                     stream.add(model[model.len() - 1].clone());
                 } else if step % 40 == 0 {

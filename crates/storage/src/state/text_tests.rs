@@ -1,9 +1,9 @@
 //! Seeded tests of strings in all forms against a vector of bytes.
 
-use super::packed_tests::Rng;
 use super::{CHUNK_BYTES, Item, ItemError, Text, TextEditor, Value, decode_item, encode_item};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_STRING_BYTES;
+use seeded::Random;
 
 fn item(text: &Text) -> Item {
     Item::new(Value::String(text.clone()), Timestamp(2), None)
@@ -25,15 +25,16 @@ fn check(text: &Text, model: &[u8]) {
 #[test]
 fn an_edited_string_and_its_clones_match_a_vector() {
     for (seed, longest) in [(1, 900), (2, 4_000), (3, 300_000)] {
-        let (mut rng, mut text, mut model, mut clones) = (Rng(seed), Text::default(), Vec::new(), vec![]);
+        let (mut rng, mut text, mut model, mut clones) =
+            (Random::new(seed), Text::default(), Vec::new(), vec![]);
         for step in 0..300 {
-            let (offset, byte) = (rng.below(longest), [0, rng.below(256) as u8][rng.below(2)]);
-            let bytes = vec![byte; [1, 9, 100, 3_000][rng.below(4)].min(longest / 8)];
+            let (offset, byte) = (rng.index(longest), [0, rng.index(256) as u8][rng.index(2)]);
+            let bytes = vec![byte; [1, 9, 100, 3_000][rng.index(4)].min(longest / 8)];
             text = written(text, offset, &bytes);
             model.resize(model.len().max(offset + bytes.len()), 0);
             model[offset..][..bytes.len()].copy_from_slice(&bytes);
-            let start = rng.below(model.len());
-            let range = start..model.len().min(start + rng.below(5_000));
+            let start = rng.index(model.len());
+            let range = start..model.len().min(start + rng.index(5_000));
             assert_eq!(*text.view().slice(range.clone()), model[range]);
             if step % 50 == 0 {
                 clones.push((text.clone(), model.clone()));

@@ -2,7 +2,7 @@
 //! replacement, and an interrupted rebuild.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
-use crate::rng::Rng;
+use seeded::Random;
 use storage::data_dir::{DATA_DIR_FILE, DataDirError, DataDirState, Phase, load, store, to_set_aside};
 use storage::disk::Disk;
 
@@ -17,7 +17,7 @@ fn failed_replacement_keeps_the_old_state() {
         disk.fail_sync = true;
         let next = BEGUN.emptied(5);
         assert!(store(&mut disk, &next).is_err());
-        disk.cut_power(&mut Rng::new(seed), PowerLoss::Torn);
+        disk.cut_power(&mut Random::new(seed), PowerLoss::Torn);
         assert_eq!(load(&mut disk), Ok(Some(BEGUN)));
     }
 }

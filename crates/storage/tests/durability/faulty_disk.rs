@@ -4,8 +4,8 @@
 //! without a directory fsync may be undone. Sector writes are atomic. A failed fsync marks
 //! unwritten sectors as clean, as page caches do.
 
-use crate::rng::Rng;
 use bytes::Bytes;
+use seeded::Random;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::disk::{Disk, DiskError};
 
@@ -66,14 +66,14 @@ impl FaultyDisk {
     }
 
     /// Cuts the power: everything that was not synced is lost, kept, or torn.
-    pub(crate) fn cut_power(&mut self, rng: &mut Rng, cut: PowerLoss) {
+    pub(crate) fn cut_power(&mut self, rng: &mut Random, cut: PowerLoss) {
         // Changes of one name keep their order; those of different names need not.
         let mut lost: BTreeSet<String> = BTreeSet::new();
         for (name, to) in std::mem::take(&mut self.pending) {
             let kept = match cut {
                 PowerLoss::Lost => false,
                 PowerLoss::Kept => true,
-                PowerLoss::Torn => !lost.contains(&name) && rng.once_in(2),
+                PowerLoss::Torn => !lost.contains(&name) && rng.one_in(2),
             };
             if kept {
                 set(&mut self.durable_names, &name, to);
@@ -87,7 +87,7 @@ impl FaultyDisk {
                 let kept = match cut {
                     PowerLoss::Lost => false,
                     PowerLoss::Kept => true,
-                    PowerLoss::Torn => rng.once_in(2),
+                    PowerLoss::Torn => rng.one_in(2),
                 };
                 if kept {
                     file.write_back(sector);

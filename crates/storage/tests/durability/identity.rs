@@ -1,9 +1,9 @@
 //! The identity file: round trip, damage of every bit, crashes while it is replaced.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
-use crate::rng::Rng;
 use bytes::Bytes;
 use proto::ids::{ClusterId, Incarnation, NodeId};
+use seeded::Random;
 use storage::disk::Disk;
 use storage::identity::{IDENTITY_FILE, Identity, IdentityError, load, store};
 
@@ -22,7 +22,7 @@ fn identity_round_trips() {
     let mut disk = FaultyDisk::default();
     assert_eq!(load(&mut disk), Ok(None));
     store(&mut disk, &sample()).expect("stored");
-    disk.cut_power(&mut Rng::new(1), PowerLoss::Lost);
+    disk.cut_power(&mut Random::new(1), PowerLoss::Lost);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
     assert_eq!(disk.list().expect("list"), [IDENTITY_FILE]);
 }
@@ -35,7 +35,7 @@ fn a_failed_replacement_leaves_the_old_identity() {
     let next = Identity { incarnation: Incarnation(10), ..sample() };
     assert!(matches!(store(&mut disk, &next), Err(IdentityError::Disk(error)) if error.sync));
     assert_eq!(load(&mut disk), Ok(Some(sample())));
-    disk.cut_power(&mut Rng::new(1), PowerLoss::Torn);
+    disk.cut_power(&mut Random::new(1), PowerLoss::Torn);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
 }
 
@@ -80,7 +80,7 @@ fn newer_version_and_other_cluster_are_rejected_with_advice() {
 fn the_incarnation_advances_on_a_full_disk_despite_crashes_at_every_step() {
     // The checksum is in the first sector, across its end, and in later ones.
     for record_bytes in [6, 460, 461, 462, 463, 464, 974, 5_000] {
-        let rng = &mut Rng::new(record_bytes as u64);
+        let rng = &mut Random::new(record_bytes as u64);
         let mut disk = FaultyDisk::default();
         let mut stored = Identity { bootstrap_record: vec![5; record_bytes].into(), ..sample() };
         store(&mut disk, &stored).expect("stored");

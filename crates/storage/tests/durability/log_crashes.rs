@@ -6,10 +6,10 @@
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::log_deferred::complete;
-use crate::rng::Rng;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
+use seeded::Random;
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{self, Disk, DiskOp};
 use storage::log::{
@@ -63,10 +63,10 @@ impl Model {
 }
 
 /// A record that is valid after those in the model.
-pub(crate) fn random_record(rng: &mut Rng, model: &Model, term: &mut u64) -> Record {
+pub(crate) fn random_record(rng: &mut Random, model: &Model, term: &mut u64) -> Record {
     let group = GroupId(rng.below(GROUPS) as u32);
     let (mark, last) = (model.mark(group), model.last(group));
-    *term += u64::from(rng.once_in(20));
+    *term += u64::from(rng.one_in(20));
     match rng.below(20) {
         0..=1 => {
             let state = HardState {
@@ -82,13 +82,13 @@ pub(crate) fn random_record(rng: &mut Rng, model: &Model, term: &mut u64) -> Rec
             let term = entries.iter().find(|entry| entry.index == index).expect("held").term;
             Record::SnapshotMark { group, index, term, reset: false }
         }
-        4 if rng.once_in(4) => Record::SnapshotMark {
+        4 if rng.one_in(4) => Record::SnapshotMark {
             group,
             index: LogIndex(mark + rng.below(20)),
             term: Term(*term),
             reset: true,
         },
-        5 if rng.once_in(4) => match model.0.get(&group).and_then(|kept| kept.replica) {
+        5 if rng.one_in(4) => match model.0.get(&group).and_then(|kept| kept.replica) {
             Some(replica) => Record::ReplicaRemoved { group, replica },
             None => {
                 let gone = model.0.get(&group).and_then(|kept| kept.gone);
@@ -97,14 +97,14 @@ pub(crate) fn random_record(rng: &mut Rng, model: &Model, term: &mut u64) -> Rec
             }
         },
         _ => {
-            let truncate = if rng.once_in(6) { rng.below(last - mark + 1) } else { 0 };
+            let truncate = if rng.one_in(6) { rng.below(last - mark + 1) } else { 0 };
             let first = last + 1 - truncate;
-            let largest = if rng.once_in(40) { 40_000 } else { 300 };
+            let largest = if rng.one_in(40) { 40_000 } else { 300 };
             let entries = (first..).take(1 + rng.below(6) as usize).map(|index| ConsensusEntry {
                 index: LogIndex(index),
                 term: Term(*term),
-                kind: if rng.once_in(9) { EntryKind::ConfigurationChangeV2 } else { EntryKind::Normal },
-                data: Bytes::from(vec![rng.number() as u8; rng.below(largest) as usize]),
+                kind: if rng.one_in(9) { EntryKind::ConfigurationChangeV2 } else { EntryKind::Normal },
+                data: Bytes::from(vec![rng.bits() as u8; rng.below(largest) as usize]),
                 context: Bytes::from(vec![1; rng.below(3) as usize]),
             });
             Record::Entries { group, entries: entries.collect() }
@@ -126,7 +126,7 @@ struct Coverage {
 }
 
 struct World {
-    rng: Rng,
+    rng: Random,
     disk: FaultyDisk,
     log: Log,
     /// Everything that was pushed.
@@ -151,7 +151,7 @@ impl World {
         let (log, recovered) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("an empty directory");
         assert!(recovered.groups.is_empty());
         World {
-            rng: Rng::new(seed),
+            rng: Random::new(seed),
             disk,
             log,
             pushed: Model::default(),
@@ -179,7 +179,7 @@ impl World {
             6..=8 => self.run_log_op(),
             9..=10 => self.run_bulk_op(coverage),
             _ => {
-                if self.rng.once_in(8) {
+                if self.rng.one_in(8) {
                     self.crash(coverage);
                 }
             }
@@ -219,7 +219,7 @@ impl World {
             return;
         }
         let op = self.bulk_ops.pop_front().expect("a job has operations");
-        self.disk.full = matches!(op, DiskOp::CreateZeroed { .. }) && self.rng.once_in(5);
+        self.disk.full = matches!(op, DiskOp::CreateZeroed { .. }) && self.rng.one_in(5);
         let result = disk::run(&mut self.disk, &[op]);
         self.disk.full = false;
         if result.is_err() || self.bulk_ops.is_empty() {
@@ -234,7 +234,7 @@ impl World {
         coverage.crashes += 1;
         let in_flight = self.batch.is_some();
         if let Some(op @ DiskOp::Sync { .. }) = self.log_ops.pop_front()
-            && self.rng.once_in(4)
+            && self.rng.one_in(4)
         {
             // The sync fails and the node stops. The page cache still shows bytes that the disk
             // never got.
@@ -242,12 +242,12 @@ impl World {
             self.disk.fail_sync = true;
             disk::run(&mut self.disk, &[op]).expect_err("the sync fails");
         }
-        if let Some(op) = self.bulk_ops.pop_front().filter(|_| self.rng.once_in(2)) {
+        if let Some(op) = self.bulk_ops.pop_front().filter(|_| self.rng.one_in(2)) {
             disk::run(&mut self.disk, &[op]).expect("a healthy disk");
         }
         self.lose_power();
         let mut recovered = self.reopen(coverage);
-        if self.rng.once_in(3) {
+        if self.rng.one_in(3) {
             // A second crash, before anything was written. Everything that was read must be durable
             // by now.
             self.lose_power();

@@ -7,7 +7,7 @@
 use crate::faulty_disk::FaultyDisk;
 use crate::log_crashes::{Model, SIZES, append, entries, owner, random_record};
 use crate::log_end::RECORD_OFFSET;
-use crate::rng::Rng;
+use seeded::Random;
 use std::collections::BTreeMap;
 use storage::disk::{Disk, DiskOp};
 use storage::log::{Log, LogError};
@@ -26,7 +26,7 @@ fn meaningful(offset: u64, data: &[u8]) -> Vec<u64> {
 fn every_flipped_bit_before_the_last_batch_is_damage() {
     let (mut rejected, mut cut) = (0, 0);
     for seed in 0..600 {
-        let mut rng = Rng::new(seed);
+        let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
         let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
         let (mut model, mut before) = (Model::default(), Model::default());

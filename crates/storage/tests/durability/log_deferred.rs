@@ -4,10 +4,10 @@
 
 use crate::faulty_disk::FaultyDisk;
 use crate::log_crashes::{Model, SIZES, append, owner, random_record};
-use crate::rng::Rng;
 use bytes::Bytes;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
+use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -170,7 +170,7 @@ fn replaced_covered_and_removed_entries_are_not_read_again() {
     let mut deferred_groups = 0;
     for seed in 0..300 {
         let (mut rng, mut disk, mut model, mut term) =
-            (Rng::new(seed), FaultyDisk::default(), Model::default(), 1);
+            (Random::new(seed), FaultyDisk::default(), Model::default(), 1);
         let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("an empty directory");
         for _ in 0..40 {
             let records = [(); 5].map(|()| {

@@ -2,8 +2,8 @@
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::log_crashes::{SIZES, append, entries, owner};
-use crate::rng::Rng;
 use proto::ids::{GroupId, LogIndex, Term};
+use seeded::Random;
 use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::{self, Disk, DiskOp};
 use storage::log::{Log, LogError, Record};
@@ -68,7 +68,7 @@ fn an_empty_first_segment_is_damage_once_the_log_was_created() {
 
 /// Interrupts the batch with entry `index` after each of its operations, and then the recovery.
 fn crash_at_each_step(before: &FaultyDisk, ops: &[DiskOp], index: u64) {
-    let rng = &mut Rng::new(index);
+    let rng = &mut Random::new(index);
     let losses = [None, Some(PowerLoss::Lost), Some(PowerLoss::Kept), Some(PowerLoss::Torn)];
     for (done, loss) in (0..=ops.len()).flat_map(|done| losses.map(|loss| (done, loss))) {
         let mut disk = before.clone();

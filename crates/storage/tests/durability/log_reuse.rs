@@ -2,8 +2,8 @@
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::log_crashes::{SIZES, entries, owner};
-use crate::rng::Rng;
 use proto::ids::{GroupId, LogIndex, Term};
+use seeded::Random;
 use storage::disk::{self, Disk, DiskOp};
 use storage::log::{Log, Record};
 
@@ -61,7 +61,7 @@ fn a_start_finds_no_old_entry_in_a_reused_segment_and_removes_the_reserved_ones(
     for extra in 0..12 {
         let (mut disk, ..) = written(1 << 20, 2 * ENTRIES_PER_SNAPSHOT + extra);
         assert!(reserved(&mut disk) > 0);
-        disk.cut_power(&mut Rng::new(extra), PowerLoss::Torn);
+        disk.cut_power(&mut Random::new(extra), PowerLoss::Torn);
         let (_, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
         assert_eq!((recovered.groups[&GroupId(1)].entries.len() as u64, reserved(&mut disk)), (extra, 0));
     }

@@ -12,6 +12,5 @@ mod log_damage;
 mod log_deferred;
 mod log_end;
 mod log_reuse;
-mod rng;
 mod snapshot_deltas;
 mod snapshots;

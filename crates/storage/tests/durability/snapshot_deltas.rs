@@ -1,12 +1,12 @@
 //! Snapshots that leave out the slots of their base.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
-use crate::rng::Rng;
 use crate::snapshots::{GROUP, Slots, digests, point, slots, write_all};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::slots::slot_of;
+use seeded::Random;
 use std::sync::Arc;
 use storage::disk::{self, Disk, DiskOp};
 use storage::snapshot::{
@@ -96,7 +96,7 @@ fn a_crash_at_any_step_of_a_delta_or_a_merge_leaves_the_recorded_snapshot() {
         for done in 0..=ops.len() {
             let mut disk = base_and_delta(&first, &second);
             disk::run(&mut disk, &ops[..done]).expect("a healthy disk");
-            disk.cut_power(&mut Rng::new(done as u64), PowerLoss::Torn);
+            disk.cut_power(&mut Random::new(done as u64), PowerLoss::Torn);
             let (index, slots, files) =
                 if done > written { (3, &third, 3 - obsolete.len()) } else { (2, &second, 2) };
             remove_stale(&mut disk, &[(GROUP, LogIndex(index))].into(), &[]).expect("removed");

@@ -1,13 +1,13 @@
 //! Complete and partially received snapshot files on a faulty disk.
 
 use crate::faulty_disk::{FaultyDisk, PowerLoss};
-use crate::rng::Rng;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ReplicaId, Slot, Term};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Configuration, SnapshotPoint};
 use proto::slots::slot_of;
+use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::disk::{self, Disk, DiskOp};
@@ -27,7 +27,7 @@ pub(crate) fn point(index: u64) -> SnapshotPoint {
 }
 
 pub(crate) fn slots(keys: usize, largest: u64, seed: u64) -> Slots {
-    let mut rng = Rng::new(seed);
+    let mut rng = Random::new(seed);
     let mut slots: BTreeMap<Slot, SlotState> =
         (0..4).map(|slot| (Slot(slot * 4000), SlotState::default())).collect();
     for number in 0..keys {
@@ -65,7 +65,7 @@ fn snapshot_round_trips_across_power_loss() {
         let writer = SnapshotWriter::new(GROUP, point(44), slots.clone(), tables.clone());
         let jobs = write_all(&mut disk, writer, 300_000);
         assert!(keys < 1000 || jobs > 10, "{jobs} jobs");
-        disk.cut_power(&mut Rng::new(1), PowerLoss::Lost);
+        disk.cut_power(&mut Random::new(1), PowerLoss::Lost);
         let found = read(&mut disk, GROUP, LogIndex(44)).expect("read");
         assert_eq!(found.point, point(44));
         assert_eq!(found.tables, tables);
@@ -114,7 +114,7 @@ fn every_bit_flip_and_truncation_is_rejected() {
 fn a_crash_leaves_a_whole_snapshot_or_none() {
     let (mut whole, mut none) = (0, 0);
     for seed in 0..300 {
-        let mut rng = Rng::new(seed);
+        let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
         let slots = slots(20, 5000, seed);
         let mut writer = SnapshotWriter::new(GROUP, point(44), slots.clone(), Bytes::new());
@@ -162,7 +162,7 @@ fn only_stale_files_are_removed() {
 fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
     let (mut kept_some, mut kept_all) = (0, 0);
     for seed in 0..300 {
-        let mut rng = Rng::new(seed);
+        let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
         assert!(Partial::recover(&mut disk, GROUP).expect("read").is_none());
         let slots = slots(40, 4000, seed);

@@ -10,8 +10,9 @@
 
 use super::probe::Probe;
 use super::{Protocol, Stats, Target, throughput};
-use crate::keys::{Rng, key};
+use crate::keys::key;
 use proto::level::Level;
+use seeded::Random;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -87,7 +88,7 @@ pub fn run(options: &Options) -> Result<Results, String> {
             throughput::Options { tags, ..throughput::Options::new(options.keys, options.value_bytes) };
         throughput::fill(&options.target(Level::Linearizable), &fill, |_| {})?;
     }
-    let mut rng = Rng::default();
+    let mut rng = Random::new(0);
     let mut request = |case: &Case, probe: &mut Probe| {
         let number = rng.below(options.keys);
         probe.request(case.is_write, &key(options.tags(case.is_local), number), number)

@@ -14,10 +14,11 @@
 use super::probe::Probe;
 use super::{Stats, Target, new_poll, poll_events};
 use crate::connection::{Connection, Reply};
-use crate::keys::{Rng, key, value};
+use crate::keys::{key, value};
 use crate::processes;
 use crate::session::Outcome;
 use mio::{Events, Poll};
+use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -129,7 +130,7 @@ fn with_probe<T>(
 }
 
 fn run_probe(target: &Target, options: &Options, stop: &AtomicBool) -> Result<Stats, String> {
-    let (mut probe, mut rng) = (Probe::connect(target, options.value_bytes)?, Rng::default());
+    let (mut probe, mut rng) = (Probe::connect(target, options.value_bytes)?, Random::new(0));
     loop {
         let number = rng.below(options.keys);
         probe.request(!options.reads, &key(&[], number), number)?;
@@ -146,7 +147,7 @@ struct Pool<'a> {
     poll: Poll,
     events: Events,
     connections: Vec<Connection>,
-    rng: Rng,
+    rng: Random,
     replies: Vec<Reply>,
 }
 
@@ -155,7 +156,7 @@ impl<'a> Pool<'a> {
         let poll = new_poll()?;
         let connections = target.connect_all(&poll, options.connections)?;
         let events = Events::with_capacity(1024);
-        Ok(Pool { options, poll, events, connections, rng: Rng::default(), replies: Vec::new() })
+        Ok(Pool { options, poll, events, connections, rng: Random::new(0), replies: Vec::new() })
     }
 
     fn send(&mut self, index: usize) {

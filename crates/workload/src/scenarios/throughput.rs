@@ -10,12 +10,13 @@
 use super::{Stats, Target, check_timeout, new_poll, poll_events};
 use crate::connection::Connection;
 use crate::histogram::Histogram;
-use crate::keys::{Rng, key, member, set_key, value};
+use crate::keys::{key, member, set_key, value};
 use crate::processes;
 use crate::session::Outcome;
 use crate::zipf::{Zipf, scramble};
 use mio::{Events, Poll};
 use proto::slots::slot_of;
+use seeded::Random;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -195,7 +196,7 @@ struct Generator<'a> {
     /// Indexed by request tag.
     requests: Vec<Request>,
     free_tags: Vec<usize>,
-    rng: Rng,
+    rng: Random,
     zipf: Zipf,
     /// For each address, the keys that its node leads.
     keys_by_leader: Vec<Vec<u64>>,
@@ -219,7 +220,7 @@ impl<'a> Generator<'a> {
             poll,
             requests: Vec::new(),
             free_tags: Vec::new(),
-            rng: Rng::default(),
+            rng: Random::new(0),
             zipf: Zipf::new(if options.distribution == Distribution::Uniform { 1 } else { options.keys }),
             keys_by_leader,
             removed_members: vec![None; options.connections],

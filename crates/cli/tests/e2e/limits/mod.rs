@@ -18,10 +18,10 @@ use crate::support::socket::{Socket, until};
 use cases::{Case, Limit};
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use quartet_client::Reply;
+use seeded::Random;
 use std::hash::{BuildHasher, RandomState};
 use std::process::Command;
 use ways::Way;
-use workload::keys::Rng;
 
 const SHARDS: usize = 4;
 /// The error for a limit contains one of these. A timeout or a syntax error does not.
@@ -99,7 +99,7 @@ fn assert_survives(mut cluster: TestCluster, check: impl Fn(&str, &str)) {
 }
 
 /// Tries two sizes beyond the edge, and then the edge. Returns the last case.
-fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Rng) -> Case {
+fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> Case {
     let mut below = |end: usize| random.below(end as u64) as usize;
     let (name, node) = (format!("{way:?}-{limit:?}-{}", below(1_000_000)), 1 + below(3) as u64);
     let (address, edge) = (&cluster.node(node).resp, way.edge(limit, &name));
@@ -136,7 +136,7 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Rng) -> Cas
 
 fn run_matrix(seed: u64, pairs: impl IntoIterator<Item = (Way, Limit)>) {
     eprintln!("QUARTET_LIMITS_SEED={seed}");
-    let (cluster, mut random) = (start(3), Rng::seeded(seed));
+    let (cluster, mut random) = (start(3), Random::new(seed));
     let accepted: Vec<Case> =
         pairs.into_iter().map(|(way, limit)| probe(&cluster, way, limit, &mut random)).collect();
     assert_survives(cluster, |address, level| {

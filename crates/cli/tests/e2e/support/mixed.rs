@@ -10,6 +10,7 @@
 use checker::{Class, Commitment, Dot, History, OpName, Record, Scope, SearchLimits, Status, check_history};
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
+use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -45,7 +46,7 @@ struct Worker {
     life: u64,
     started: Instant,
     pause: Duration,
-    random: u64,
+    random: Random,
     records: Vec<Record>,
 }
 
@@ -69,7 +70,7 @@ impl Mixed {
                     life: thread,
                     started,
                     pause,
-                    random: 0x9e37_79b9_7f4a_7c15 ^ (thread + 1),
+                    random: Random::new(thread),
                     records: Vec::new(),
                 };
                 let (stop, done) = (stop.clone(), done.clone());
@@ -152,14 +153,6 @@ impl Worker {
         self.records
     }
 
-    /// xorshift64*. The tests need variety and no real randomness.
-    fn draw(&mut self, below: u64) -> u64 {
-        self.random ^= self.random >> 12;
-        self.random ^= self.random << 25;
-        self.random ^= self.random >> 27;
-        (self.random.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % below
-    }
-
     fn now_ns(&self) -> u64 {
         self.started.elapsed().as_nanos() as u64
     }
@@ -167,10 +160,10 @@ impl Worker {
     /// Runs one read or write at a random level. Returns `false` if the session has ended.
     fn operation(&mut self, connection: &mut Connection, count: u64) -> bool {
         let era = self.started.elapsed().as_secs() / ERA.as_secs() * 1_000 + count / 150;
-        let key = format!("mixed:{era}:{}", self.draw(KEYS));
-        let is_write = self.draw(2) == 0;
+        let key = format!("mixed:{era}:{}", self.random.below(KEYS));
+        let is_write = self.random.below(2) == 0;
         let strongest = if self.thread < STRONG_THREADS { 0 } else { 1 + u64::from(is_write) };
-        let level = LEVELS[(strongest + self.draw(4 - strongest)) as usize];
+        let level = LEVELS[(strongest + self.random.below(4 - strongest)) as usize];
         let value = format!("{}-{count}", self.thread);
         let op = if is_write { OpName::Set } else { OpName::Get };
         let name = format!("{}.{}", self.thread, self.life);

@@ -9,6 +9,7 @@
 use checker::{Class, Level, OpName, Record, Status, check_records};
 use quartet_client::blocking::Client;
 use quartet_client::{Answer, Bytes, Error, ErrorKind, Reply};
+use seeded::Random;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -62,7 +63,7 @@ impl Load {
                     thread,
                     life: 0,
                     started,
-                    random: 0x9e37_79b9_7f4a_7c15 ^ (thread as u64 + 1),
+                    random: Random::new(thread as u64),
                     outcome: Outcome::default(),
                 };
                 let (stop, done) = (stop.clone(), done.clone());
@@ -149,7 +150,7 @@ struct Worker {
     thread: usize,
     life: u32,
     started: Instant,
-    random: u64,
+    random: Random,
     outcome: Outcome,
 }
 
@@ -166,26 +167,18 @@ impl Worker {
         self.outcome
     }
 
-    /// xorshift64*. The tests need variety and no real randomness.
-    fn draw(&mut self, below: u64) -> u64 {
-        self.random ^= self.random >> 12;
-        self.random ^= self.random << 25;
-        self.random ^= self.random >> 27;
-        (self.random.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % below
-    }
-
     fn operation(&mut self, count: u64, era: u64) -> bool {
         let (name, thread) = (self.name.clone(), self.thread);
-        let register = format!("{name}:register:{era}:{}", self.draw(REGISTERS));
+        let register = format!("{name}:register:{era}:{}", self.random.below(REGISTERS));
         let unique = format!("{thread}-{count}");
-        match self.draw(8) {
+        match self.random.below(8) {
             0 | 1 => self.perform(OpName::Get, register, None, None),
             2 => self.perform(OpName::Set, register, Some(unique), None),
             3 => {
                 let seen = self.last_seen(&register);
                 self.perform(OpName::Cas, register, Some(unique), seen)
             }
-            4 if self.draw(4) == 0 => self.perform(OpName::Del, register, None, None),
+            4 if self.random.below(4) == 0 => self.perform(OpName::Del, register, None, None),
             4 | 5 => self.perform(
                 OpName::Incr,
                 format!("{name}:count:{era}:{}", thread % 2),

@@ -1,7 +1,8 @@
 //! Corrupt bootstrap messages and files are rejected without a panic.
 
-use super::world::{Random, World};
+use super::world::World;
 use crate::bootstrap::*;
+use seeded::Random;
 
 #[test]
 fn corrupt_input_is_rejected_without_a_panic() {
@@ -13,15 +14,15 @@ fn corrupt_input_is_rejected_without_a_panic() {
         messages.extend(world.wire.iter().map(|(.., bytes)| bytes.clone()));
     }
     let stored = world.nodes[0].stored.clone().unwrap().encode().to_vec();
-    let mut random = Random(15);
+    let mut random = Random::new(15);
     for _ in 0..20_000 {
         let mut bytes = messages[random.below(messages.len() as u64) as usize].clone();
         let mut file = stored.clone();
         for _ in 0..=random.below(4) {
             let at = random.below(bytes.len() as u64) as usize;
-            bytes[at] = random.next() as u8;
+            bytes[at] = random.bits() as u8;
             let at = random.below(file.len() as u64) as usize;
-            file[at] = random.next() as u8;
+            file[at] = random.bits() as u8;
         }
         if random.percent(20) {
             bytes.truncate(random.below(bytes.len() as u64) as usize);

@@ -1,10 +1,11 @@
 //! Seeded runs with lost messages, partitions, crashes and lost disks.
 
-use super::world::{Random, World};
+use super::world::World;
+use seeded::Random;
 use std::ops::Range;
 
 fn random_run(seed: u64, wipes: bool, extra: usize) -> World {
-    let mut random = Random(seed ^ 0xf0);
+    let mut random = Random::new(seed ^ 0xf0);
     let expect = 1 + random.below(6) as usize;
     let mut world = World::new(
         seed,
@@ -142,7 +143,7 @@ fn additional_nodes_and_new_disks_join_and_never_bootstrap_a_second_cluster() {
 /// start, and all disks but one may be lost.
 fn one_command_line(seeds: Range<u64>) {
     for seed in seeds {
-        let mut random = Random(seed ^ 0xf1);
+        let mut random = Random::new(seed ^ 0xf1);
         let expect = 2 + random.below(4) as usize;
         let count = expect + 1 + random.below(4) as usize;
         let mut world = World::new(seed, count, expect);

@@ -1,10 +1,11 @@
 //! Restored nodes that start, crash and restart in any order, over links that fail.
 
-use super::world::{Random, World, at, bootstrap_node};
+use super::world::{World, at, bootstrap_node};
 use crate::address::Address;
 use crate::bootstrap::*;
 use proto::ids::{ClusterId, NodeId};
 use proto::time::Mono;
+use seeded::Random;
 
 fn address(node: usize) -> Address {
     at(1 + node as u16)
@@ -36,7 +37,7 @@ fn at_most_one_of_three_restored_nodes_serves() {
     let join: Vec<Address> = (0..3).map(address).collect();
     let (mut served, mut conflicts) = (0, 0);
     for seed in 0..500 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut nodes: [Restored; 3] = Default::default();
         for step in 0..200 {
             let me = random.below(3) as usize;

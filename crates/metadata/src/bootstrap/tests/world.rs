@@ -8,26 +8,8 @@ use crate::address::Address;
 use crate::bootstrap::*;
 use proto::ids::{ClusterId, LogIndex, NodeId};
 use proto::time::Mono;
+use seeded::Random;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// splitmix64 (Steele, Lea, Flood 2014).
-pub(super) struct Random(pub(super) u64);
-
-impl Random {
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-    pub(super) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-    pub(super) fn percent(&mut self, chance: u64) -> bool {
-        self.below(100) < chance
-    }
-}
 
 const TICK_MS: u64 = 100;
 
@@ -96,7 +78,7 @@ impl Node {
 
 impl World {
     pub(super) fn new(seed: u64, count: usize, expect: usize) -> World {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut ports: Vec<u16> = (0..count).map(|at| 995 + 3 * u16::try_from(at).unwrap()).collect();
         for at in (1..ports.len()).rev() {
             ports.swap(at, random.below(at as u64 + 1) as usize);
@@ -105,7 +87,7 @@ impl World {
             .iter()
             .map(|&port| Node {
                 address: at(port),
-                id: u128::from(random.next()) << 64 | u128::from(random.next()),
+                id: u128::from(random.bits()) << 64 | u128::from(random.bits()),
                 stored: None,
                 joined: None,
                 is_up: false,
@@ -160,7 +142,7 @@ impl World {
     pub(super) fn start_with(&mut self, at: usize, wanted: BootstrapOptions) {
         let mut drawn = ProposedIdentity { cluster: ClusterId::default(), token_key: [0; 32] };
         for byte in drawn.cluster.0.iter_mut().chain(&mut drawn.token_key) {
-            *byte = self.random.next() as u8;
+            *byte = self.random.bits() as u8;
         }
         let node = &mut self.nodes[at];
         // The stored set goes through its bytes, as on a real disk.
@@ -189,7 +171,7 @@ impl World {
 
     pub(super) fn wipe(&mut self, at: usize) {
         self.crash(at);
-        let fresh = u128::from(self.random.next());
+        let fresh = u128::from(self.random.bits());
         let node = &mut self.nodes[at];
         self.wiped.insert(std::mem::replace(&mut node.id, fresh));
         (node.stored, node.bootstrapped, node.joined) = (None, None, None);
