@@ -4,7 +4,8 @@
 use crate::ClientTls;
 use rustls::{ClientConnection, StreamOwned};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
 
 /// A connected socket. Flush it after writing.
 #[derive(Debug)]
@@ -16,6 +17,23 @@ pub enum Stream {
 }
 
 impl Stream {
+    /// Connects to the first address of `HOST:PORT` that accepts. `timeout` applies to each
+    /// attempt, and to each later read and write.
+    ///
+    /// # Errors
+    /// That of the last address, or the host is not valid for TLS.
+    pub fn connect(address: &str, tls: Option<&ClientTls>, timeout: Duration) -> io::Result<Stream> {
+        let mut connected = Err(io::Error::other("the host name has no address"));
+        for socket in address.to_socket_addrs()? {
+            connected = connected.or_else(|_| TcpStream::connect_timeout(&socket, timeout));
+        }
+        let tcp = connected?;
+        tcp.set_nodelay(true)?;
+        tcp.set_read_timeout(Some(timeout))?;
+        tcp.set_write_timeout(Some(timeout))?;
+        Stream::new(tcp, address, tls)
+    }
+
     /// Wraps a socket that is connected to `HOST:PORT`.
     ///
     /// # Errors

@@ -66,32 +66,22 @@ impl Session {
     /// Appends `AUTH` if there is a user or a password.
     pub fn handshake(&self, output: &mut Vec<u8>) {
         let words = match (&self.login.user, self.login.password.as_deref()) {
-            (Some(user), password) => vec!["AUTH", user, password.unwrap_or_default()],
-            (None, Some(password)) => vec!["AUTH", password],
+            (Some(user), password) => vec![user, password.unwrap_or_default()],
+            (None, Some(password)) => vec![password],
             (None, None) => return,
         };
-        output.extend(format!("*{}\r\n", words.len()).bytes());
-        for word in words {
-            output.extend(format!("${}\r\n{word}\r\n", word.len()).bytes());
-        }
+        encode("AUTH", &words, output);
     }
 
     /// Appends a write and returns its id.
     pub fn set(&mut self, key: &[u8], value: &[u8], output: &mut Vec<u8>) -> u64 {
         let id = self.append_request("SET", &[key, value], output);
         if let Some(wait) = self.wait {
-            let (command, replicas) = match wait {
-                Wait::Received(replicas) => ("*3\r\n$4\r\nWAIT", replicas),
-                Wait::Fsynced(replicas) => ("*4\r\n$7\r\nWAITAOF\r\n$1\r\n1", replicas),
-            };
-            let (replicas, wait_ms) = (replicas.to_string(), (WAIT_TIMEOUT_S * 1000).to_string());
-            write!(
-                output,
-                "{command}\r\n${}\r\n{replicas}\r\n${}\r\n{wait_ms}\r\n",
-                replicas.len(),
-                wait_ms.len()
-            )
-            .expect("writing to a Vec cannot fail");
+            let wait_ms = (WAIT_TIMEOUT_S * 1000).to_string();
+            match wait {
+                Wait::Received(replicas) => encode("WAIT", &[replicas.to_string(), wait_ms], output),
+                Wait::Fsynced(replicas) => encode("WAITAOF", &["1", &replicas.to_string(), &wait_ms], output),
+            }
             self.waits.push_back((id, None));
         }
         id
@@ -113,13 +103,7 @@ impl Session {
     }
 
     fn append_request(&mut self, name: &str, words: &[&[u8]], output: &mut Vec<u8>) -> u64 {
-        let name = format!("{name}{}", self.suffix);
-        write!(output, "*{}\r\n", words.len() + 1).expect("writing to a Vec cannot fail");
-        for word in [name.as_bytes()].iter().chain(words) {
-            write!(output, "${}\r\n", word.len()).expect("writing to a Vec cannot fail");
-            output.extend_from_slice(word);
-            output.extend_from_slice(b"\r\n");
-        }
+        encode(&format!("{name}{}", self.suffix), words, output);
         self.sent += 1;
         self.sent - 1
     }
@@ -158,6 +142,16 @@ impl Session {
             self.received += 1;
         }
         Ok(used)
+    }
+}
+
+/// Appends a command, without an allocation for its arguments.
+fn encode(name: &str, words: &[impl AsRef<[u8]>], output: &mut Vec<u8>) {
+    write!(output, "*{}\r\n", words.len() + 1).expect("writing to a Vec cannot fail");
+    for word in [name.as_bytes()].into_iter().chain(words.iter().map(AsRef::as_ref)) {
+        write!(output, "${}\r\n", word.len()).expect("writing to a Vec cannot fail");
+        output.extend_from_slice(word);
+        output.extend_from_slice(b"\r\n");
     }
 }
 

@@ -7,7 +7,7 @@ use crate::admin::request::{self, AdminRequest, Moves, Progress};
 use crate::arguments::{Drain, Leave, Plan, SafetyChecks};
 use console::connect::access::Access;
 use console::connect::view::{NodeView, View};
-use console::connect::{self, Retry};
+use console::connect::{self};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::progress::counted;
@@ -16,13 +16,13 @@ use std::net::IpAddr;
 
 pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
     let Drain { node, undo, no_wait, checks, access } = arguments;
-    let node = find(&view(access)?.nodes, node, true)?;
+    let node = find(&connect::status(access)?.nodes, node, true)?;
     if !undo {
         return drain_node(access, node, *checks, *no_wait);
     }
     let limit = no_wait.then_some(access.deadline);
     AdminRequest::new(&["MEMBER", "KEEP", &node.to_string()]).repeat(access, limit, || {
-        let is_marked = member(&view(access)?, node).is_some_and(|member| member.leaving != "no");
+        let is_marked = member(&connect::status(access)?, node).is_some_and(|member| member.leaving != "no");
         Ok(if is_marked { Progress::Unconfirmed } else { Progress::Done })
     })
 }
@@ -34,7 +34,7 @@ fn drain_node(access: &Access, node: u64, checks: SafetyChecks, no_wait: bool) -
         return Ok(Exit::Done);
     }
     change.repeat(access, no_wait.then_some(access.deadline), || {
-        Ok(match member(&view(access)?, node) {
+        Ok(match member(&connect::status(access)?, node) {
             Some(member) if member.leaving == "no" => Progress::Unconfirmed,
             Some(member) if member.replicas > 0 && !no_wait => Progress::Pending(left(member)),
             _ => Progress::Done,
@@ -44,7 +44,7 @@ fn drain_node(access: &Access, node: u64, checks: SafetyChecks, no_wait: bool) -
 
 pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     let Leave { node, force, checks, access } = arguments;
-    let before = view(access)?;
+    let before = connect::status(access)?;
     let node = find(&before.nodes, node, !force)?;
     let id = node.to_string();
     let change = if *force {
@@ -60,7 +60,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if !force {
-        check_still_reachable(&view(access)?, node)?;
+        check_still_reachable(&connect::status(access)?, node)?;
     }
     // A node exits when it is removed, so another member must confirm that.
     let is_contact_node = before.node == node;
@@ -70,7 +70,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     at.extend(others.map(|other| other.resp.clone()));
     let access = &Access { at, ..access.clone() };
     let removed = change.repeat(access, None, || {
-        let now = view(access)?;
+        let now = connect::status(access)?;
         if now.cluster != before.cluster {
             return Err(Failure::new(
                 Exit::Unreachable,
@@ -176,7 +176,7 @@ pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
     if arguments.pause || arguments.resume {
         let word = if arguments.pause { "PAUSE" } else { "RESUME" };
         return AdminRequest::new(&["PLAN", word]).repeat(access, None, || {
-            Ok(if view(access)?.moves_paused == arguments.pause {
+            Ok(if connect::status(access)?.moves_paused == arguments.pause {
                 Progress::Done
             } else {
                 Progress::Unconfirmed
@@ -206,11 +206,6 @@ fn planned(moves: &Moves) -> Vec<String> {
 /// Describes how many replicas a node still has to hand over.
 fn left(member: &NodeView) -> String {
     format!("node {} has {} left", member.id, counted(member.replicas as u64, "replica"))
-}
-
-fn view(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
-        .map_err(Failure::bad_input)
 }
 
 fn member(view: &View, node: u64) -> Option<&NodeView> {

@@ -14,6 +14,30 @@ pub(crate) struct Database {
     pub(crate) number: u8,
 }
 
+/// The options of a read, or of a write that is always strong.
+#[derive(Debug, Args)]
+pub(crate) struct KeyOptions {
+    #[command(flatten)]
+    pub(crate) database: Database,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+/// The options of a write at any level.
+#[derive(Debug, Args)]
+pub(crate) struct WriteOptions {
+    #[command(flatten)]
+    pub(crate) database: Database,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Get {
     /// Keys to read. One key prints its raw value; several print one line each: key, tab, value
@@ -26,11 +50,7 @@ pub(crate) struct Get {
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: KeyOptions,
 }
 
 #[derive(Debug, Args)]
@@ -44,13 +64,7 @@ pub(crate) struct Put {
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) durability: DurabilityOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: WriteOptions,
 }
 
 #[derive(Debug, Args)]
@@ -62,13 +76,7 @@ pub(crate) struct Del {
     #[arg(long)]
     pub(crate) prefix: bool,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) durability: DurabilityOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: WriteOptions,
 }
 
 #[derive(Debug, Args)]
@@ -102,11 +110,7 @@ pub(crate) struct Cas {
     #[arg(long)]
     pub(crate) absent: bool,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: KeyOptions,
 }
 
 #[derive(Debug, Args)]
@@ -117,13 +121,7 @@ pub(crate) struct Incr {
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) durability: DurabilityOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: WriteOptions,
 }
 
 #[derive(Debug, Args)]
@@ -134,13 +132,7 @@ pub(crate) struct Append {
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
     #[command(flatten)]
-    pub(crate) database: Database,
-    #[command(flatten)]
-    pub(crate) consistency: ConsistencyOptions,
-    #[command(flatten)]
-    pub(crate) durability: DurabilityOptions,
-    #[command(flatten)]
-    pub(crate) access: Access,
+    pub(crate) options: WriteOptions,
 }
 
 #[derive(Debug, Args)]

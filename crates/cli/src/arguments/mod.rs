@@ -30,7 +30,9 @@ use transfer::migrate::Migrate;
 pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Users, UsersAction, Wait, Where};
 pub(crate) use backup::{Backup, Export, Restore};
 pub(crate) use bench::Bench;
-pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Lock, Put, Watch};
+pub(crate) use data::{
+    Append, Cas, Conflicts, Del, Get, Incr, KeyOptions, Keys, Lock, Put, Watch, WriteOptions,
+};
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
 pub(crate) use node::{Certs, Dev, Rebuild, Start};
 pub use sources::environment_variable;
@@ -223,9 +225,9 @@ mod tests {
             "abc",
         ]);
         let Command::Get(get) = arguments.unwrap().command else { panic!("another command") };
-        assert_eq!(get.consistency.ladder.to_string(), "linearizable;50ms, sequential");
-        assert_eq!(get.consistency.max_staleness, Some(Duration::from_secs(2)));
-        assert_eq!(get.consistency.session.unwrap().to_string(), "abc");
+        assert_eq!(get.options.consistency.ladder.to_string(), "linearizable;50ms, sequential");
+        assert_eq!(get.options.consistency.max_staleness, Some(Duration::from_secs(2)));
+        assert_eq!(get.options.consistency.session.unwrap().to_string(), "abc");
         assert!(args(&["--consistency", "strong"]).unwrap_err().contains("unknown consistency level"));
         assert!(args(&["--max-staleness", "0ms"]).unwrap_err().contains("500ms"));
         assert!(args(&["--session", "a b"]).unwrap_err().contains("invalid session token"));
@@ -235,7 +237,7 @@ mod tests {
     fn level_is_an_alias_of_consistency() {
         let arguments = Arguments::try_parse_from(["quartet", "get", "k", "--level", "causal"]);
         let Ok(Command::Get(get)) = arguments.map(|arguments| arguments.command) else { panic!("no get") };
-        assert_eq!(get.consistency.ladder.to_string(), "causal");
+        assert_eq!(get.options.consistency.ladder.to_string(), "causal");
     }
 
     #[test]
@@ -247,7 +249,7 @@ mod tests {
         let Ok(Command::Put(put)) = args("put k v --acks 2").map(|args| args.command) else {
             panic!("no put")
         };
-        assert_eq!(put.durability.acks, Some(2));
+        assert_eq!(put.options.durability.acks, Some(2));
         let Ok(Command::Cart(cart)) = args("cart --acks 3 get").map(|args| args.command) else {
             panic!("no cart")
         };
@@ -267,7 +269,10 @@ mod tests {
         let arguments =
             Arguments::try_parse_from(["quartet", "cas", "k", "old", "new", "--at", "h:1"]).unwrap();
         let Command::Cas(cas) = arguments.command else { panic!("another command") };
-        assert_eq!((cas.first, cas.second, &*cas.access.at[0]), ("old".into(), Some("new".into()), "h:1"));
+        assert_eq!(
+            (cas.first, cas.second, &*cas.options.access.at[0]),
+            ("old".into(), Some("new".into()), "h:1")
+        );
         let arguments = Arguments::try_parse_from(["quartet", "put", "k", "--ttl", "5", "-"]).unwrap();
         let Command::Put(put) = arguments.command else { panic!("another command") };
         assert_eq!(put.ttl, Some(Duration::from_secs(5)));

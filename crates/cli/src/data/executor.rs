@@ -2,6 +2,7 @@
 //!
 //! With `--meta`, each operation first prints its achieved consistency as a line of JSON on stderr.
 
+use crate::arguments::{KeyOptions, WriteOptions};
 use console::connect;
 use console::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use console::terminal::exit::Failure;
@@ -18,6 +19,14 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
+    pub(crate) fn of(options: &KeyOptions) -> Result<Executor, Failure> {
+        Executor::new(&options.access, options.database.number, &options.consistency, Default::default())
+    }
+
+    pub(crate) fn for_write(options: &WriteOptions) -> Result<Executor, Failure> {
+        Executor::new(&options.access, options.database.number, &options.consistency, options.durability)
+    }
+
     pub(crate) fn new(
         access: &Access,
         database: u8,

@@ -5,7 +5,6 @@
 use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
 use crate::data::executor::Executor;
 use crate::data::keys::{self, Format};
-use console::connect::access::DurabilityOptions;
 use console::connect::scan;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -16,12 +15,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        DurabilityOptions::default(),
-    )?;
+    let executor = Executor::of(&arguments.options)?;
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
         return match executor.get(key.as_bytes())? {
             Some(value) => keys::print_value(&value).map(|()| Exit::Done),
@@ -106,23 +100,13 @@ pub(crate) fn put(arguments: &Put) -> Result<Exit, Failure> {
         options = options.ttl(ttl);
     }
     let command = operations::set(arguments.key.as_bytes(), &value(&arguments.value)?, &options);
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        arguments.durability,
-    )?;
+    let executor = Executor::for_write(&arguments.options)?;
     executor.perform(command)?.took_effect()?;
     Ok(Exit::Done)
 }
 
 pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        arguments.durability,
-    )?;
+    let executor = Executor::for_write(&arguments.options)?;
     if arguments.prefix && arguments.keys.iter().any(|prefix| prefix.is_empty()) {
         return Err(Failure::bad_input(
             "an empty prefix matches every key; to delete all keys, run FLUSHALL with a Redis client",
@@ -159,12 +143,7 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
         }
     };
     let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        DurabilityOptions::default(),
-    )?;
+    let executor = Executor::of(&arguments.options)?;
     match executor.perform(command)?.took_effect()? {
         true => Ok(Exit::Done),
         false => Err(Failure::new(
@@ -180,24 +159,14 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
 
 pub(crate) fn incr(arguments: &Incr) -> Result<Exit, Failure> {
     let command = operations::incr(arguments.key.as_bytes(), arguments.by);
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        arguments.durability,
-    )?;
+    let executor = Executor::for_write(&arguments.options)?;
     let new = executor.perform(command)?.integer()?;
     output::print(format_args!("{new}")).map(|()| Exit::Done)
 }
 
 pub(crate) fn append(arguments: &Append) -> Result<Exit, Failure> {
     let command = operations::append(arguments.key.as_bytes(), &value(&arguments.value)?);
-    let executor = Executor::new(
-        &arguments.access,
-        arguments.database.number,
-        &arguments.consistency,
-        arguments.durability,
-    )?;
+    let executor = Executor::for_write(&arguments.options)?;
     let length = executor.perform(command)?.integer()?;
     output::print(format_args!("{length}")).map(|()| Exit::Done)
 }

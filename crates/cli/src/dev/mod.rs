@@ -24,7 +24,7 @@ mod regions;
 
 pub use availability::check_port;
 pub use cluster::{Cluster, DevError, NodeExit};
-pub use plan::{Host, NodePlan, Plan};
+pub use plan::{Host, NodePlan, Plan, start_arguments};
 
 pub(crate) use command::run;
 pub(crate) use parent::exit_with_parent;

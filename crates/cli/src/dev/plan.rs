@@ -187,15 +187,7 @@ impl Plan {
 
     /// The arguments of `quartet` that start this node.
     pub(super) fn arguments(&self, node: &NodePlan) -> Vec<OsString> {
-        let mut arguments: Vec<OsString> = vec!["start".into(), "--data".into(), node.data.clone().into()];
-        for (flag, value) in [
-            ("--listen", node.host.clone()),
-            ("--resp-port", node.ports[0].to_string()),
-            ("--http-port", node.ports[1].to_string()),
-            ("--peer-port", node.ports[2].to_string()),
-        ] {
-            arguments.extend([flag.into(), value.into()]);
-        }
+        let mut arguments = start_arguments(&node.data, Some(&node.host), node.ports[0]);
         for (name, _, port) in node.optional_ports().into_iter().filter(|(_, is_open, _)| *is_open) {
             arguments.extend([format!("--{name}-port").into(), port.to_string().into()]);
         }
@@ -226,6 +218,17 @@ impl Plan {
     pub(super) fn rebuild_line(&self, node: &NodePlan) -> String {
         format!("{} rebuild {}", shell_quoted(self.program.as_os_str()), shell_quoted(node.data.as_os_str()))
     }
+}
+
+/// The arguments of `quartet` that start a node with this RESP port, and with its other ports at
+/// the usual distances.
+pub fn start_arguments(data: &Path, host: Option<&str>, port: u16) -> Vec<OsString> {
+    let mut arguments = vec!["start".into(), "--data".into(), data.into()];
+    arguments.extend(host.into_iter().flat_map(|host| ["--listen".into(), host.into()]));
+    for (flag, offset) in [("--resp-port", 0), ("--http-port", HTTP_OFFSET), ("--peer-port", PEER_OFFSET)] {
+        arguments.extend([flag.into(), (port + offset).to_string().into()]);
+    }
+    arguments
 }
 
 impl NodePlan {

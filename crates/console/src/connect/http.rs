@@ -7,7 +7,6 @@ use base64::Engine;
 use quartet_client::Connector;
 use serde::de::DeserializeOwned;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use tls::blocking::Stream;
 
@@ -38,13 +37,6 @@ pub fn get<T: DeserializeOwned>(
 }
 
 fn exchange(address: &str, path: &str, connector: &Connector, limit: Duration) -> io::Result<Vec<u8>> {
-    let mut connected = Err(io::Error::other("the name has no address"));
-    for socket in address.to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&socket, limit));
-    }
-    let tcp = connected?;
-    tcp.set_read_timeout(Some(limit))?;
-    tcp.set_write_timeout(Some(limit))?;
     let login = match (connector.user.as_deref(), connector.password.as_deref()) {
         (None, None) => String::new(),
         (user, password) => {
@@ -52,7 +44,7 @@ fn exchange(address: &str, path: &str, connector: &Connector, limit: Duration) -
             format!("Authorization: Basic {}\r\n", base64::engine::general_purpose::STANDARD.encode(pair))
         }
     };
-    let mut stream = Stream::new(tcp, address, connector.tls.as_ref())?;
+    let mut stream = Stream::connect(address, connector.tls.as_ref(), limit)?;
     stream.write_all(
         format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{login}\r\n").as_bytes(),
     )?;

@@ -9,7 +9,6 @@ use console::terminal::exit::{Exit, Failure};
 use proto::resp::{DecodeError, ReplyDecoder, Version, encode};
 use quartet_client::{Bytes, Reply};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use tls::blocking::Stream;
 
@@ -45,27 +44,12 @@ impl From<RequestError> for Failure {
 impl Connection {
     /// Connects, authenticates and selects the database.
     pub(crate) fn open(address: &Address, timeout: Duration) -> Result<Connection, Failure> {
-        let connection_error = |why: &str| connection_error(address, why);
-        let sockets = address.at.to_socket_addrs().map_err(|error| connection_error(&error.to_string()))?;
-        let mut why = "the host name has no address".to_owned();
-        for socket in sockets {
-            match TcpStream::connect_timeout(&socket, timeout) {
-                Ok(stream) => {
-                    let set = stream
-                        .set_nodelay(true)
-                        .and_then(|()| stream.set_read_timeout(Some(timeout)))
-                        .and_then(|()| stream.set_write_timeout(Some(timeout)));
-                    let stream = set.and_then(|()| Stream::new(stream, &address.at, address.tls.as_ref()));
-                    let stream = stream.map_err(|error| connection_error(&error.to_string()))?;
-                    let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
-                    let mut server = Connection { address: address.clone(), timeout, stream, inbox, decoder };
-                    server.handshake()?;
-                    return Ok(server);
-                }
-                Err(error) => why = error.to_string(),
-            }
-        }
-        Err(connection_error(&why))
+        let stream = Stream::connect(&address.at, address.tls.as_ref(), timeout)
+            .map_err(|error| connection_error(address, &error.to_string()))?;
+        let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
+        let mut server = Connection { address: address.clone(), timeout, stream, inbox, decoder };
+        server.handshake()?;
+        Ok(server)
     }
 
     fn handshake(&mut self) -> Result<(), Failure> {
