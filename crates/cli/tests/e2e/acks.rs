@@ -3,35 +3,21 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
+use crate::support::socket::Socket;
 use crate::support::split::{heal, isolate};
 use quartet_client::Reply;
-use quartet_client::blocking::Connection;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// A timeout of `WAIT` that outlasts the test's own, so that only acknowledgements end the wait.
 const NEVER_MS: u64 = 10 * TIMEOUT.as_millis() as u64;
 
-/// A Redis connection to a node.
-struct RespClient(Connection);
-
-impl RespClient {
-    fn to(cluster: &TestCluster, node: u64) -> RespClient {
-        RespClient(Connection::open(&cluster.node(node).resp, None, TIMEOUT).expect("a reply"))
-    }
-
-    fn call(&mut self, line: &str) -> Reply {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        self.0.call(&words, TIMEOUT).expect("a reply")
-    }
-
-    /// The reply to `WAIT`, and how long it took.
-    fn wait(&mut self, nodes: u64, ms: u64) -> (i64, Duration) {
-        let begin = Instant::now();
-        match self.call(&format!("WAIT {nodes} {ms}")) {
-            Reply::Int(number) => (number, begin.elapsed()),
-            other => panic!("{other:?}"),
-        }
+/// The reply to `WAIT`, and how long it took.
+fn wait(socket: &mut Socket, nodes: u64, ms: u64) -> (i64, Duration) {
+    let begin = Instant::now();
+    match socket.call(&format!("WAIT {nodes} {ms}")) {
+        Reply::Int(number) => (number, begin.elapsed()),
+        other => panic!("{other:?}"),
     }
 }
 
@@ -40,40 +26,40 @@ impl RespClient {
 fn wait_returns_how_many_other_nodes_have_the_connections_writes() {
     let mut cluster = TestCluster::start(3);
     for node in 1..=3 {
-        let mut redis = RespClient::to(&cluster, node);
+        let mut redis = cluster.socket(node);
         for key in 0..20 {
             assert_eq!(redis.call(&format!("SET strong:{node}:{key} v")), Reply::OK);
-            assert_eq!(redis.wait(2, NEVER_MS).0, 2);
+            assert_eq!(wait(&mut redis, 2, NEVER_MS).0, 2);
             assert_eq!(redis.call(&format!("INCR@causal weak:{node}:{key}")), Reply::Int(1));
-            assert_eq!(redis.wait(2, NEVER_MS).0, 2);
+            assert_eq!(wait(&mut redis, 2, NEVER_MS).0, 2);
         }
-        assert_eq!(redis.wait(1, 0).0, 1, "a majority is certain");
+        assert_eq!(wait(&mut redis, 1, 0).0, 1, "a majority is certain");
         assert!(matches!(redis.call("WAIT 1 -5"), Reply::Error(text) if text == "ERR timeout is negative"));
         assert!(
             matches!(redis.call("WAIT one 5"), Reply::Error(text) if text.starts_with("ERR value is not"))
         );
     }
-    let mut before = RespClient::to(&cluster, 1);
+    let mut before = cluster.socket(1);
     assert_eq!(before.call("SET before v"), Reply::OK);
     isolate(&mut cluster, 3);
-    let mut lone = RespClient::to(&cluster, 3);
+    let mut lone = cluster.socket(3);
     for line in ["INCR@causal alone", "INCR@eventual alone"] {
         assert!(matches!(lone.call(line), Reply::Int(_)));
-        let (nodes, took) = lone.wait(1, 500);
+        let (nodes, took) = wait(&mut lone, 1, 500);
         assert!(nodes == 0 && took >= Duration::from_millis(500), "{nodes} after {took:?}");
     }
     // On the majority's side two of three nodes have the write. The third is cut off and does not
     // count.
-    let mut redis = RespClient::to(&cluster, 1);
+    let mut redis = cluster.socket(1);
     for line in ["WITH here linearizable DEADLINE 30000 DO SET here v", "INCR@causal here:n"] {
         assert!(!matches!(redis.call(line), Reply::Error(_)));
-        assert_eq!(redis.wait(1, NEVER_MS).0, 1);
-        let (nodes, took) = redis.wait(2, 500);
+        assert_eq!(wait(&mut redis, 1, NEVER_MS).0, 1);
+        let (nodes, took) = wait(&mut redis, 2, 500);
         assert!(nodes == 1 && took >= Duration::from_millis(500), "{nodes} after {took:?}");
     }
     heal(&mut cluster);
     for redis in [&mut lone, &mut redis, &mut before] {
-        assert_eq!(redis.wait(2, NEVER_MS).0, 2);
+        assert_eq!(wait(redis, 2, NEVER_MS).0, 2);
     }
 }
 
@@ -81,10 +67,10 @@ fn wait_returns_how_many_other_nodes_have_the_connections_writes() {
 #[ignore = "ci: starts processes"]
 fn wait_on_a_cluster_of_one_finds_no_other_node() {
     let cluster = TestCluster::start(1);
-    let mut redis = RespClient::to(&cluster, 1);
+    let mut redis = cluster.socket(1);
     assert_eq!(redis.call("SET k v"), Reply::OK);
-    assert_eq!(redis.wait(0, 1_000).0, 0);
-    let (nodes, took) = redis.wait(1, 300);
+    assert_eq!(wait(&mut redis, 0, 1_000).0, 0);
+    let (nodes, took) = wait(&mut redis, 1, 300);
     assert!(nodes == 0 && took >= Duration::from_millis(300), "{nodes} after {took:?}");
 }
 

@@ -2,12 +2,10 @@
 //! nodes with the ladder `linearizable, eventual` (`docs/guide/examples/ap-store.md`), while the
 //! primary is isolated.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use crate::support::socket::until;
+use crate::support::socket::{eventually, until};
 use crate::support::split::{fault, heal, isolate, wait_until_isolated};
 use crate::support::web::{Response, request};
-use std::time::Instant;
 
 /// The option of all nodes.
 const LADDER: [&str; 2] = ["--http-level", "linearizable;300ms, eventual"];
@@ -49,31 +47,23 @@ fn seen(status: u16, value: &str, level: &str, state: &str) -> (u16, String, Str
 
 /// Waits until all nodes return this value for a linearizable read.
 fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
-    let end = Instant::now() + TIMEOUT;
     for node in 1..=3 {
-        loop {
+        eventually(|| {
             let read = request(&cluster.node(node).http, "GET", &format!("/kvs/{key}"), &STRICTLY, b"");
             let is = match value {
                 Some(value) => read.status == 200 && read.text() == value,
                 None => read.status == 404,
             };
-            if is {
-                break;
-            }
-            assert!(
-                Instant::now() < end,
-                "node {node}: {key} is not {value:?}: {} {}",
-                read.status,
-                read.text()
-            );
-        }
+            let why = || format!("node {node}: {key} is not {value:?}: {} {}", read.status, read.text());
+            is.then_some(()).ok_or_else(why)
+        });
     }
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
 fn every_node_serves_without_the_primary_and_no_accepted_write_is_lost() {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(LADDER.map(Into::into)));
+    let mut cluster = TestCluster::with_flags(3, &LADDER);
     for key in ["kept", "deleted", "deleted:late"] {
         let wrote = send_with_long_timeout(&cluster, 1, "PUT", key, "old");
         assert_eq!((wrote.status, wrote.header("consistency")), (201, Some("linearizable")));

@@ -1,27 +1,15 @@
 //! Backups of a running cluster: they are point-in-time consistent, can be verified, and restore to
 //! clusters of any size.
 
-use crate::support::TIMEOUT;
-use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, made, restore, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::socket::until;
+use crate::support::socket::{Socket, until};
 use quartet_client::Reply;
-use quartet_client::blocking::{Client, Connection};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use quartet_client::blocking::Client;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 const PAIRS: usize = 8;
-
-fn restore(from: &Path, data: &Path) -> Output {
-    run(Command::new(QUARTET).arg("restore").arg(from).arg("--data").arg(data), b"")
-}
-
-/// The directory that a backup command printed.
-fn made(output: &Output) -> PathBuf {
-    expect_exit(output, 0);
-    PathBuf::from(stdout(output).trim_end())
-}
 
 fn number(client: &Client, key: &str) -> i64 {
     match client.execute(&["GET", key]) {
@@ -33,9 +21,7 @@ fn number(client: &Client, key: &str) -> i64 {
 
 /// Sends the same idempotent write to the node at this address.
 fn idempotent_incr(address: &str) -> Reply {
-    let words: [&[u8]; 8] =
-        [b"WITH", b"numbered", b"linearizable", b"ID", b"shop:1", b"DO", b"INCR", b"numbered"];
-    Connection::open(address, None, TIMEOUT).expect("a reply").call(&words, TIMEOUT).expect("a reply")
+    Socket::resp3(address).call("WITH numbered linearizable ID shop:1 DO INCR numbered")
 }
 
 /// Each writer increments its first counter and then its second, which is in another shard. At any

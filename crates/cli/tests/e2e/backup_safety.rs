@@ -1,15 +1,13 @@
 //! A backup that reports success can be restored: after damage to an earlier one, beside other
 //! backups, and when it is slow. A restore fills the directories that operators use.
 
-use crate::support::TIMEOUT;
-use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::harness::{QUARTET, expect_exit, made, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
-use crate::support::single::Node;
-use crate::support::socket::until;
+use crate::support::process::Process;
+use crate::support::socket::{Socket, until};
 use crate::transfer_formats::comparable;
 use proto::ids::{LogIndex, ShardId};
 use quartet_client::Reply;
-use quartet_client::blocking::Connection;
 use server::backup::{Files, MANIFEST, checksum};
 use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
@@ -37,11 +35,6 @@ fn backup(cluster: &ManualCluster, to: &Path, more: &[&str]) -> Command {
     command
 }
 
-fn made(output: &Output) -> PathBuf {
-    expect_exit(output, 0);
-    PathBuf::from(stdout(output).trim_end())
-}
-
 fn verify(backup: &Path) -> Output {
     run(quartet().arg("backup").arg(backup).arg("--verify"), b"")
 }
@@ -51,19 +44,17 @@ fn restore(from: &Path, data: &Path, more: &[&str]) -> Output {
 }
 
 fn call(cluster: &ManualCluster, line: &str) -> Reply {
-    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let mut connection = Connection::open(&cluster.address(0, 0), None, TIMEOUT).expect("it listens");
-    connection.call(&words, TIMEOUT).expect("a reply")
+    Socket::resp3(&cluster.address(0, 0)).call(line)
 }
 
-fn ready(cluster: &ManualCluster) -> Node {
+fn ready(cluster: &ManualCluster) -> Process {
     let node = cluster.spawn(0, &[]);
     cluster.until(0, "readiness", |status| status["ready"] == true);
     node
 }
 
 /// A node with the data of the stored backup.
-fn restored() -> (ManualCluster, Node) {
+fn restored() -> (ManualCluster, Process) {
     let cluster = ManualCluster::new();
     expect_exit(&restore(&stored(), &cluster.data(0), &[]), 0);
     let node = ready(&cluster);
@@ -189,7 +180,7 @@ fn concurrent_backups_finish_and_their_number_is_limited() {
     let (cluster, _node) = restored();
     let to = cluster.data(9);
     // This one reads one byte a second, so it runs until it is killed.
-    let endless = Node(backup(&cluster, &to, &["--rate", "1"]).spawn().expect("it starts"));
+    let endless = Process::spawn(&mut backup(&cluster, &to, &["--rate", "1"]));
     until("it writes", || entries(&to).iter().any(|directory| entries(directory).len() > 1));
     let unfinished = entries(&to).remove(0);
     // This one uses the commands of earlier versions.
@@ -297,10 +288,9 @@ fn a_restore_fills_an_existing_directory_in_place() {
     // The marker that a killed restore leaves.
     std::fs::write(volume.join("restoring"), "").expect("written");
     let port = cluster.address(0, 0).rsplit_once(':').expect("a port").1.parse().expect("a number");
-    let mut start = crate::support::single::start(&cluster.data(0), port, &[]);
-    let mut rejected = Node(start.spawn().expect("it starts"));
-    until("the node exits", || rejected.0.try_wait().expect("a status").is_some());
-    assert_eq!(rejected.0.wait().expect("a status").code(), Some(2));
+    let mut start = crate::support::process::start(&cluster.data(0), port, &[]);
+    let mut rejected = Process::spawn(&mut start);
+    assert_eq!(rejected.exit_code(), Some(2));
 
     expect_exit(&restore(&stored(), &cluster.data(0), &[]), 0);
     assert_eq!((inode(), mode(&volume), cluster.data(0).is_symlink()), (before, 0o750, true));

@@ -2,15 +2,16 @@
 
 use crate::chaos::slow_syncs;
 use crate::support::TIMEOUT;
-use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::harness::{TestCluster, expect_exit, run, stderr};
+use crate::support::manual::ManualCluster;
 use crate::support::ports::Ports;
-use crate::support::single::{Node, client, start};
-use crate::support::socket::until;
+use crate::support::process::{Process, client, start};
+use crate::support::socket::{Socket, until};
 use crate::support::web::get;
 use cli::dev::Plan;
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{Options, SetOptions};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -19,35 +20,18 @@ use std::time::{Duration, Instant};
 #[test]
 #[ignore = "ci: starts processes"]
 fn three_nodes_bootstrap_from_one_address_and_restart_without_it() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let ports = Ports::take();
-    let join = format!("127.0.0.1:{}", ports.base + 200);
-    let bootstrap = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
-    let data = |index: u16| dir.path().join(index.to_string());
-    let spawn = |index: u16, more: &[&str]| {
-        Node(start(&data(index), ports.base + index, more).spawn().expect("the node starts"))
-    };
-    let nodes: Vec<Node> = (0..3).map(|index| spawn(index, &bootstrap)).collect();
-    client(ports.base).set("k", "v", &SetOptions::new()).expect("a write");
+    let cluster = ManualCluster::new();
+    let bootstrap = ["--join", &cluster.address(0, 200), "--bootstrap-expect", "3", "--shards", "4"];
+    let nodes = [0, 1, 2].map(|node| cluster.spawn(node, &bootstrap));
+    let client = |node| cluster.client(node..=node).with_deadline(TIMEOUT);
+    client(0).set("k", "v", &SetOptions::new()).expect("a write");
     drop(nodes);
 
-    let _nodes: Vec<Node> = (0..3).map(|index| spawn(index, &[])).collect();
-    for index in 0..3 {
-        let client = client(ports.base + index);
-        assert_eq!(client.get("k").expect("a read").as_deref(), Some(&b"v"[..]));
+    let _nodes = [0, 1, 2].map(|node| cluster.spawn(node, &[]));
+    for node in 0..3 {
+        assert_eq!(client(node).get("k").expect("a read").as_deref(), Some(&b"v"[..]));
     }
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let output = run(
-            Command::new(QUARTET).args(["status", "--json", "--at", &format!("127.0.0.1:{}", ports.base)]),
-            b"",
-        );
-        let status: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        if status["shards"].as_array().map(Vec::len) == Some(4) {
-            break;
-        }
-        assert!(Instant::now() < end, "four shards were chosen: {}", stdout(&output));
-    }
+    cluster.until(0, "four shards", |status| status["shards"].as_array().map(Vec::len) == Some(4));
 }
 
 #[test]
@@ -58,8 +42,8 @@ fn a_new_cluster_serves_every_command_from_its_first_reply_although_an_initial_m
     let join = format!("127.0.0.1:{}", ports.base + 200);
     let bootstrap = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
     let data = |index: u16| dir.path().join(index.to_string());
-    let spawn = |index| Node(start(&data(index), ports.base + index, &bootstrap).spawn().expect("it starts"));
-    let mut nodes: Vec<Node> = (0..3).map(spawn).collect();
+    let spawn = |index| Process::spawn(&mut start(&data(index), ports.base + index, &bootstrap));
+    let mut nodes: Vec<Process> = (0..3).map(spawn).collect();
     let end = Instant::now() + TIMEOUT;
     while !(0..3).all(|index| data(index).join("identity").exists()) {
         assert!(Instant::now() < end, "bootstrap has not completed");
@@ -67,20 +51,17 @@ fn a_new_cluster_serves_every_command_from_its_first_reply_although_an_initial_m
     }
     drop(nodes.pop());
 
-    let mut connection =
-        Connection::open(&format!("127.0.0.1:{}", ports.base), None, TIMEOUT).expect("it listens");
-    let mut call = |line: &str| {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        connection.call(&words, TIMEOUT).expect(line)
-    };
+    let mut socket = Socket::resp3(&format!("127.0.0.1:{}", ports.base));
     let lines = "CONSISTENCY linearizable DEADLINE 20000;XADD s * f v;MULTI;INCR a;INCR b;EXEC;EVAL return(1) 0;\
         BLPOP q 0.01;PUBLISH c m;HSETEX h FIELDS 1 f v;SELECT 1;ACL SETUSER ann on";
     for line in lines.split(';') {
-        let reply = call(line);
+        let reply = socket.call(line);
         assert!(!reply.is_error(), "{line}: {reply:?}");
     }
     // The version of the dead node is known from bootstrap.
-    let quartet_client::Reply::Bulk(status) = call("QUARTET STATUS") else { panic!("the status is text") };
+    let quartet_client::Reply::Bulk(status) = socket.call("QUARTET STATUS") else {
+        panic!("the status is text")
+    };
     let status: serde_json::Value = serde_json::from_slice(&status).expect("the status is JSON");
     assert_eq!(status["protocol"], proto::versions::Versions::OURS.newest);
 }
@@ -92,10 +73,10 @@ fn two_of_three_initial_members_do_not_bootstrap() {
     let ports = Ports::take();
     let join = format!("127.0.0.1:{},127.0.0.1:{}", ports.base + 200, ports.base + 201);
     let bootstrap = ["--join", &join, "--bootstrap-expect", "3"];
-    let _nodes: Vec<Node> = (0..2)
+    let _nodes: Vec<Process> = (0..2)
         .map(|index| {
             let mut command = start(&dir.path().join(index.to_string()), ports.base + index, &bootstrap);
-            Node(command.spawn().expect("the node starts"))
+            Process::spawn(&mut command)
         })
         .collect();
     let options = Options { deadline: Duration::from_secs(3), ..Options::default() };
@@ -143,41 +124,27 @@ fn a_node_survives_ignored_signals_and_a_closed_log_pipe() {
     let ports = Ports::take();
     let data = dir.path().join("data");
     let mut command = start(&data, ports.base, &[]);
-    let mut node = Node(command.stderr(Stdio::piped()).spawn().expect("it starts"));
+    let mut node = Process::spawn(command.stderr(Stdio::piped()));
     let client = client(ports.base);
     client.set("k", "v", &SetOptions::new()).expect("a write");
-    let pid = Pid::from_child(&node.0);
-    kill_process(pid, Signal::HUP).expect("it runs");
-    let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
+    node.signal(Signal::HUP);
+    let mut log = node.log();
     assert!(log.any(|line| line.contains("ignoring SIGHUP")));
     drop(log);
     for signal in [Signal::USR1, Signal::USR2, Signal::HUP] {
-        kill_process(pid, signal).expect("it runs");
+        node.signal(signal);
         client.incr("n", 1).expect("it serves");
     }
-    kill_process(pid, Signal::TERM).expect("it runs");
-    assert!(node.0.wait().expect("it ends").success());
+    node.signal(Signal::TERM);
+    assert_eq!(node.exit_code(), Some(0));
 
     // The node restarts as one of three initial members. Its data directory has other settings, so
     // a warning names the options.
     let join = format!("127.0.0.1:{}", ports.base + 201);
     let mut command = start(&data, ports.base, &["--join", &join, "--bootstrap-expect", "3"]);
-    let mut node = Node(command.stderr(Stdio::piped()).spawn().expect("it starts"));
-    let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
+    let mut node = Process::spawn(command.stderr(Stdio::piped()));
+    let mut log = node.log();
     assert!(log.any(|line| line.contains("--join and --bootstrap-expect 3 have no effect")));
-}
-
-/// Waits for a signalled process to exit, and asserts that it succeeded.
-fn expect_clean_exit(node: &mut Node) {
-    let end = Instant::now() + TIMEOUT;
-    let status = loop {
-        match node.0.try_wait().expect("a status") {
-            Some(status) => break status,
-            None => assert!(Instant::now() < end, "the node does not end"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    };
-    assert!(status.success(), "{status}");
 }
 
 #[test]
@@ -189,7 +156,7 @@ fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
     let spawn = || {
         let mut command = start(&data, ports.base, &[]);
         command.env("LD_PRELOAD", &library).env("SLOW_SYNC_WHILE", &hangs).stderr(Stdio::piped());
-        Node(command.spawn().expect("it starts"))
+        Process::spawn(&mut command)
     };
     let mut node = spawn();
     let client = client(ports.base);
@@ -206,12 +173,12 @@ fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
     let ping = Connection::open(&at, None, TIMEOUT).and_then(|mut other| other.call(&[b"PING"], TIMEOUT));
     ping.expect("a reply");
 
-    let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
-    kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
+    let mut log = node.log();
+    node.signal(Signal::TERM);
     assert!(log.any(|line| line.contains("waiting for the disk to finish writing the log")));
-    kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
+    node.signal(Signal::TERM);
     assert!(log.any(|line| line.contains("stopping immediately: the disk has not finished writing the log")));
-    expect_clean_exit(&mut node);
+    assert_eq!(node.exit_code(), Some(0));
     let answer = BufReader::new(stream).lines().next().and_then(Result::ok);
     assert_ne!(answer.as_deref(), Some("+OK"), "it is not durable");
 
@@ -219,14 +186,10 @@ fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
     // handles signals.
     let mut node = spawn();
     let http = format!("127.0.0.1:{}", ports.base + 100);
-    let end = Instant::now() + TIMEOUT;
-    while TcpStream::connect(&http).is_err() {
-        assert!(Instant::now() < end, "it does not listen");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("it listens", || TcpStream::connect(&http).is_ok());
     assert_eq!(get(&http, "/healthz").status, 200);
-    kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
-    expect_clean_exit(&mut node);
+    node.signal(Signal::TERM);
+    assert_eq!(node.exit_code(), Some(0));
 
     std::fs::remove_file(&hangs).expect("the disk goes on");
     let _node = spawn();
@@ -269,8 +232,7 @@ fn nodes_that_share_a_secret_form_a_cluster_and_one_without_it_is_not_let_in() {
     until("node 1 notices the stop", || {
         cluster.view(1).is_ok_and(|view| view.nodes.iter().any(|node| node.id == 3 && node.state != "up"))
     });
-    let _stranger =
-        Node(start(&node.data, port, &[]).env("QUARTET_CLUSTER_SECRET", "wrong").spawn().expect("it starts"));
+    let _stranger = Process::spawn(start(&node.data, port, &[]).env("QUARTET_CLUSTER_SECRET", "wrong"));
     // The node's connections are not accepted, so the others still see node 3 as down.
     let end = Instant::now() + Duration::from_secs(3);
     while Instant::now() < end {

@@ -4,6 +4,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
+use crate::support::socket::{eventually, until};
 use crate::support::split::{heal, isolate};
 use cli::cart::{Cart, Entry, Shape};
 use quartet_client::Options;
@@ -38,15 +39,12 @@ fn names(items: &[Entry]) -> Vec<&str> {
 
 /// Waits until a new session at each node sees exactly these items.
 fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
-    let end = Instant::now() + TIMEOUT;
     for node in cluster.ids() {
-        loop {
+        eventually(|| {
             let items = cart(cluster, name, shape, node, &format!("look-{node}")).items().expect("read");
-            if names(&items) == expected {
-                break;
-            }
-            assert!(Instant::now() < end, "node {node} sees {items:?} and not {expected:?}");
-        }
+            let why = format!("node {node} sees {items:?} and not {expected:?}");
+            (names(&items) == expected).then_some(()).ok_or(why)
+        });
     }
 }
 
@@ -287,17 +285,15 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
         });
     });
     for client in (0..CLIENTS).step_by(50) {
-        let end = Instant::now() + TIMEOUT;
-        while names(&shopper(client).items().expect("read")) != ["pears"] {
-            assert!(Instant::now() < end, "client {client} has lost something, or got it back");
-        }
+        until(&format!("client {client} has only its pears"), || {
+            names(&shopper(client).items().expect("read")) == ["pears"]
+        });
     }
 }
 
 /// Waits until no key is left.
 fn erased_everywhere(cluster: &TestCluster) {
-    let end = Instant::now() + TIMEOUT;
-    while cluster.client().execute(&["DBSIZE"]).expect("asked") != quartet_client::Reply::Int(0) {
-        assert!(Instant::now() < end, "a finalized cart is erased everywhere");
-    }
+    until("a finalized cart is erased everywhere", || {
+        cluster.client().execute(&["DBSIZE"]).expect("asked") == quartet_client::Reply::Int(0)
+    });
 }

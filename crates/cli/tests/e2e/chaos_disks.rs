@@ -2,10 +2,10 @@
 //! do not read, each combined with another fault.
 
 use crate::chaos::{PROGRESS_OPS, on_hosts, responds, start};
-use crate::support::TIMEOUT;
 use crate::support::disks::{LoopDisk, SmallDisk};
-use crate::support::harness::{QUARTET, TestCluster, run};
+use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
+use crate::support::socket::{connect_tcp, until};
 use quartet_client::SetOptions;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 #[ignore = "soak: needs root and xfs_io"]
@@ -45,18 +45,11 @@ fn all_nodes_lose_power_while_one_is_paused() {
 
 /// The state of a node's disk in its status.
 fn disk_of(cluster: &TestCluster, id: u64) -> String {
-    let output = run(Command::new(QUARTET).args(["status", "--json", "--at", &cluster.node(id).resp]), b"");
-    let text = String::from_utf8_lossy(&output.stdout).replace(' ', "");
-    let word = text.split("\"disk\":\"").nth(1).and_then(|rest| rest.split('"').next());
-    word.unwrap_or_else(|| panic!("no disk state: {text}")).to_owned()
+    cluster.view(id).expect("a status").disk
 }
 
 fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
-    let end = Instant::now() + TIMEOUT;
-    while disk_of(cluster, id) != wanted {
-        assert!(Instant::now() < end, "node {id}'s disk is not {wanted}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    until(&format!("node {id}'s disk is {wanted}"), || disk_of(cluster, id) == wanted);
 }
 
 #[test]
@@ -77,8 +70,7 @@ fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
     // They ask for 100 MiB and do not read a byte of it.
     let takes_nothing: Vec<TcpStream> = (0..20)
         .map(|_| {
-            let mut stream = TcpStream::connect(&cluster.node(3).resp).expect("it accepts");
-            stream.set_read_timeout(Some(TIMEOUT)).expect("a valid timeout");
+            let mut stream = connect_tcp(&cluster.node(3).resp);
             let get = b"WITH big linearizable DEADLINE 60000 DO GET big\r\n";
             stream.write_all(&get.repeat(5)).expect("it reads");
             stream

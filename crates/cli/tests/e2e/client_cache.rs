@@ -3,52 +3,31 @@
 //! With four nodes of two workers each, a test's keys are in shards that the client's node leads,
 //! follows, or has no replica of, on the client's worker or on the other one.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use crate::support::socket::until;
-use proto::versions::Versions;
+use crate::support::socket::{Socket, first_error, shown, until};
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::time::Instant;
 
 /// A RESP3 connection that shows each reply as its words. A push begins with `>`.
-struct Client(BufReader<TcpStream>);
+struct Client(Socket);
 
 impl Client {
     fn open(cluster: &TestCluster, node: u64) -> Client {
-        let stream = TcpStream::connect(&cluster.node(node).resp).expect("it listens");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-        let mut client = Client(BufReader::new(stream));
-        client.pipeline("HELLO 3; CONSISTENCY linearizable DEADLINE 30000");
-        client
+        let mut socket = cluster.socket(node);
+        socket.ok("CONSISTENCY linearizable DEADLINE 30000");
+        Client(socket)
     }
 
     fn next(&mut self) -> String {
-        let mut line = String::new();
-        self.0.read_line(&mut line).expect("a reply");
-        let (kind, rest) = line.trim_end().split_at(1);
-        let mut words = |count: usize| (0..count).map(|_| self.next()).collect::<Vec<_>>().join(" ");
-        match (kind, rest.parse::<usize>()) {
-            ("*" | "~", Ok(count)) => words(count),
-            ("%", Ok(count)) => words(2 * count),
-            (">", Ok(count)) => format!(">{}", words(count)),
-            ("$" | "=", Ok(bytes)) => {
-                let mut text = vec![0; bytes + 2];
-                self.0.read_exact(&mut text).expect("a reply");
-                String::from_utf8_lossy(&text[..bytes]).into_owned()
-            }
-            ("-", _) => panic!("{line}"),
-            ("_", _) => "nil".to_owned(),
-            _ => rest.to_owned(),
-        }
+        let reply = self.0.reply();
+        assert_eq!(first_error(&reply), None);
+        shown(&reply)
     }
 
     /// Sends these commands together. Returns their replies, with the pushes that come before the
     /// last.
     fn pipeline(&mut self, commands: &str) -> Vec<String> {
-        let lines = commands.replace("; ", "\r\n") + "\r\n";
-        self.0.get_mut().write_all(lines.as_bytes()).expect("it reads");
+        let lines = commands.replace("; ", "\n");
+        self.0.send(&lines);
         let (mut received, mut missing) = (Vec::new(), lines.lines().count());
         while missing > 0 {
             let next = self.next();
@@ -76,15 +55,7 @@ fn invalidated(received: &[String]) -> BTreeSet<String> {
 }
 
 fn cluster(nodes: usize) -> TestCluster {
-    let cluster = TestCluster::start_with(nodes, |plan| plan.flags.extend(["--cores", "2"].map(Into::into)));
-    let newest = format!("\"protocol\":{}", Versions::OURS.newest);
-    for node in 1..=nodes as u64 {
-        let (mut client, end) = (Client::open(&cluster, node), Instant::now() + TIMEOUT);
-        while !client.pipeline("QUARTET STATUS")[0].contains(&newest) {
-            assert!(Instant::now() < end, "the cluster does not use the newest protocol");
-        }
-    }
-    cluster
+    TestCluster::with_flags(nodes, &["--cores", "2"]).upgraded()
 }
 
 /// Writes of the keys `$a` and `$b`.
@@ -178,7 +149,7 @@ fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
 
 #[test]
 fn a_key_that_a_script_has_read_without_declaring_it_is_tracked() {
-    let cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards", "4"].map(Into::into)));
+    let cluster = TestCluster::with_flags(3, &["--shards", "4"]);
     let (mut client, mut writer) = (Client::open(&cluster, 1), Client::open(&cluster, 2));
     client.pipeline("CLIENT TRACKING ON");
     for key in ["a", "b", "c", "d"] {

@@ -3,14 +3,15 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
+use crate::support::socket::{connect_tcp, until};
 use quartet_client::blocking::{Client, PinnedSession, Place};
 use quartet_client::{ErrorKind, Level, Options, Reply, SetOptions, Ttl};
 use redis::cluster::ClusterClient;
 use redis::{Commands, RedisResult};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
-use std::time::{Duration, Instant};
+use std::net::Shutdown;
+use std::time::Duration;
 
 #[path = "../../../quartet-client/examples/hello.rs"]
 #[allow(dead_code)] // the test does not call its `main`
@@ -152,8 +153,7 @@ fn a_client_that_pipelines_and_half_closes_gets_all_replies() {
     let cluster = TestCluster::start(1);
     let at = cluster.node(1).resp.clone();
     let connect = || {
-        let stream = TcpStream::connect(&at).expect("connects");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let stream = connect_tcp(&at);
         stream
     };
     let mut known = connect();
@@ -223,10 +223,7 @@ fn our_own_client_does_every_operation() {
     assert_eq!(client.ttl("k").unwrap(), Ttl::Forever);
     assert!(client.expire("k", Duration::from_millis(1)).unwrap());
     assert!(!client.expire("absent", Duration::from_secs(1)).unwrap());
-    let end = Instant::now() + TIMEOUT;
-    while client.exists("k").unwrap() {
-        assert!(Instant::now() < end, "a key outlives its time to live");
-    }
+    until("the key expires", || !client.exists("k").unwrap());
     assert_eq!(client.ttl("k").unwrap(), Ttl::Absent);
     assert!(client.cas("k", None, "1").unwrap());
     assert!(!client.cas("k", Some(b"2"), "3").unwrap());

@@ -1,8 +1,8 @@
 //! Every command that needs a cluster, and every exit code in `--help`.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
+use crate::support::socket::until;
 use crate::support::web::{get, request};
 use std::ffi::OsStr;
 use std::net::TcpListener;
@@ -58,10 +58,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     several_keys(&cluster);
 
     expect_exit(&cluster.quartet(&["put", "--ttl", "900ms", "brief", "x"]), 0);
-    let end = Instant::now() + TIMEOUT;
-    while cluster.quartet(&["get", "brief"]).status.code() != Some(1) {
-        assert!(Instant::now() < end, "a key outlives its time to live");
-    }
+    until("the key expires", || cluster.quartet(&["get", "brief"]).status.code() == Some(1));
 
     let huge = vec![b'x'; 9 * 1024 * 1024];
     expect_exit(&cluster.quartet_with_input(&["put", "huge", "-"], &huge), 2);

@@ -3,14 +3,14 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
-use crate::support::socket::{Socket, until};
+use crate::support::socket::{Socket, eventually, until};
 use crate::support::split::{heal, isolate};
 use crate::support::web::{Response, basic, get, metric, request};
 use proto::superseded::Superseded;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Writes over HTTP. Returns the write's dot if it is tentative.
 fn put(cluster: &TestCluster, node: u64, path: &str, level: &str, value: &str) -> Option<String> {
@@ -22,27 +22,18 @@ fn put(cluster: &TestCluster, node: u64, path: &str, level: &str, value: &str) -
 
 /// Waits until a node returns a key as committed.
 fn wait_until_committed(cluster: &TestCluster, node: u64, path: &str) {
-    let end = Instant::now() + TIMEOUT;
-    let state = || {
-        let read = request(&cluster.node(node).http, "GET", path, &[("Consistency", "eventual")], b"");
-        read.header("state").map(str::to_owned)
-    };
-    while state().as_deref() != Some("committed") {
-        assert!(Instant::now() < end, "{path} stays unresolved");
-    }
+    let read = || request(&cluster.node(node).http, "GET", path, &[("Consistency", "eventual")], b"");
+    until(&format!("{path} is resolved"), || read().header("state") == Some("committed"));
 }
 
 /// Waits until node 1 has a conflict of this key.
 fn conflicts_of(cluster: &TestCluster, path: &str) -> Response {
-    let end = Instant::now() + TIMEOUT;
-    loop {
+    eventually(|| {
         let conflicts_of = get(&cluster.node(1).http, path);
         assert_eq!(conflicts_of.status, 200, "{}", conflicts_of.text());
-        if conflicts_of.json()["conflicts"].as_array().is_some_and(|all| !all.is_empty()) {
-            return conflicts_of;
-        }
-        assert!(Instant::now() < end, "no conflict is reported for {path}");
-    }
+        let has_some = conflicts_of.json()["conflicts"].as_array().is_some_and(|all| !all.is_empty());
+        has_some.then_some(conflicts_of).ok_or(format!("no conflict is reported for {path}"))
+    })
 }
 
 fn number(value: &Value) -> u64 {

@@ -5,7 +5,6 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
 use crate::support::workload::Load;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 /// This many operations show that the load runs.
 const PROGRESS_OPS: u64 = 300;
@@ -71,15 +70,8 @@ fn a_leader_paused_for_three_election_timeouts_serves_no_stale_read() {
         cluster.pause(leader);
         // The others lead all shards of the paused node. At least three election timeouts have
         // passed there.
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            let view = cluster.view(other).expect("a status");
-            if view.leads().iter().all(|&(id, shards)| id != leader || shards == 0) {
-                break;
-            }
-            assert!(Instant::now() < end, "no node takes over from node {leader}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        cluster
+            .until(other, "new leaders", |view| view.shards.iter().all(|shard| shard.leader != Some(leader)));
         load.wait_for_ops(PROGRESS_OPS);
         cluster.resume(leader);
         cluster.wait_for_service();

@@ -115,7 +115,7 @@ fn every_user_learns_its_own_permissions_and_the_name_of_the_cluster() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn every_type_is_shown_as_each_replica_holds_it() {
-    let cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let cluster = TestCluster::with_flags(3, &["--shards", "2"]);
     let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(2).http);
     redis.ok("SELECT 2");
     let long: String = (0..150).map(|number| format!(" {number}")).collect();
@@ -146,7 +146,7 @@ fn every_type_is_shown_as_each_replica_holds_it() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn the_playground_reaches_both_sides_of_a_partition() {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
     let (http, none) = (cluster.node(1).http.clone(), Value::Null);
     split::isolate(&mut cluster, 3);
     assert!(

@@ -3,29 +3,29 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr};
 use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::socket::{eventually, until};
 use quartet_client::blocking::Client;
 use quartet_client::{Options, SetOptions};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
-use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{ChildStderr, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 struct Dev {
-    process: Child,
+    /// The nodes exit with it.
+    process: Process,
     stdout: Lines<BufReader<ChildStdout>>,
     stderr: Lines<BufReader<ChildStderr>>,
 }
 
 impl Dev {
     fn start(data: &Path, arguments: &[&str]) -> Dev {
-        let mut process = command(data, arguments)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("dev starts");
-        let stdout = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-        let stderr = BufReader::new(process.stderr.take().expect("it is piped")).lines();
+        let mut process =
+            Process::spawn(command(data, arguments).stdout(Stdio::piped()).stderr(Stdio::piped()));
+        let stdout = BufReader::new(process.0.stdout.take().expect("it is piped")).lines();
+        let stderr = BufReader::new(process.0.stderr.take().expect("it is piped")).lines();
         Dev { process, stdout, stderr }
     }
 
@@ -40,29 +40,6 @@ impl Dev {
     /// Waits for a message that contains this text.
     fn wait_for_message(&mut self, part: &str) -> bool {
         self.stderr.by_ref().map_while(Result::ok).any(|line| line.contains(part))
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).expect("it runs");
-    }
-
-    fn ends(&mut self) -> Option<i32> {
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            if let Some(status) = self.process.try_wait().expect("a status") {
-                return status.code();
-            }
-            assert!(Instant::now() < end, "dev does not end");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-}
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // The nodes exit with `dev`.
-        let _ended = self.process.kill();
-        let _ended = self.process.wait();
     }
 }
 
@@ -86,11 +63,7 @@ fn client(description: &serde_json::Value) -> Client {
 }
 
 fn all_end(pids: &[Pid]) {
-    let end = Instant::now() + TIMEOUT;
-    while pids.iter().any(|&pid| test_kill_process(pid).is_ok()) {
-        assert!(Instant::now() < end, "a node outlives its dev");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the nodes have ended with dev", || !pids.iter().any(|&pid| test_kill_process(pid).is_ok()));
 }
 
 #[test]
@@ -124,8 +97,8 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("port"), "{}", stderr(&output));
 
-    dev.signal(Signal::TERM);
-    assert_eq!(dev.ends(), Some(0));
+    dev.process.signal(Signal::TERM);
+    assert_eq!(dev.process.exit_code(), Some(0));
     assert!(dev.stdout.next().is_none(), "one line and no more");
     all_end(&pids(&description));
 
@@ -141,8 +114,8 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     let again = dev.description();
     assert_eq!(again["cluster"], description["cluster"]);
     assert_eq!(client(&again).get("kept").expect("a read").as_deref(), Some(&b"through restarts"[..]));
-    dev.signal(Signal::INT);
-    assert_eq!(dev.ends(), Some(0));
+    dev.process.signal(Signal::INT);
+    assert_eq!(dev.process.exit_code(), Some(0));
     all_end(&pids(&again));
 }
 
@@ -157,8 +130,8 @@ fn a_cluster_of_one_and_one_of_seven_serve() {
         let description = dev.description();
         assert_eq!(description["nodes"].as_array().map(Vec::len), nodes.parse().ok());
         assert_eq!(client(&description).incr("n", 2).expect("a write"), 2);
-        dev.signal(Signal::TERM);
-        assert_eq!(dev.ends(), Some(0));
+        dev.process.signal(Signal::TERM);
+        assert_eq!(dev.process.exit_code(), Some(0));
     }
 }
 
@@ -171,8 +144,8 @@ fn nodes_end_with_a_dev_that_is_killed() {
     let description = dev.description();
     // A paused node must exit too.
     kill_process(pids(&description)[1], Signal::STOP).expect("it runs");
-    dev.signal(Signal::KILL);
-    dev.ends();
+    dev.process.signal(Signal::KILL);
+    dev.process.exit_code();
     // The next `dev` waits for the nodes that are still exiting, and does not mistake them for
     // unrelated processes.
     let again = Dev::start(dir.path(), &["--json"]).description();
@@ -204,25 +177,18 @@ fn dev_reports_a_dead_node_with_its_restart_command_and_keeps_running() {
         .spawn()
         .expect("a shell");
     let address = description["nodes"][1]["resp"].as_str().expect("an address").to_owned();
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let alone =
-            Client::new(&[&address], Options { deadline: Duration::from_millis(500), ..Options::default() });
-        if alone.expect("a client").execute(&["QUARTET", "STATUS"]).is_ok() {
-            break;
-        }
-        assert!(Instant::now() < end, "the line does not start the node");
-    }
+    let options = || Options { deadline: Duration::from_millis(500), ..Options::default() };
+    eventually(|| Client::new(&[&address], options())?.execute(&["QUARTET", "STATUS"]));
     // A manually started node outlives a killed `dev`. The next `dev` runs alongside it, and stops
     // it with the others.
-    dev.signal(Signal::KILL);
-    dev.ends();
+    dev.process.signal(Signal::KILL);
+    dev.process.exit_code();
     let mut dev = Dev::start(dir.path(), &["--json"]);
     let description = dev.description();
     assert_eq!(description["nodes"].as_array().map(Vec::len), Some(2));
     assert!(dev.wait_for_message(&format!("process {}, which was started manually", node.id())));
-    dev.signal(Signal::TERM);
-    assert_eq!(dev.ends(), Some(0));
+    dev.process.signal(Signal::TERM);
+    assert_eq!(dev.process.exit_code(), Some(0));
     assert!(node.wait().expect("it ends").success());
 
     // `dev` names a node that cannot start, with the remedy, and the two others serve.
@@ -236,8 +202,8 @@ fn dev_reports_a_dead_node_with_its_restart_command_and_keeps_running() {
     let description = dev.description();
     assert_eq!(description["nodes"][0]["id"], 2, "{description}");
     assert!(dev.wait_for_message(&format!("rebuild {}", damaged.display())));
-    dev.signal(Signal::TERM);
-    assert_eq!(dev.ends(), Some(0));
+    dev.process.signal(Signal::TERM);
+    assert_eq!(dev.process.exit_code(), Some(0));
 }
 
 #[test]
@@ -253,8 +219,8 @@ fn dev_prints_the_lines_to_paste_next() {
     for line in &lines[2..] {
         expect_exit(&run(Command::new("sh").args(["-c", line.trim()]), b""), 0);
     }
-    dev.signal(Signal::TERM);
-    assert_eq!(dev.ends(), Some(0));
+    dev.process.signal(Signal::TERM);
+    assert_eq!(dev.process.exit_code(), Some(0));
 }
 
 #[test]

@@ -3,15 +3,16 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
-use crate::support::socket::Socket;
-use crate::support::web::{get, request};
+use crate::support::process::{self, Process};
+use crate::support::socket::{Socket, until};
+use crate::support::web::{get, request, status_at};
 use crate::support::workload::Load;
 use cli::dev::Cluster;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// This many operations show that the load runs.
@@ -26,10 +27,7 @@ fn fault(cluster: &TestCluster, at: u64, words: &[&str]) -> Output {
 
 /// Sends one command to one node, and to no other.
 fn run_at(cluster: &TestCluster, at: u64, words: &[&str]) -> Reply {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut connection =
-        Connection::open(&cluster.node(at).resp, None, TIMEOUT).expect("clients reach every node");
-    connection.call(&words, TIMEOUT).expect("a reply")
+    cluster.socket(at).call_words(words)
 }
 
 #[track_caller]
@@ -70,10 +68,7 @@ fn an_isolated_leader_serves_no_stale_read_while_the_majority_continues() {
     let read = ["WITH", "k", "linearizable", "DEADLINE", "500", "DO", "GET", "k"];
     expect_error(&run_at(&cluster, leader, &read), &["NOQUORUM"]);
     // The others elect a leader and keep serving.
-    let end = Instant::now() + TIMEOUT;
-    while run_at(&cluster, one, &["SET", "k", "new"]) != Reply::OK {
-        assert!(Instant::now() < end, "the majority does not accept writes");
-    }
+    until("the majority accepts writes", || run_at(&cluster, one, &["SET", "k", "new"]) == Reply::OK);
     assert_eq!(run_at(&cluster, other, &["GET", "k"]), Reply::bulk("new"));
     for _ in 0..3 {
         expect_error(&run_at(&cluster, leader, &read), &["NOQUORUM"]);
@@ -253,11 +248,10 @@ fn led_elsewhere(cluster: &TestCluster, node: u64) -> String {
 
 /// The shortest time that one of a few such commands takes, one after the other on one connection.
 fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut connection = Connection::open(&cluster.node(at).resp, None, TIMEOUT).expect("it listens");
+    let mut socket = cluster.socket(at);
     let times = (0..20).map(|_| {
         let begun = Instant::now();
-        assert_eq!(connection.call(&words, TIMEOUT).expect("a reply"), Reply::OK);
+        assert_eq!(socket.call_words(words), Reply::OK);
         begun.elapsed()
     });
     times.min().expect("there are some")
@@ -337,38 +331,17 @@ fn slow_links_delay_strong_writes_but_not_tentative_ones() {
     assert_eq!(made.json()["delays"], serde_json::json!([{"nodes": [1, 3], "ms": 10}]), "{}", made.text());
 }
 
-/// A single node. It is killed when dropped.
-struct Alone(Child);
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        // The node may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 #[ignore = "ci: starts processes"]
 fn faults_require_the_flag_and_the_password() {
     let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
     let resp = format!("127.0.0.1:{}", ports.base);
     let http = format!("127.0.0.1:{}", ports.base + 100);
-    let [resp_port, http_port, peer_port] = [0, 100, 200].map(|more| (ports.base + more).to_string());
     let start = |flags: &[&str]| {
-        let mut command = Command::new(QUARTET);
-        command.args(["start", "--data"]).arg(dir.path().join("data"));
-        command
-            .args(["--resp-port", &resp_port, "--http-port", &http_port, "--peer-port", &peer_port])
-            .args(flags);
+        let mut command = process::start(&dir.path().join("data"), ports.base, flags);
         let log = std::fs::File::create(dir.path().join("log")).expect("a log");
-        let node =
-            Alone(command.env("QUARTET_REQUIREPASS", "sesame").stderr(log).spawn().expect("it starts"));
-        let end = Instant::now() + TIMEOUT;
-        while TcpStream::connect(&http).is_err() || get(&http, "/readyz").status != 200 {
-            assert!(Instant::now() < end, "it does not serve");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let node = Process::spawn(command.env("QUARTET_REQUIREPASS", "sesame").stderr(log));
+        until("it serves", || status_at(&http, "/readyz") == Some(200));
         node
     };
     let ask = |password: &str, words: &[&str]| {

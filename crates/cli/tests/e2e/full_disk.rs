@@ -3,30 +3,14 @@
 //!
 //! The cluster is on a small file system, which the test fills. This needs root.
 
-use crate::support::TIMEOUT;
 use crate::support::disks::{LoopDisk, SmallDisk};
-use crate::support::harness::{QUARTET, TestCluster, run};
+use crate::support::harness::TestCluster;
 use quartet_client::SetOptions;
 use std::process::Command;
-use std::time::{Duration, Instant};
-
-/// Whether every node reports this state for the disk that they share.
-fn all_report(cluster: &TestCluster, word: &str) -> bool {
-    (1..=3).all(|id| {
-        let output =
-            run(Command::new(QUARTET).args(["status", "--json", "--at", &cluster.node(id).resp]), b"");
-        let text = String::from_utf8_lossy(&output.stdout).replace(' ', "");
-        text.contains(&format!("\"disk\":\"{word}\""))
-    })
-}
 
 /// Waits for that.
 fn disk_is(cluster: &TestCluster, word: &str) {
-    let end = Instant::now() + TIMEOUT;
-    while !all_report(cluster, word) {
-        assert!(Instant::now() < end, "the disk is not {word} for all nodes");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    (1..=3).for_each(|id| cluster.until(id, word, |view| view.disk == word));
 }
 
 #[test]
@@ -47,7 +31,7 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     // Deletes continue until half of the WAL segment is used and there is no room for the next.
     // Long key names get there quickly.
     let mut number = 0;
-    while !all_report(&cluster, "out") {
+    while !(1..=3).all(|id| cluster.view(id).is_ok_and(|view| view.disk == "out")) {
         assert!(number < 5_000, "{number} deletions have not filled the log");
         for _ in 0..100 {
             number += 1;

@@ -5,7 +5,7 @@
 use crate::support::harness::{expect_exit, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::mixed::Mixed;
-use crate::support::web::request;
+use crate::support::web::metric;
 use checker::{Record, Status};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -19,12 +19,7 @@ const FAULTS: &str = "--allow-faults";
 
 /// The snapshot bytes that these nodes have received since they started.
 fn received(cluster: &ManualCluster, nodes: Range<u16>) -> u64 {
-    let of = |node| {
-        let metrics = request(&cluster.address(node, 100), "GET", "/metrics", &[], b"");
-        let text = metrics.text();
-        let line = text.lines().find_map(|line| line.strip_prefix("quartet_snapshots_received_bytes_total "));
-        line.and_then(|bytes| bytes.parse::<u64>().ok()).expect("it is counted")
-    };
+    let of = |node| metric(&cluster.address(node, 100), "quartet_snapshots_received_bytes_total") as u64;
     nodes.map(of).sum()
 }
 

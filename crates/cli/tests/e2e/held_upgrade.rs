@@ -1,14 +1,14 @@
 //! `--hold-upgrade` on new, joining and restored nodes, and the versions of their backups.
 //! `tests/upgrade/held.py` rolls such a cluster back to the previous release's binary.
 
-use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::harness::{QUARTET, expect_exit, made, restore, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
-use crate::support::single::Node;
+use crate::support::process::Process;
 use proto::versions::Versions;
 use serde_json::{Value, json};
 use server::backup::{Files, MANIFEST};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 const HOLD: &str = "--hold-upgrade";
 const OLDEST: u8 = Versions::OURS.oldest;
@@ -37,12 +37,7 @@ fn notes(cluster: &ManualCluster) -> Value {
 
 fn back_up(cluster: &ManualCluster) -> PathBuf {
     let output = cluster.quartet(0, &["backup", &cluster.data(9).to_string_lossy(), "--deadline", "60s"]);
-    expect_exit(&output, 0);
-    PathBuf::from(stdout(&output).trim_end())
-}
-
-fn restore(from: &Path, data: &Path) -> Output {
-    run(Command::new(QUARTET).arg("restore").arg(from).arg("--data").arg(data), b"")
+    made(&output)
 }
 
 #[test]
@@ -53,7 +48,7 @@ fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
     let options = ["--bootstrap-expect", "3", "--shards", "2", "--join", &first];
     let _others = [0, 1].map(|node| cluster.spawn(node, &options));
     let holder = cluster.command(2, &options).env("QUARTET_HOLD_UPGRADE", "true").spawn();
-    let holder = Node(holder.expect("it starts"));
+    let holder = Process(holder.expect("it starts"));
     (0..3).for_each(|node| wait_for_protocol(&cluster, node, OLDEST));
     let status: Value =
         serde_json::from_slice(&cluster.quartet(2, &["status", "--json"]).stdout).expect("JSON");

@@ -1,9 +1,8 @@
 //! The HTTP frontend, as `docs/reference/http.md` and `/openapi.json` describe it.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
+use crate::support::socket::until;
 use crate::support::web::{get, request};
-use std::time::Instant;
 
 #[test]
 fn keys_are_put_got_and_deleted_under_conditions() {
@@ -34,10 +33,7 @@ fn keys_are_put_got_and_deleted_under_conditions() {
     assert_eq!(get(at[1], "/kvs/a%2Fb%20%C3%A9%00").body, b"odd");
 
     assert_eq!(request(at[0], "PUT", "/kvs/brief?ttl=1s", &[("Deadline", "5s")], b"x").status, 201);
-    let end = Instant::now() + TIMEOUT;
-    while get(at[0], "/kvs/brief").status != 404 {
-        assert!(Instant::now() < end, "a key outlives its time to live");
-    }
+    until("the key expires", || get(at[0], "/kvs/brief").status == 404);
 }
 
 #[test]

@@ -1,63 +1,39 @@
 //! Levels and sessions through every frontend. Each way to choose a level works, a token carries a
 //! session to any node and frontend, and the reply shows when a guarantee cannot be met.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
-use crate::support::socket::until;
+use crate::support::socket::{Socket, eventually, until};
 use crate::support::web::{Response, get, request};
+use crate::support::{TIMEOUT, process};
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{ErrorKind, Level, Options, Reply, Session, SetOptions};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// A Redis connection to a node. It is one session.
-struct RespClient(Connection);
+/// Reads with `WITH … META DO GET`. Returns the value and its metadata, or the error.
+fn read_with(
+    socket: &mut Socket,
+    key: &str,
+    ladder: &str,
+    options: &str,
+) -> Result<(Option<String>, Meta), String> {
+    let line = format!("WITH {key} {ladder} {options} META DO GET {key}").replace("  ", " ");
+    let reply = match socket.call(&line) {
+        Reply::Error(text) => return Err(text.to_string()),
+        reply => reply,
+    };
+    let Reply::Array(pair) = reply else { panic!("no pair: {reply:?}") };
+    let Ok([value, Reply::Map(meta)]) = <[Reply; 2]>::try_from(pair) else { panic!("no map") };
+    let value = match value {
+        Reply::Bulk(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        _ => None,
+    };
+    Ok((value, Meta(meta)))
+}
 
-impl RespClient {
-    fn to(address: &str) -> RespClient {
-        RespClient(Connection::open(address, None, TIMEOUT).expect("a reply"))
-    }
-
-    /// Sends the words of this line as one command.
-    fn call(&mut self, line: &str) -> Reply {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        self.0.call(&words, TIMEOUT).expect("a reply")
-    }
-
-    /// The same, for a command that returns text or an error.
-    #[track_caller]
-    fn text(&mut self, line: &str) -> String {
-        match self.call(line) {
-            Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-            Reply::Status(text) | Reply::Error(text) => text.to_string(),
-            Reply::Simple(text) => text.to_owned(),
-            Reply::Verbatim(_, text) => text,
-            other => panic!("{line:?} returned {other:?}"),
-        }
-    }
-
-    /// Reads with `WITH … META DO GET`. Returns the value and its metadata, or the error.
-    fn read(&mut self, key: &str, ladder: &str, options: &str) -> Result<(Option<String>, Meta), String> {
-        let line = format!("WITH {key} {ladder} {options} META DO GET {key}").replace("  ", " ");
-        let reply = match self.call(&line) {
-            Reply::Error(text) => return Err(text.to_string()),
-            reply => reply,
-        };
-        let Reply::Array(pair) = reply else { panic!("no pair: {reply:?}") };
-        let Ok([value, Reply::Map(meta)]) = <[Reply; 2]>::try_from(pair) else { panic!("no map") };
-        let value = match value {
-            Reply::Bulk(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
-            _ => None,
-        };
-        Ok((value, Meta(meta)))
-    }
-
-    /// The number of replies that the node has served to Redis clients at this level.
-    fn replies_at(&mut self, level: Level) -> u64 {
-        let (info, name) = (self.text("INFO stats"), format!("answers_{}:", level.name()));
-        let line = info.lines().find_map(|line| line.strip_prefix(&name));
-        line.and_then(|number| number.trim().parse().ok()).expect("an INFO field")
-    }
+/// The number of replies that the node has served to Redis clients at this level.
+fn replies_at(socket: &mut Socket, level: Level) -> u64 {
+    socket.info(&format!("answers_{}", level.name()))
 }
 
 #[derive(Debug)]
@@ -89,7 +65,7 @@ fn changed(token: &str) -> String {
 #[ignore = "ci: starts processes"]
 fn a_session_token_works_across_protocols_and_nodes() {
     let cluster = TestCluster::start(3);
-    let (mut one, mut three) = (RespClient::to(&cluster.node(1).resp), RespClient::to(&cluster.node(3).resp));
+    let (mut one, mut three) = (Socket::resp3(&cluster.node(1).resp), Socket::resp3(&cluster.node(3).resp));
     for round in 0..40 {
         let (key, other) = (format!("handed:{round}"), format!("handed:back:{round}"));
         assert_eq!(one.text(&format!("SET {key} v{round}")), "OK");
@@ -112,7 +88,8 @@ fn a_session_token_works_across_protocols_and_nodes() {
         assert_eq!(three.text(&format!("SESSION RESUME {token}")), "OK");
         assert_eq!(three.text(&format!("GET@sequential {key}")), format!("v{round}"));
         assert_eq!(three.text(&format!("GET@sequential {other}")), "back");
-        let (value, meta) = one.read(&other, "sequential", &format!("AFTER {token}")).expect("a reply");
+        let (value, meta) =
+            read_with(&mut one, &other, "sequential", &format!("AFTER {token}")).expect("a reply");
         assert_eq!((value.as_deref(), &*meta.text("level")), (Some("back"), "sequential"));
         assert_eq!(meta.text("state"), "committed");
     }
@@ -123,10 +100,10 @@ fn a_session_token_works_across_protocols_and_nodes() {
 fn a_forged_or_foreign_token_is_rejected_and_nothing_is_applied() {
     let (cluster, foreign) = (TestCluster::start(1), TestCluster::start(1));
     let (resp, http) = (&*cluster.node(1).resp, &*cluster.node(1).http);
-    let mut redis = RespClient::to(resp);
+    let mut redis = Socket::resp3(resp);
     redis.text("SET mine v");
     let own = redis.text("SESSION TOKEN");
-    let foreign_token = RespClient::to(&foreign.node(1).resp).text("SESSION TOKEN");
+    let foreign_token = Socket::resp3(&foreign.node(1).resp).text("SESSION TOKEN");
     for (bad, why) in [(&*changed(&own), "has an invalid signature"), (&*foreign_token, "of another cluster")]
     {
         let rejected = redis.text(&format!("SESSION RESUME {bad}"));
@@ -155,13 +132,13 @@ fn every_way_to_choose_a_level_works() {
         plan.flags.extend(["--level-port".into(), format!("sequential={port}").into()]);
     });
     let node = cluster.node(1);
-    let mut redis = RespClient::to(&node.resp);
+    let mut redis = Socket::resp3(&node.resp);
     redis.text("SET k v");
-    let mut watch = RespClient::to(&node.resp);
+    let mut watch = Socket::resp3(&node.resp);
     let mut more = |what: &mut dyn FnMut()| {
-        let before = watch.replies_at(Level::Sequential);
+        let before = replies_at(&mut watch, Level::Sequential);
         what();
-        watch.replies_at(Level::Sequential) - before
+        replies_at(&mut watch, Level::Sequential) - before
     };
     assert_eq!(more(&mut || drop(redis.text("GET k"))), 0);
     assert_eq!(more(&mut || drop(redis.text("GET@sequential k"))), 1);
@@ -182,7 +159,7 @@ fn every_way_to_choose_a_level_works() {
 
     // A level for a port.
     let (host, port) = node.resp.rsplit_once(':').expect("an address");
-    let mut port = RespClient::to(&format!("{host}:{}", port.parse::<u16>().expect("a port") + 8));
+    let mut port = Socket::resp3(&format!("{host}:{}", port.parse::<u16>().expect("a port") + 8));
     assert_eq!(port.text("CONSISTENCY"), "sequential");
     assert_eq!(more(&mut || drop(port.text("GET k"))), 1);
     assert_eq!(port.text("CONSISTENCY linearizable"), "OK");
@@ -228,9 +205,9 @@ fn every_way_to_choose_a_level_works() {
 
     // Each level has a count of its own.
     for level in Level::ALL {
-        let before = watch.replies_at(level);
+        let before = replies_at(&mut watch, level);
         assert_eq!(redis.text(&format!("GET@{} k", level.name())), "v");
-        assert_eq!(watch.replies_at(level) - before, 1, "{}", level.name());
+        assert_eq!(replies_at(&mut watch, level) - before, 1, "{}", level.name());
     }
 }
 
@@ -238,9 +215,9 @@ fn every_way_to_choose_a_level_works() {
 #[ignore = "ci: starts processes"]
 fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
     let cluster = TestCluster::start(1);
-    let mut redis = RespClient::to(&cluster.node(1).resp);
+    let mut redis = Socket::resp3(&cluster.node(1).resp);
     let mut age = |key: &str, level| {
-        let (value, Meta(meta)) = redis.read(key, level, "").expect("a reply");
+        let (value, Meta(meta)) = read_with(&mut redis, key, level, "").expect("a reply");
         assert_eq!(value, None);
         meta.into_iter().find(|(name, _)| *name == Reply::bulk("age_ms")).expect("an age").1
     };
@@ -258,7 +235,7 @@ fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
 #[ignore = "ci: starts processes"]
 fn unknown_and_unsupported_levels_are_errors() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (RespClient::to(&cluster.node(1).resp), &*cluster.node(1).http);
+    let (mut redis, http) = (Socket::resp3(&cluster.node(1).resp), &*cluster.node(1).http);
     for level in ["strong", "weak", "quorum"] {
         let why = "unknown consistency level";
         for line in
@@ -291,23 +268,8 @@ fn unknown_and_unsupported_levels_are_errors() {
     assert!(stderr(&output).contains("unknown consistency level"), "{}", stderr(&output));
     let taken = cluster.node(1).resp.rsplit_once(':').expect("a port").1;
     let base = taken.parse::<u16>().expect("a number");
-    let data = dir.path().to_str().expect("text");
-    let ports = [(base + 7).to_string(), (base + 8).to_string(), (base + 9).to_string()];
-    let arguments = [
-        "start",
-        "--data",
-        data,
-        "--resp-port",
-        &ports[0],
-        "--http-port",
-        &ports[1],
-        "--peer-port",
-        &ports[2],
-    ];
-    let output = run(
-        Command::new(QUARTET).args(arguments).args(["--level-port", &format!("sequential={taken}")]),
-        b"",
-    );
+    let flags = ["--level-port", &format!("sequential={taken}")];
+    let output = run(&mut process::start(dir.path(), base + 7, &flags), b"");
     expect_exit(&output, 2);
     assert!(
         stderr(&output).contains("in use") && stderr(&output).contains("--level-port"),
@@ -320,7 +282,7 @@ fn unknown_and_unsupported_levels_are_errors() {
 #[ignore = "ci: starts processes"]
 fn reset_starts_a_new_session_after_earlier_commands_complete() {
     let cluster = TestCluster::start(1);
-    let mut redis = RespClient::to(&cluster.node(1).resp);
+    let mut redis = Socket::resp3(&cluster.node(1).resp);
     let fresh = redis.text("SESSION TOKEN");
     redis.text("SET k v");
     let used = redis.text("SESSION TOKEN");
@@ -347,12 +309,13 @@ fn reset_starts_a_new_session_after_earlier_commands_complete() {
 fn a_ladder_falls_back_on_an_isolated_node_and_reports_the_level() {
     const LADDER: &str = "linearizable;200ms,sequential";
     let cluster = TestCluster::start(3);
-    let mut redis = RespClient::to(&cluster.node(1).resp);
+    let mut redis = Socket::resp3(&cluster.node(1).resp);
     // An isolated node would read from its cut, which may not have the key yet.
     expect_exit(&cluster.quartet(&["settings", "--stable-reads", "off"]), 0);
     until("stable reads are off", || redis.text("INFO quartet").contains("stable_reads:off"));
     redis.text("SET k v");
-    let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("a reply");
+    let (_, meta) =
+        read_with(&mut redis, "k", "linearizable;30s,sequential", "DEADLINE 60000").expect("a reply");
     assert_eq!(meta.text("level"), "linearizable", "as long as all is well");
     // The value has reached this node.
     assert_eq!(redis.text("GET@sequential k"), "v");
@@ -361,7 +324,8 @@ fn a_ladder_falls_back_on_an_isolated_node_and_reports_the_level() {
     // The leader may still have a lease from before the pause.
     let end = Instant::now() + TIMEOUT;
     loop {
-        let (value, meta) = RespClient::to(&cluster.node(1).resp).read("k", LADDER, "").expect("a reply");
+        let (value, meta) =
+            read_with(&mut Socket::resp3(&cluster.node(1).resp), "k", LADDER, "").expect("a reply");
         assert_eq!(value.as_deref(), Some("v"));
         if meta.text("level") == "sequential" {
             break;
@@ -383,7 +347,7 @@ fn a_ladder_falls_back_on_an_isolated_node_and_reports_the_level() {
     assert!(stderr(&output).contains("\"level\":\"sequential\""), "{}", stderr(&output));
 
     // For a request with a level, a lost quorum is `NOQUORUM`. A write never steps down.
-    let rejected = redis.read("k", "linearizable", "DEADLINE 300").expect_err("no majority");
+    let rejected = read_with(&mut redis, "k", "linearizable", "DEADLINE 300").expect_err("no majority");
     assert!(rejected.starts_with("NOQUORUM "), "{rejected}");
     redis.text("CONSISTENCY linearizable DEADLINE 300");
     assert!(redis.text("GET k").starts_with("NOQUORUM "));
@@ -399,10 +363,10 @@ fn a_session_ahead_of_the_only_replica_gets_behind_at_its_deadline() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("k", "old", &SetOptions::new()).expect("written");
-    let mut one = RespClient::to(&cluster.node(1).resp);
+    let mut one = Socket::resp3(&cluster.node(1).resp);
     let seen = client.session().token().expect("it has written");
     assert_eq!(
-        one.read("k", "sequential", &format!("AFTER {seen}")).expect("a reply").0.as_deref(),
+        read_with(&mut one, "k", "sequential", &format!("AFTER {seen}")).expect("a reply").0.as_deref(),
         Some("old")
     );
 
@@ -413,24 +377,19 @@ fn a_session_ahead_of_the_only_replica_gets_behind_at_its_deadline() {
     cluster.kill_all(&[2, 3]);
     cluster.restart(1).expect("it starts");
     let (resp, http) = (cluster.node(1).resp.clone(), cluster.node(1).http.clone());
-    let end = Instant::now() + TIMEOUT;
-    let mut one = loop {
-        if let Ok(connection) = Connection::open(&resp, None, Duration::from_secs(1)) {
-            let mut resp_client = RespClient(connection);
-            if resp_client.read("k", "sequential", "DEADLINE 300").is_ok() {
-                break resp_client;
-            }
-        }
-        assert!(Instant::now() < end, "node 1 does not answer");
-        std::thread::sleep(Duration::from_millis(50));
-    };
+    eventually(|| Connection::open(&resp, None, Duration::from_secs(1)));
+    let mut one = eventually(|| {
+        let mut socket = Socket::resp3(&resp);
+        read_with(&mut socket, "k", "sequential", "DEADLINE 300").map(|_| socket)
+    });
 
     let begin = Instant::now();
-    let behind =
-        one.read("k", "sequential", &format!("AFTER {token} DEADLINE 600")).expect_err("it is older");
+    let behind = read_with(&mut one, "k", "sequential", &format!("AFTER {token} DEADLINE 600"))
+        .expect_err("it is older");
     assert!(behind.starts_with("BEHIND "), "{behind}");
     assert!(begin.elapsed() >= Duration::from_millis(590), "it waited until its deadline");
-    let stale = one.read("k", "sequential", "MAXSTALE 100 DEADLINE 300").expect_err("its age is unknown");
+    let stale =
+        read_with(&mut one, "k", "sequential", "MAXSTALE 100 DEADLINE 300").expect_err("its age is unknown");
     assert!(stale.starts_with("BEHIND "), "{stale}");
     assert_eq!(one.text(&format!("SESSION RESUME {token}")), "OK");
     one.text("CONSISTENCY sequential DEADLINE 300");

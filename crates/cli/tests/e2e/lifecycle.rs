@@ -3,13 +3,12 @@
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::ports::Ports;
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::until;
-use crate::support::web::get;
+use crate::support::web::{get, status_at};
 use quartet_client::Reply;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::fs::File;
-use std::net::TcpStream;
 use std::process::Command;
 
 const CLUSTER: &str = "/readyz";
@@ -17,11 +16,11 @@ const NODE: &str = "/readyz?scope=node";
 
 /// Starts a node with the options that all nodes share. `--join` names `first` and the two after
 /// it.
-fn spawn(cluster: &ManualCluster, node: u16, first: u16, more: &[&str]) -> Node {
+fn spawn(cluster: &ManualCluster, node: u16, first: u16, more: &[&str]) -> Process {
     let join = [first, first + 1, first + 2].map(|node| cluster.address(node, 200)).join(",");
     let mut command = cluster.command(node, &["--join", &join, "--bootstrap-expect", "3", "--shards", "2"]);
     let log = File::create(cluster.data(node).with_extension("log")).expect("a log file");
-    Node(command.args(more).stderr(log).spawn().expect("the node starts"))
+    Process::spawn(command.args(more).stderr(log))
 }
 
 fn log(cluster: &ManualCluster, node: u16) -> String {
@@ -29,27 +28,13 @@ fn log(cluster: &ManualCluster, node: u16) -> String {
 }
 
 fn probe(cluster: &ManualCluster, node: u16, path: &str) -> Option<u16> {
-    let http = cluster.address(node, 100);
-    TcpStream::connect(&http).is_ok().then(|| get(&http, path).status)
+    status_at(&cluster.address(node, 100), path)
 }
 
 fn until_ready(cluster: &ManualCluster, nodes: impl Iterator<Item = u16>) {
     for node in nodes {
         until("the node is ready", || probe(cluster, node, NODE) == Some(200));
     }
-}
-
-fn has_exited(node: &mut Node) -> bool {
-    node.0.try_wait().expect("a status").is_some()
-}
-
-fn exit_code(node: &mut Node) -> Option<i32> {
-    until("the node exits", || has_exited(node));
-    node.0.wait().expect("a status").code()
-}
-
-fn terminate(node: &Node) {
-    kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
 }
 
 /// Increments one counter through each node. Only a single cluster counts up.
@@ -68,7 +53,7 @@ fn id_of(cluster: &ManualCluster, node: u16) -> String {
 #[ignore = "ci: starts processes"]
 fn five_nodes_that_expect_three_form_one_cluster_and_one_leaves_it() {
     let cluster = ManualCluster::new();
-    let mut nodes: Vec<Node> = (0..5).map(|node| spawn(&cluster, node, 0, &[])).collect();
+    let mut nodes: Vec<Process> = (0..5).map(|node| spawn(&cluster, node, 0, &[])).collect();
     until_ready(&cluster, 0..5);
     assert_one_cluster(&cluster, 0..5, 0);
 
@@ -77,25 +62,25 @@ fn five_nodes_that_expect_three_form_one_cluster_and_one_leaves_it() {
         nodes.is_some_and(|nodes| nodes.len() == 5 && nodes.iter().all(|node| node["state"] == "up"))
     });
     expect_exit(&cluster.quartet(0, &["leave", &id_of(&cluster, 4)]), 0);
-    assert_eq!(exit_code(&mut nodes[4]), Some(0), "{}", log(&cluster, 4));
+    assert_eq!(nodes[4].exit_code(), Some(0), "{}", log(&cluster, 4));
 
     // The data directory remembers it, so no member needs to be running.
     drop(nodes);
-    assert_eq!(exit_code(&mut spawn(&cluster, 4, 0, &[])), Some(2));
+    assert_eq!(spawn(&cluster, 4, 0, &[]).exit_code(), Some(2));
     assert!(log(&cluster, 4).contains("was removed from the cluster"));
     let mut waiting = spawn(&cluster, 4, 0, &["--wait-if-left"]);
     until("it listens", || probe(&cluster, 4, "/healthz") == Some(200));
     let answer = get(&cluster.address(4, 100), NODE);
     assert!(answer.status == 503 && answer.text().contains("was removed"), "{}", answer.text());
-    terminate(&waiting);
-    assert_eq!(exit_code(&mut waiting), Some(0));
+    waiting.signal(Signal::TERM);
+    assert_eq!(waiting.exit_code(), Some(0));
 }
 
 #[test]
 #[ignore = "soak: slow"]
 fn an_initial_node_with_a_new_disk_joins_and_its_old_disk_is_rejected() {
     let cluster = ManualCluster::new();
-    let mut nodes: Vec<Node> = (0..3).map(|node| spawn(&cluster, node, 0, &[])).collect();
+    let mut nodes: Vec<Process> = (0..3).map(|node| spawn(&cluster, node, 0, &[])).collect();
     until_ready(&cluster, 0..3);
     assert_one_cluster(&cluster, 0..3, 0);
     nodes.pop();
@@ -112,11 +97,11 @@ fn an_initial_node_with_a_new_disk_joins_and_its_old_disk_is_rejected() {
     }
 
     // Node 3 learns of its removal only now.
-    assert_eq!(exit_code(&mut spawn(&cluster, 5, 0, &[])), Some(2), "{}", log(&cluster, 5));
+    assert_eq!(spawn(&cluster, 5, 0, &[]).exit_code(), Some(2), "{}", log(&cluster, 5));
     std::fs::remove_file(cluster.data(5).join("left")).expect("the removal was recorded");
     let mut waiting = spawn(&cluster, 5, 0, &["--wait-if-left"]);
     until("it waits", || log(&cluster, 5).contains("--wait-if-left"));
-    assert!(probe(&cluster, 5, NODE) == Some(503) && !has_exited(&mut waiting));
+    assert!(probe(&cluster, 5, NODE) == Some(503) && !waiting.has_exited());
 }
 
 #[test]
@@ -133,11 +118,13 @@ fn a_backup_restored_on_three_nodes_never_becomes_several_clusters() {
         let mut restore = Command::new(QUARTET);
         expect_exit(&run(restore.arg("restore").arg(&backups).arg("--data").arg(cluster.data(node)), b""), 0);
     }
-    let mut nodes: Vec<Node> = (0..3).map(|node| spawn(&cluster, node, 0, &[])).collect();
-    until("at most one is left", || nodes.iter_mut().map(has_exited).filter(|exited| *exited).count() >= 2);
-    let rejected: Vec<u16> = (0..3).filter(|node| has_exited(&mut nodes[usize::from(*node)])).collect();
+    let mut nodes: Vec<Process> = (0..3).map(|node| spawn(&cluster, node, 0, &[])).collect();
+    until("at most one is left", || {
+        nodes.iter_mut().map(Process::has_exited).filter(|exited| *exited).count() >= 2
+    });
+    let rejected: Vec<u16> = (0..3).filter(|node| nodes[usize::from(*node)].has_exited()).collect();
     for node in &rejected {
-        assert_eq!(exit_code(&mut nodes[usize::from(*node)]), Some(2));
+        assert_eq!(nodes[usize::from(*node)].exit_code(), Some(2));
         assert!(log(&cluster, *node).contains("Restore on one node only"), "{}", log(&cluster, *node));
     }
     drop(nodes);
@@ -166,15 +153,15 @@ fn node_readiness_survives_a_lost_quorum_and_ends_with_the_stop_signal() {
     let mut others = [spawn(&cluster, 1, 0, &["--stop-delay", "50ms"]), spawn(&cluster, 2, 0, &[])];
     until_ready(&cluster, 0..3);
 
-    terminate(&first);
+    first.signal(Signal::TERM);
     until("it is no longer ready", || probe(&cluster, 0, NODE) == Some(503));
     assert_eq!(probe(&cluster, 0, CLUSTER), Some(503));
     assert_one_cluster(&cluster, 0..1, 0);
-    terminate(&others[0]);
-    assert_eq!(exit_code(&mut others[0]), Some(0));
+    others[0].signal(Signal::TERM);
+    assert_eq!(others[0].exit_code(), Some(0));
     assert!(log(&cluster, 1).contains("transferring leadership"));
-    terminate(&first);
-    assert_eq!(exit_code(&mut first), Some(0));
+    first.signal(Signal::TERM);
+    assert_eq!(first.exit_code(), Some(0));
 
     until("the quorum is lost", || probe(&cluster, 2, CLUSTER) == Some(503));
     assert_eq!(probe(&cluster, 2, NODE), Some(200));
@@ -184,7 +171,7 @@ fn node_readiness_survives_a_lost_quorum_and_ends_with_the_stop_signal() {
 #[ignore = "soak: slow"]
 fn cloned_data_dirs_start_only_when_their_originals_are_down() {
     let cluster = ManualCluster::new();
-    let start = |first: u16| -> Vec<Node> {
+    let start = |first: u16| -> Vec<Process> {
         (first..first + 3).map(|node| spawn(&cluster, node, first, &[])).collect()
     };
     let originals = start(0);
@@ -198,7 +185,7 @@ fn cloned_data_dirs_start_only_when_their_originals_are_down() {
     let originals = start(0);
     until_ready(&cluster, 0..3);
     for (mut copy, node) in start(3).into_iter().zip(3..) {
-        assert_eq!(exit_code(&mut copy), Some(2));
+        assert_eq!(copy.exit_code(), Some(2));
         assert!(log(&cluster, node).contains("is a copy"), "{}", log(&cluster, node));
     }
     assert_one_cluster(&cluster, 0..3, 3);
@@ -221,7 +208,7 @@ fn a_node_warns_when_it_is_reachable_without_a_password() {
     for (options, warns) in [(&open[..], true), (&guarded[..], false), (&[][..], false)] {
         let log_file = File::create(cluster.data(0).with_extension("log")).expect("a log file");
         let mut command = cluster.command(0, &["--shards", "2"]);
-        let _node = Node(command.args(options).stderr(log_file).spawn().expect("the node starts"));
+        let _node = Process::spawn(command.args(options).stderr(log_file));
         // Only then does the node know the cluster's users.
         until("it is ready", || probe(&cluster, 0, "/readyz") == Some(200));
         assert_eq!(log(&cluster, 0).contains("without a password"), warns, "{options:?}");

@@ -1,13 +1,12 @@
 //! Nodes that join, are drained and leave, while clients write.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::socket::{Socket, until};
 use crate::support::web::request;
 use crate::support::workload::Load;
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 #[ignore = "ci: starts processes"]
@@ -52,11 +51,7 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
     cluster.until(3, "three nodes with three votes", |status| {
         has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
     });
-    let end = Instant::now() + TIMEOUT;
-    while second.0.try_wait().expect("it was started here").is_none() {
-        assert!(Instant::now() < end, "the process of a node that has left ends");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("the node that has left exits", || second.has_exited());
     load.wait_for_ops(100);
     let history = load.finish();
     history.assert_linearizable();

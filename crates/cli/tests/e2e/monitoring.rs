@@ -8,7 +8,7 @@ use proto::reply::Reply;
 #[test]
 #[ignore = "ci: starts processes"]
 fn metrics_show_a_partition_and_its_end() {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
     let https = [1, 2, 3].map(|id| cluster.node(id).http.clone());
     let metric = |node: usize, name: &str| web::metric(&https[node - 1], &format!("quartet_{name}"));
     let sum = |name: &str| (1..=3).map(|node| metric(node, name)).sum::<f64>();

@@ -5,8 +5,10 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
-use crate::support::socket::until;
+use crate::support::process::Process;
+use crate::support::socket::{eventually, shown, until};
 use crate::transfer_formats::comparable;
+use cli::dev::start_arguments;
 use metadata::bootstrap::StoredBootstrap;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, NodeId, Slot};
@@ -21,9 +23,8 @@ use server::backup::Files;
 use shard::{Applied, StateMachine};
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use storage::log::{Log, LogOwner};
 use tempfile::TempDir;
 
@@ -166,24 +167,16 @@ impl Stored {
     }
 
     /// Starts the first nodes, each with this number of workers.
-    fn start<const NODES: usize>(&self, dir: &Path, cores: [u8; NODES]) -> Nodes {
+    fn start<const NODES: usize>(&self, dir: &Path, cores: [u8; NODES]) -> Vec<Process> {
         let start = |node: usize| {
             let log = std::fs::File::create(dir.join(format!("{node}.log"))).expect("a log file");
             let data = dir.join(format!("node-{node}"));
             let mut command = Command::new(QUARTET);
-            command
-                .arg("start")
-                .arg("--data")
-                .arg(data)
-                .args(["--listen", &format!("{}.{node}", self.subnet)]);
-            for (option, offset) in [("--resp-port", 0), ("--http-port", 100), ("--peer-port", 200)] {
-                command.args([option, &(self.resp_port + offset).to_string()]);
-            }
+            command.args(start_arguments(&data, Some(&format!("{}.{node}", self.subnet)), self.resp_port));
             command.args(["--cores", &cores[node - 1].to_string()]);
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-            command.spawn().expect("the node starts")
+            Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log))
         };
-        Nodes((1..=NODES).map(start).collect())
+        (1..=NODES).map(start).collect()
     }
 
     /// Sends commands, one per line, on a new connection. Returns the last reply.
@@ -197,7 +190,7 @@ impl Stored {
         }
         match last {
             Reply::Error(error) => Err(error),
-            reply => Ok(text(&reply)),
+            reply => Ok(shown(&reply)),
         }
     }
 
@@ -222,14 +215,10 @@ impl Stored {
     /// need a moment to elect leaders and resolve tentative writes.
     #[track_caller]
     fn wait_for(&self, node: usize, lines: &str, accepts: impl Fn(&str) -> bool) -> String {
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            match self.call(node, lines) {
-                Ok(reply) if accepts(&reply) => return reply,
-                found => assert!(Instant::now() < end, "node {node}, {lines}: unexpected {found:?}"),
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        eventually(|| match self.call(node, lines) {
+            Ok(reply) if accepts(&reply) => Ok(reply),
+            found => Err(format!("node {node}, {lines}: unexpected {found:?}")),
+        })
     }
 
     /// Waits until a node is ready, which needs a protocol version that this build supports.
@@ -243,28 +232,6 @@ impl Stored {
     #[track_caller]
     fn wait_for_reply(&self, node: usize, line: &str, expected: &str) {
         self.wait_for(node, line, |reply| reply == expected);
-    }
-}
-
-struct Nodes(Vec<Child>);
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        for node in &mut self.0 {
-            // Both calls fail only for a process that has ended.
-            let _gone = node.kill();
-            let _gone = node.wait();
-        }
-    }
-}
-
-fn text(reply: &Reply) -> String {
-    match reply {
-        Reply::Int(number) => number.to_string(),
-        Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        Reply::Double(number) => number.to_string(),
-        Reply::Array(all) => all.iter().map(text).collect::<Vec<_>>().join(" "),
-        other => format!("{other:?}"),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
 use quartet_client::Reply;
 use std::process::{Command, Output};
@@ -16,7 +16,7 @@ const FOREIGN: u16 = 8;
 const CLOSED_PORT: u16 = 9;
 
 /// Starts a cluster of this many nodes, one after the other, so that node `n` has the id `n + 1`.
-fn start(cluster: &ManualCluster, nodes: u16) -> Vec<Node> {
+fn start(cluster: &ManualCluster, nodes: u16) -> Vec<Process> {
     let mut all = vec![cluster.spawn(0, &["--shards", "6"])];
     for node in 1..nodes {
         let advertised = cluster.address(if node == 1 { FOREIGN } else { CLOSED_PORT }, 0);

@@ -4,9 +4,9 @@
 //! and 20 small keys are spread over the shards. The field `after` was written after the last
 //! snapshot. Another snapshot has the reply to an idempotent write, an error of more than 64 KiB.
 
-use crate::support::harness::{QUARTET, expect_exit, run};
+use crate::support::harness::{QUARTET, expect_exit, restore, run};
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
 use quartet_client::Reply;
 use std::path::{Path, PathBuf};
@@ -26,14 +26,14 @@ fn unpack(cluster: &ManualCluster, name: &str) -> PathBuf {
     cluster.dir.path().join(name)
 }
 
-fn start(cluster: &ManualCluster, node: u16) -> Node {
+fn start(cluster: &ManualCluster, node: u16) -> Process {
     let process = cluster.spawn(node, &[]);
     cluster
         .until(node, "readiness", |status| status["ready"] == true && status["protocol"].as_u64() > Some(14));
     process
 }
 
-fn open_directory(name: &str) -> (ManualCluster, Node) {
+fn open_directory(name: &str) -> (ManualCluster, Process) {
     let cluster = ManualCluster::new();
     std::fs::rename(unpack(&cluster, name), cluster.data(0)).expect("it can be moved");
     let node = start(&cluster, 0);
@@ -52,10 +52,7 @@ fn assert_whole(socket: &mut Socket) {
 
 fn assert_restores(backup: &Path) {
     let cluster = ManualCluster::new();
-    expect_exit(
-        &run(Command::new(QUARTET).arg("restore").arg(backup).arg("--data").arg(cluster.data(0)), b""),
-        0,
-    );
+    expect_exit(&restore(backup, &cluster.data(0)), 0);
     let _node = start(&cluster, 0);
     assert_whole(&mut Socket::at_level(&cluster.address(0, 0), "linearizable"));
 }

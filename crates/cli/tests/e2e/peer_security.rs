@@ -1,7 +1,7 @@
 //! Links between nodes: encryption with a cluster secret, rotation of the secret, and a private CA.
 
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::until;
 use crate::support::web;
 use crate::support::workload::Load;
@@ -50,7 +50,7 @@ fn hears_all(status: &Value) -> bool {
     status["ready"] == true && has_voters(status, 3) && nodes.iter().all(hears_two)
 }
 
-fn spawn(cluster: &ManualCluster, node: u16, more: &[&str]) -> Node {
+fn spawn(cluster: &ManualCluster, node: u16, more: &[&str]) -> Process {
     let peers = [0, 1, 2].map(|node| cluster.address(node, 200)).join(",");
     cluster.spawn(node, &[&["--join", &peers, "--bootstrap-expect", "3", "--shards", "4"], more].concat())
 }
@@ -118,8 +118,7 @@ fn the_secret_is_rotated_and_a_ca_introduced_under_load() {
     ] {
         let log = cluster.dir.path().join("outsider.log");
         let mut command = cluster.command(3, &[&["--join", &member], flags].concat());
-        let _outsider =
-            Node(command.stderr(std::fs::File::create(&log).expect("a file")).spawn().expect("it starts"));
+        let _outsider = Process::spawn(command.stderr(std::fs::File::create(&log).expect("a file")));
         until("it is rejected", || std::fs::read_to_string(&log).is_ok_and(|text| text.contains(why)));
     }
     cluster.until(0, "only the three members", hears_all);

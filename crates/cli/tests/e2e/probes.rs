@@ -10,9 +10,7 @@ use tls::blocking::Stream;
 /// The response to a request over TLS that asks to keep the connection open.
 fn get_with_tls(cluster: &TestCluster, path: &str) -> String {
     let http = &cluster.node(1).http;
-    let tcp = TcpStream::connect(http).expect("a connection");
-    tcp.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    let mut stream = Stream::new(tcp, http, cluster.plan().tls.as_ref()).expect("a host name");
+    let mut stream = Stream::connect(http, cluster.plan().tls.as_ref(), TIMEOUT).expect("a connection");
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: {http}\r\n\r\n").as_bytes()).expect("sent");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("the node closes the connection after its response");

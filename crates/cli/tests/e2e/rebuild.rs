@@ -3,7 +3,7 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr};
-use crate::support::socket::until;
+use crate::support::socket::{eventually, until};
 use crate::support::workload::Load;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -34,15 +34,9 @@ fn flip_a_bit(data: &Path) -> String {
 /// The error message of a node that fails to start.
 pub(crate) fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
     cluster.restart(id).expect("the process starts");
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(exit) = cluster.exits().pop() {
-            assert!(exit.id == id && exit.status.code() == Some(2), "{exit:?}");
-            return exit.last_log_line;
-        }
-        assert!(Instant::now() < end, "node {id} runs on a damaged log");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let exit = eventually(|| cluster.exits().pop().ok_or("the node runs on a damaged log"));
+    assert!(exit.id == id && exit.status.code() == Some(2), "{exit:?}");
+    exit.last_log_line
 }
 
 #[test]

@@ -1,19 +1,16 @@
 //! Node replacement, the safety checks of membership changes, and cluster settings, with real
 //! processes. The stories in `crates/sim/tests/stories/members` cover the planner.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::until;
-use crate::support::web::{get, request};
+use crate::support::web::{get, request, status_at};
 use quartet_client::Reply;
 use serde_json::{Value, json};
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
 /// Starts nodes one after the other, so that node `n` gets the id `n + 1`.
-fn grow(cluster: &ManualCluster, count: u16, options: &[&str]) -> Vec<Option<Node>> {
+fn grow(cluster: &ManualCluster, count: u16, options: &[&str]) -> Vec<Option<Process>> {
     let first = cluster.address(0, 200);
     let start = |node: u16| {
         let own = if node == 0 { ["--shards", "4"] } else { ["--join", first.as_str()] };
@@ -34,11 +31,7 @@ fn settled(cluster: &ManualCluster, voters: usize) {
 }
 
 fn wait_until_ready(cluster: &ManualCluster, node: u16) {
-    let (http, end) = (cluster.address(node, 100), Instant::now() + TIMEOUT);
-    while TcpStream::connect(&http).is_err() || get(&http, "/readyz").status != 200 {
-        assert!(Instant::now() < end, "the node does not become ready");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    until("the node is ready", || status_at(&cluster.address(node, 100), "/readyz") == Some(200));
 }
 
 fn post(cluster: &ManualCluster, path: &str, body: &Value) -> (u16, Value) {
@@ -103,7 +96,7 @@ fn unsafe_changes_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
     let log = cluster.dir.path().join("replacement.log");
     let mut start = cluster.command(2, &["--join", &cluster.address(0, 200)]);
     start.stderr(std::fs::File::create(&log).expect("a file"));
-    nodes[2] = Some(Node(start.spawn().expect("the node starts")));
+    nodes[2] = Some(Process::spawn(&mut start));
     cluster.until(2, "the replacement", |status| status["taking_over"] == 5);
     let probe = get(&cluster.address(2, 100), "/readyz");
     assert!(probe.status == 503 && probe.text().contains("is not yet a voter"), "{}", probe.text());

@@ -11,7 +11,7 @@ use std::net::TcpStream;
 /// One node with one shard and a budget that is used up long before the CPU limit.
 fn node() -> (TestCluster, Client) {
     let flags = ["--script-budget", "5000000", "--shards", "1", "--cores", "1"];
-    let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(flags.map(Into::into)));
+    let cluster = TestCluster::with_flags(1, &flags);
     // On a busy machine a script can outlast the default attempt, and each retry runs it again.
     let options = Options { deadline: TIMEOUT, attempt: TIMEOUT / 2, ..Options::default() };
     let client = Client::connect(&cluster.addresses(), options).expect("a client");

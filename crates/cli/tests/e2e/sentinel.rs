@@ -1,7 +1,7 @@
 //! Every node answers as a Redis Sentinel. `tests/clients` has the failover of real clients.
 
 use crate::support::harness::TestCluster;
-use crate::support::socket::{Socket, until};
+use crate::support::socket::{Socket, eventually, until};
 use crate::support::split;
 use proto::reply::Reply;
 
@@ -26,12 +26,8 @@ fn master(cluster: &TestCluster, sentinel: u64) -> Option<u64> {
 }
 
 fn agreed_master(cluster: &TestCluster) -> u64 {
-    let mut found = None;
-    until("all nodes name one master", || {
-        found = master(cluster, 1);
-        found.is_some() && [2, 3].iter().all(|id| master(cluster, *id) == found)
-    });
-    found.expect("it was found")
+    let is_agreed = |found: &u64| [2, 3].iter().all(|id| master(cluster, *id) == Some(*found));
+    eventually(|| master(cluster, 1).filter(is_agreed).ok_or("the nodes do not name one master"))
 }
 
 /// Waits until the subscriber is told to leave this node.

@@ -50,7 +50,7 @@ fn fill_until_slow(client: &mut Socket) -> u64 {
 }
 
 fn a_slow_sort_causes_no_election(cores: &str) {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--cores".into(), cores.into()]));
+    let mut cluster = TestCluster::with_flags(3, &["--cores", cores]);
     let mut clients: Vec<Socket> = (1..=3).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
     let length = Reply::Int(fill_until_slow(&mut clients[0]) as i64);
     let before = settled_terms(&mut cluster);

@@ -7,11 +7,10 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use crate::support::socket::until;
+use crate::support::socket::{Socket, connect_tcp, shown, until};
+use quartet_client::Reply;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 const MIB: u64 = 1024 * 1024;
 const VALUE_BYTES: usize = 1024;
@@ -36,8 +35,7 @@ fn key(n: u64, keys: u64) -> String {
 
 /// Pipelines writes `from` to `to` through one node. Every reply must be OK.
 fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
-    let mut socket = TcpStream::connect(resp).expect("the node accepts");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut socket = connect_tcp(resp);
     let mut n = from;
     while n < to {
         let end = (n + PIPELINE).min(to);
@@ -143,17 +141,10 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
     // Node 3 got the right state: with only one other node, it returns the last value of every key.
     cluster.kill(2);
     cluster.wait_for_service();
-    let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("node 3 accepts");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut socket = Socket::connect(&cluster.node(3).resp);
     for n in (total + 1_000 - keys..total + 1_000).step_by(101) {
         let key = key(n, keys);
-        socket
-            .write_all(format!("*2\r\n$3\r\nGET\r\n${}\r\n{key}\r\n", key.len()).as_bytes())
-            .expect("it reads");
-        let expected = [format!("${VALUE_BYTES}\r\n").as_bytes(), &value(n), b"\r\n"].concat();
-        let mut answer = vec![0; expected.len()];
-        socket.read_exact(&mut answer).expect("a reply");
-        assert_eq!(answer, expected, "{key}");
+        assert_eq!(socket.call(&format!("GET {key}")), Reply::bulk(value(n)), "{key}");
     }
     let log = std::fs::read_to_string(&cluster.node(3).log).unwrap_or_default();
     assert!(log.contains("installed a snapshot"), "node 3 caught up by snapshots");
@@ -162,52 +153,20 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
 #[test]
 #[ignore = "ci: starts processes"]
 fn the_memory_limit_rejects_only_writes_that_add_data() {
-    let mut cluster = TestCluster::start_with(3, |plan| {
-        plan.flags = vec!["--memory-limit".into(), "8m".into(), "--shards".into(), "4".into()];
-    });
-    let resp = cluster.node(1).resp.clone();
-    let mut socket = TcpStream::connect(&resp).expect("the node accepts");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    let mut call = |command: &[&[u8]]| -> String {
-        let mut bytes = format!("*{}\r\n", command.len()).into_bytes();
-        for argument in command {
-            bytes.extend(format!("${}\r\n", argument.len()).bytes());
-            bytes.extend(*argument);
-            bytes.extend(b"\r\n");
-        }
-        socket.write_all(&bytes).expect("the node reads");
-        let mut answer = vec![0; 64];
-        let length = socket.read(&mut answer).expect("a reply");
-        String::from_utf8_lossy(&answer[..length]).into_owned()
-    };
-    let large = vec![b'x'; 64 * 1024];
-    let end = Instant::now() + TIMEOUT;
-    let mut stored = 0;
-    loop {
-        let answer = call(&[b"SET", format!("k{stored}").as_bytes(), &large]);
-        if answer.starts_with("-OOM") {
-            break;
-        }
-        assert_eq!(answer, "+OK\r\n");
-        stored += 1;
-        assert!(Instant::now() < end && stored < 1_000, "{stored} values and no OOM error");
-    }
-    assert!(stored > 50, "only {stored} values before the limit");
+    let mut cluster = TestCluster::with_flags(3, &["--memory-limit", "8m", "--shards", "4"]);
+    let mut socket = Socket::connect(&cluster.node(1).resp);
+    let large = "x".repeat(64 * 1024);
+    let mut replies = (0..1_000).map(|n| (n, socket.call_words(&["SET", &format!("k{n}"), &large])));
+    let (stored, error) = replies.find(|(_, reply)| *reply != Reply::OK).expect("an error");
+    assert!(stored > 50 && shown(&error).starts_with("OOM"), "{error:?} after {stored} values");
     // Another node may lead this key's shard, and apply the last of the values a moment later.
-    while !call(&[b"SET", b"small", b"x"]).starts_with("-OOM") {
-        assert!(Instant::now() < end, "another leader still accepts writes");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert_eq!(call(&[b"STRLEN", b"k0"]), ":65536\r\n", "reads continue");
+    until("another leader rejects writes", || socket.text("SET small x").starts_with("OOM"));
+    assert_eq!(socket.call("STRLEN k0"), Reply::Int(65_536), "reads continue");
     // Leaders check their memory once a tick, so they took more than the limit. A few deletes may
     // not make enough room.
     for n in 0..40 {
-        assert_eq!(call(&[b"DEL", format!("k{n}").as_bytes()]), ":1\r\n", "deletes continue");
+        assert_eq!(socket.call(&format!("DEL k{n}")), Reply::Int(1), "deletes continue");
     }
-    let room = Instant::now() + TIMEOUT;
-    while call(&[b"SET", b"small", b"x"]) != "+OK\r\n" {
-        assert!(Instant::now() < room, "deletes made room, and it is not used");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the freed memory is used", || socket.call("SET small x") == Reply::OK);
     cluster.wait_for_service();
 }

@@ -3,13 +3,12 @@
 //!
 //! One node serves all of these tests, with a low limit of file descriptors.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
+use crate::support::socket::{connect_tcp, until};
 use crate::support::web;
 use cli::dev::Host;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::{Duration, Instant};
 
 /// The node's limit of file descriptors, so low that clients alone could use them up.
 const DESCRIPTORS: usize = 300;
@@ -21,8 +20,7 @@ struct Client(BufReader<TcpStream>);
 
 impl Client {
     fn new(cluster: &TestCluster) -> Client {
-        let stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let stream = connect_tcp(&cluster.node(1).resp);
         Client(BufReader::new(stream))
     }
 
@@ -55,14 +53,6 @@ fn assert_prefixes(answers: &[String], beginnings: &[&str]) {
     assert_eq!(answers.len(), beginnings.len());
     let fit = answers.iter().zip(beginnings).all(|(answer, beginning)| answer.starts_with(beginning));
     assert!(fit, "{answers:?} are not {beginnings:?}");
-}
-
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + TIMEOUT;
-    while !is_so() {
-        assert!(Instant::now() < end, "not in time: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[test]

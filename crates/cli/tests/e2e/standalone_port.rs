@@ -10,15 +10,6 @@ fn standalone(cluster: &TestCluster, id: u64) -> Socket {
     Socket::connect(cluster.node(id).standalone.as_deref().expect("the port is free"))
 }
 
-/// The words of a reply, with nested ones flattened.
-fn text(reply: Reply) -> String {
-    match reply {
-        Reply::Array(items) => items.into_iter().map(text).collect::<Vec<_>>().join(" "),
-        Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-        other => format!("{other:?}"),
-    }
-}
-
 #[test]
 fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() {
     let mut cluster = TestCluster::start_with(1, |plan| {
@@ -29,21 +20,21 @@ fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() 
     });
     let port = cluster.plan().port;
     let mut main = Socket::connect(&cluster.node(1).resp);
-    assert!(text(main.call("HELLO 2 AUTH default sesame")).contains("mode cluster"));
+    assert!(main.text("HELLO 2 AUTH default sesame").contains("mode cluster"));
     assert_eq!((main.info("cluster_enabled"), main.info("tcp_port")), (1, port.into()));
-    assert_eq!(text(main.call("CONFIG GET cluster-enabled")), "cluster-enabled yes");
+    assert_eq!(main.text("CONFIG GET cluster-enabled"), "cluster-enabled yes");
     assert!(!main.call("CLUSTER SLOTS").is_error() && main.call("READONLY") == Reply::OK);
 
     // Connections go to the workers in turn.
     let mut clients: Vec<Socket> = (0..3).map(|_| standalone(&cluster, 1)).collect();
     for client in &mut clients {
-        assert_eq!(text(client.call("RESET")), text(main.call("RESET")));
-        assert!(text(client.call("CLUSTER SLOTS")).contains("NOAUTH"));
-        assert!(text(client.call("HELLO 2 AUTH default sesame")).contains("mode standalone role master"));
-        assert!(text(client.call("INFO server")).contains("redis_mode:standalone\r\n"));
+        assert_eq!(client.text("RESET"), main.text("RESET"));
+        assert!(client.text("CLUSTER SLOTS").contains("NOAUTH"));
+        assert!(client.text("HELLO 2 AUTH default sesame").contains("mode standalone role master"));
+        assert!(client.text("INFO server").contains("redis_mode:standalone\r\n"));
         assert_eq!((client.info("cluster_enabled"), client.info("tcp_port")), (0, u64::from(port) + 378));
         assert_eq!(
-            text(client.call("CONFIG GET cluster-enabled port")),
+            client.text("CONFIG GET cluster-enabled port"),
             format!("cluster-enabled no port {}", port + 378)
         );
         for line in ["CLUSTER SLOTS", "cluster info", "CLUSTER COUNTKEYSINSLOT 1", "CLUSTER MEET host 1"] {
@@ -52,13 +43,13 @@ fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() 
         for line in ["READONLY", "READWRITE", "ASKING"] {
             assert_eq!(client.call(line), Reply::error(DISABLED), "{line}");
         }
-        assert!(text(client.call("CLUSTER NONSENSE")).contains("unknown subcommand"));
+        assert!(client.text("CLUSTER NONSENSE").contains("unknown subcommand"));
         client.send("MULTI\nCLUSTER NODES\nMSET a 1 b 2");
         (0..3).for_each(|_| assert!(!client.reply().is_error()));
         assert_eq!(client.call("EXEC"), Reply::Array(vec![Reply::error(DISABLED), Reply::OK]));
     }
     assert_eq!(main.call("AUTH sesame"), Reply::OK);
-    assert_eq!(text(main.call("MGET a b")), "1 2");
+    assert_eq!(main.text("MGET a b"), "1 2");
 
     cluster.stop(1).expect("a graceful stop");
     assert!(clients.iter_mut().all(|client| client.try_reply().is_none()));
@@ -94,7 +85,7 @@ fn a_pipelined_record_is_visible_with_its_announcement_and_on_the_standalone_por
         let (record, key) = (format!("{far}record{number}"), format!("{near}later{number}"));
         writer.send(&format!("SET {record} data\n{}", later.replace("KEY", &key)));
         if later.starts_with("PUBLISH") {
-            assert_eq!(text(subscriber.reply()), "message news id");
+            assert_eq!(subscriber.next_text(), "message news id");
         } else {
             until("the later write is visible", || {
                 near_reader.call(&format!("EXISTS {key}")) == Reply::Int(1)

@@ -2,68 +2,38 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use proto::versions::Versions;
-use quartet_client::blocking::Connection;
+use crate::support::socket::{Socket, connect_tcp};
 use quartet_client::{Level, Reply};
 use std::io::{Read, Write};
-use std::net::TcpStream;
 
-const INCREMENT: &str = "return redis.call('incr', KEYS[1])";
-const READ: &str = "return redis.call('strlen', KEYS[1])";
+const INCREMENT: &str = "return redis.call_words('incr', KEYS[1])";
+const READ: &str = "return redis.call_words('strlen', KEYS[1])";
 const LIBRARY: &str = "#!lua name=counters
-redis.register_function('increment', function(keys) return redis.call('incr', keys[1]) end)
+redis.register_function('increment', function(keys) return redis.call_words('incr', keys[1]) end)
 redis.register_function{function_name='read', flags={'no-writes'},
-  callback=function(keys) return redis.call('strlen', keys[1]) end}";
+  callback=function(keys) return redis.call_words('strlen', keys[1]) end}";
 const MISSING_SHA: &str = "0123456789012345678901234567890123456789";
 
-/// A connection to one node.
-struct Node(Connection);
+/// Sends a line in which `CMD` is the command and `SCRIPT` its first argument.
+fn run(node: &mut Socket, line: &str, (command, script): (&str, &str)) -> Reply {
+    let line = line.replace("CMD", command);
+    node.call_words(
+        &line.split(' ').map(|word| if word == "SCRIPT" { script } else { word }).collect::<Vec<_>>(),
+    )
+}
 
-impl Node {
-    fn of(cluster: &TestCluster, id: u64) -> Node {
-        Node(Connection::open(&cluster.node(id).resp, None, TIMEOUT).expect("a connection"))
-    }
-
-    fn call(&mut self, words: &[&str]) -> Reply {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        self.0.call(&words, TIMEOUT).expect("a reply")
-    }
-
-    fn ask(&mut self, line: &str) -> Reply {
-        self.call(&line.split(' ').collect::<Vec<_>>())
-    }
-
-    /// Sends a line in which `CMD` is the command and `SCRIPT` its first argument.
-    fn run(&mut self, line: &str, (command, script): (&str, &str)) -> Reply {
-        let line = line.replace("CMD", command);
-        self.call(
-            &line.split(' ').map(|word| if word == "SCRIPT" { script } else { word }).collect::<Vec<_>>(),
-        )
-    }
-
-    /// Stores a script that no other node has seen, and returns its SHA-1.
-    fn load(&mut self, source: &str, variant: &str) -> String {
-        match self.call(&["SCRIPT", "LOAD", &format!("{source} -- {variant}")]) {
-            Reply::Bulk(name) => String::from_utf8(name.to_vec()).expect("hexadecimal digits"),
-            other => panic!("{other:?}"),
-        }
+/// Stores a script that no other node has seen, and returns its SHA-1.
+fn load(node: &mut Socket, source: &str, variant: &str) -> String {
+    match node.call_words(&["SCRIPT", "LOAD", &format!("{source} -- {variant}")]) {
+        Reply::Bulk(name) => String::from_utf8(name.to_vec()).expect("hexadecimal digits"),
+        other => panic!("{other:?}"),
     }
 }
 
 /// Three nodes that accept scripts, with the library loaded.
 fn cluster() -> TestCluster {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards", "4"].map(Into::into)));
-    let protocol = format!("\"protocol\":{}", Versions::OURS.newest);
-    let mut nodes = [1, 2, 3].map(|id| Node::of(&cluster, id));
-    let is_current = |node: &mut Node| match node.ask("QUARTET STATUS") {
-        Reply::Bulk(status) => String::from_utf8_lossy(&status).contains(&protocol),
-        Reply::Verbatim(_, status) => status.contains(&protocol),
-        other => panic!("{other:?}"),
-    };
-    let behind =
-        |_: &_| (!nodes.iter_mut().all(is_current)).then(|| "a node has an older protocol".to_owned());
-    cluster.wait_until(TIMEOUT, behind).expect("all nodes agree on the protocol");
-    assert_eq!(nodes[0].call(&["FUNCTION", "LOAD", LIBRARY]), Reply::bulk("counters"));
+    let cluster = TestCluster::with_flags(3, &["--shards", "4"]).upgraded();
+    assert_eq!(cluster.socket(1).call_words(&["FUNCTION", "LOAD", LIBRARY]), Reply::bulk("counters"));
     cluster
 }
 
@@ -99,16 +69,17 @@ fn stored_scripts_return_what_eval_returns() {
         &["CONSISTENCY sequential", "MULTI", "CMD SCRIPT 1 k", "CMD@sequential SCRIPT 1 k", "EXEC"],
         &["MULTI", "WITH k sequential DO CMD SCRIPT 1 k", "EXEC"],
     ];
-    let mut loader = Node::of(&cluster, 1);
+    let mut loader = cluster.socket(1);
     for (number, lines) in scenarios.into_iter().enumerate() {
         let replies = |call| {
-            let mut node = Node::of(&cluster, 2);
-            assert_eq!(node.ask("SET k 41"), Reply::OK);
-            let mut replies: Vec<Reply> = lines.iter().map(|line| comparable(node.run(line, call))).collect();
-            replies.push(Node::of(&cluster, 2).ask("GET k"));
+            let mut node = cluster.socket(2);
+            assert_eq!(node.call("SET k 41"), Reply::OK);
+            let mut replies: Vec<Reply> =
+                lines.iter().map(|line| comparable(run(&mut node, line, call))).collect();
+            replies.push(cluster.socket(2).call("GET k"));
             replies
         };
-        let [write, read] = [INCREMENT, READ].map(|source| loader.load(source, &number.to_string()));
+        let [write, read] = [INCREMENT, READ].map(|source| load(&mut loader, source, &number.to_string()));
         let (eval, eval_ro) = (replies(("EVAL", INCREMENT)), replies(("EVAL_RO", READ)));
         if number == 0 {
             assert_eq!([&eval[0], &eval_ro[0]], [&Reply::Int(42), &Reply::Int(2)]);
@@ -123,16 +94,19 @@ fn stored_scripts_return_what_eval_returns() {
         assert_eq!(replies(("FCALL_RO", "read")), eval_ro, "{lines:?}");
     }
 
-    let mut node = Node::of(&cluster, 3);
-    let write = loader.load(INCREMENT, "read-only");
+    let mut node = cluster.socket(3);
+    let write = load(&mut loader, INCREMENT, "read-only");
     for line in ["CMD@sequential SCRIPT 1 k", "WITH k sequential DO CMD SCRIPT 1 k"] {
-        assert_error(&node.run(line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
-        assert_error(&node.run(line, ("EVALSHA", "short")), "NOSCRIPT");
-        assert_error(&node.run(line, ("FCALL", "missing")), "ERR Function not found");
-        assert_error(&node.run(line, ("FCALL_RO", "increment")), "ERR Can not execute a script with write");
-        assert_error(&node.run(line, ("EVALSHA_RO", &write)), "ERR Write commands are not allowed");
+        assert_error(&run(&mut node, line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
+        assert_error(&run(&mut node, line, ("EVALSHA", "short")), "NOSCRIPT");
+        assert_error(&run(&mut node, line, ("FCALL", "missing")), "ERR Function not found");
+        assert_error(
+            &run(&mut node, line, ("FCALL_RO", "increment")),
+            "ERR Can not execute a script with write",
+        );
+        assert_error(&run(&mut node, line, ("EVALSHA_RO", &write)), "ERR Write commands are not allowed");
     }
-    let Reply::Array(commands) = node.ask("COMMAND") else { panic!("no list of commands") };
+    let Reply::Array(commands) = node.call("COMMAND") else { panic!("no list of commands") };
     let is_listed = |name: String| {
         let name = Reply::bulk(name);
         commands.iter().any(|command| matches!(command, Reply::Array(fields) if fields[0] == name))
@@ -142,8 +116,7 @@ fn stored_scripts_return_what_eval_returns() {
     }
 
     // A skipped reply stays skipped when the script has to be read first.
-    let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("a connection");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut socket = connect_tcp(&cluster.node(3).resp);
     socket
         .write_all(b"CLIENT REPLY SKIP\r\nFCALL increment 1 skipped\r\nGET skipped\r\nQUIT\r\n")
         .expect("sent");
@@ -156,23 +129,23 @@ fn stored_scripts_return_what_eval_returns() {
 #[ignore = "ci: starts processes"]
 fn a_resent_call_of_a_stored_script_applies_once() {
     let cluster = cluster();
-    let mut nodes = [1, 2, 3].map(|id| Node::of(&cluster, id));
-    let sha = nodes[0].load(INCREMENT, "resent");
+    let mut nodes = [1, 2, 3].map(|id| cluster.socket(id));
+    let sha = load(&mut nodes[0], INCREMENT, "resent");
     for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
         for number in 1..=2 {
             let line = format!("WITH CMD linearizable ID CMD:{number} DO CMD SCRIPT 1 CMD");
             for node in nodes.iter_mut().rev() {
-                assert_eq!(node.run(&line, call), Reply::Int(number), "{call:?}");
+                assert_eq!(run(node, &line, call), Reply::Int(number), "{call:?}");
             }
         }
-        assert_eq!(nodes[0].call(&["GET", call.0]), Reply::bulk("2"));
+        assert_eq!(nodes[0].call_words(&["GET", call.0]), Reply::bulk("2"));
     }
 
     // After NOSCRIPT a client sends the source with the same ID.
     let line = "WITH k linearizable ID fallback:1 DO CMD SCRIPT 1 k";
-    assert_error(&nodes[1].run(line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
-    assert_eq!(nodes[1].run(line, ("EVAL", INCREMENT)), Reply::Int(1));
-    assert_eq!(nodes[2].run(line, ("EVALSHA", &sha)), Reply::Int(1));
+    assert_error(&run(&mut nodes[1], line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
+    assert_eq!(run(&mut nodes[1], line, ("EVAL", INCREMENT)), Reply::Int(1));
+    assert_eq!(run(&mut nodes[2], line, ("EVALSHA", &sha)), Reply::Int(1));
 
     let client = cluster.client().at(Level::Sequential);
     for (words, result) in [(["EVALSHA", &sha, "1", "k"], 2), (["FCALL", "increment", "1", "k"], 3)] {
@@ -181,8 +154,7 @@ fn a_resent_call_of_a_stored_script_applies_once() {
         assert!(answer.achieved.is_some(), "the client sends it inside WITH");
     }
     // Across shards, the client falls back to a request without an ID.
-    let script =
-        "for _, key in ipairs{'a', 'b', 'c'} do redis.call('incr', key) end return redis.call('incr', 'd')";
+    let script = "for _, key in ipairs{'a', 'b', 'c'} do redis.call_words('incr', key) end return redis.call_words('incr', 'd')";
     for (declared, result) in [("1", 1), ("4", 2)] {
         let answer = client.ask(&["EVAL", script, declared, "a", "b", "c", "d"]).expect("a reply");
         assert_eq!(answer.reply, Reply::Int(result));
@@ -193,22 +165,22 @@ fn a_resent_call_of_a_stored_script_applies_once() {
 #[ignore = "ci: starts processes"]
 fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
     let mut cluster = cluster();
-    let sha = Node::of(&cluster, 1).load(INCREMENT, "no quorum");
-    let mut node = Node::of(&cluster, 3);
+    let sha = load(&mut cluster.socket(1), INCREMENT, "no quorum");
+    let mut node = cluster.socket(3);
     // This keeps the connection open without a majority, even at Sentinel's master.
-    node.ask("QUARTET STATUS");
+    node.call("QUARTET STATUS");
     cluster.kill(1);
     cluster.kill(2);
     let has_lease = |_: &_| {
-        let reply = node.ask(&format!("SCRIPT EXISTS {sha}"));
+        let reply = node.call(&format!("SCRIPT EXISTS {sha}"));
         (!reply.is_error()).then(|| "node 3 still serves reads".to_owned())
     };
     cluster.wait_until(TIMEOUT, has_lease).expect("the quorum is lost");
     for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
-        assert_error(&node.run("WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", call), "NOQUORUM");
-        assert_error(&node.run("CMD SCRIPT 1 k", call), "CLUSTERDOWN");
-        node.ask("MULTI");
-        assert_error(&node.run("CMD SCRIPT 1 k", call), "CLUSTERDOWN");
-        assert_error(&node.ask("EXEC"), "EXECABORT");
+        assert_error(&run(&mut node, "WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", call), "NOQUORUM");
+        assert_error(&run(&mut node, "CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+        node.call("MULTI");
+        assert_error(&run(&mut node, "CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+        assert_error(&node.call("EXEC"), "EXECABORT");
     }
 }

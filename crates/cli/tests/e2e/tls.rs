@@ -35,9 +35,7 @@ fn whoami(address: &str, connector: &Connector) -> Result<Reply, quartet_client:
 }
 
 fn connect(cluster: &TestCluster, address: &str) -> Stream {
-    let tcp = TcpStream::connect(address).expect("a connection");
-    tcp.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    Stream::new(tcp, address, cluster.plan().tls.as_ref()).expect("a host name")
+    Stream::connect(address, cluster.plan().tls.as_ref(), TIMEOUT).expect("a connection")
 }
 
 #[test]

@@ -3,12 +3,13 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::socket::{eventually, until};
 use crate::transfer_formats::patient_client;
 use quartet_client::Reply;
 use quartet_client::blocking::{Client, Connection};
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 /// Commands that Redis 7.0 and Quartet both know.
@@ -151,10 +152,7 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
     let (from, to) = (TestCluster::start(3), TestCluster::start(1));
     let (old, new) = (patient_client(&from), patient_client(&to));
     fill(asks(&old));
-    let end = Instant::now() + TIMEOUT;
-    while old.exists("gone").expect("a reply") {
-        assert!(Instant::now() < end, "a key outlives its time to live");
-    }
+    until("the key expires", || !old.exists("gone").expect("a reply"));
 
     let ask = |client: &Client, line| client.execute(&words(line)).expect("a reply");
     ask(&old.in_database(3), "RPUSH text in-3");
@@ -249,7 +247,7 @@ fn mistakes(cluster: &TestCluster) {
 
 /// A private Redis server. It is killed when dropped.
 struct Redis {
-    child: Child,
+    _process: Process,
     address: String,
     dir: TempDir,
     _ports: Ports,
@@ -265,25 +263,11 @@ impl Redis {
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", PASSWORD]);
         command.arg("--dir").arg(dir.path()).stdin(Stdio::null()).stdout(Stdio::null());
         let child = command.spawn().expect("this test needs redis-server");
-        Redis { child, address: format!("127.0.0.1:{port}"), dir, _ports: ports }
+        Redis { _process: Process(child), address: format!("127.0.0.1:{port}"), dir, _ports: ports }
     }
 
     fn connect(&self) -> Connection {
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            match Connection::open(&self.address, Some(PASSWORD), TIMEOUT) {
-                Ok(connection) => return connection,
-                Err(error) => assert!(Instant::now() < end, "{error}"),
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ended = self.child.kill();
-        let _ended = self.child.wait();
+        eventually(|| Connection::open(&self.address, Some(PASSWORD), TIMEOUT))
     }
 }
 

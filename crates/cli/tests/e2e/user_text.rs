@@ -58,7 +58,7 @@ fn with_server(reply: &str, test: impl FnOnce(&str)) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
-    let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(["--shards", "2"].map(Into::into)));
+    let cluster = TestCluster::with_flags(1, &["--shards", "2"]);
     let (at, client) = (&cluster.node(1).resp, cluster.client());
     client.set(CONTROLS, CONTROLS, &SetOptions::new()).expect("written");
     client.set("text", "two\n\tlines\n", &SetOptions::new()).expect("written");
@@ -156,7 +156,7 @@ fn reports_errors_and_logs_are_escaped() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn no_command_prints_the_password_of_a_url() {
-    let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(["--shards", "2"].map(Into::into)));
+    let cluster = TestCluster::with_flags(1, &["--shards", "2"]);
     let (at, ports) = (cluster.node(1).resp.as_str(), Ports::take());
     let closed = format!("127.0.0.1:{}", ports.base);
     let hidden = |arguments: &[&str], environment: &[(&str, &str)]| {

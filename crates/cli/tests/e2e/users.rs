@@ -2,7 +2,7 @@
 
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
 use crate::support::{split, web};
 use proto::reply::Reply;
@@ -112,7 +112,7 @@ fn users_reach_a_node_that_joins_and_a_restored_cluster() {
 #[test]
 #[ignore = "soak: needs free CPUs"]
 fn a_restarted_node_lets_no_client_in_with_its_earlier_users() {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
     cluster.stop(3).expect("it stops");
     Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER default >sesame");
     cluster.restart(3).expect("it starts");
@@ -134,7 +134,7 @@ fn a_restarted_node_lets_no_client_in_with_its_earlier_users() {
 fn a_node_without_the_password_says_so_and_cannot_open_the_others() {
     let cluster = ManualCluster::new();
     let protected = cluster.command(0, &["--shards", "1"]).env("QUARTET_REQUIREPASS", "sesame").spawn();
-    let _nodes = [Node(protected.expect("it starts")), cluster.join(1, 0)];
+    let _nodes = [Process(protected.expect("it starts")), cluster.join(1, 0)];
     cluster.until(1, "a link to the other node", |status| status["protected_peers"][0] == 1);
     assert_eq!(web::metric(&cluster.address(1, 100), "quartet_finding{kind=\"password_missing\"}"), 1.0);
     assert!(
@@ -149,7 +149,7 @@ fn a_node_without_the_password_says_so_and_cannot_open_the_others() {
 #[ignore = "ci: starts processes"]
 fn a_node_with_damaged_metadata_is_not_open() {
     // Node 4 has no replica of the metadata group, so the file is its only copy.
-    let mut cluster = TestCluster::start_with(4, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let mut cluster = TestCluster::with_flags(4, &["--shards", "2"]);
     let has_no_replica =
         |id: &u64| web::get(&cluster.node(*id).http, "/admin/status").json()["directory"].is_null();
     let lone = cluster.ids().into_iter().find(has_no_replica).unwrap_or(4);
@@ -356,7 +356,7 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_user_is_blocked_on_a_node_without_a_quorum_until_the_cluster_changes_it() {
-    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
     let (first, third) = (cluster.node(1).resp.clone(), cluster.node(3).resp.clone());
     Socket::connect(&first).ok("ACL SETUSER ann on >sesame ~* +@all");
     split::isolate(&mut cluster, 3);

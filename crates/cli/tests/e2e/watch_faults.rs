@@ -4,7 +4,7 @@
 use crate::support::harness::{expect_exit, stdout};
 use crate::support::lines::Running;
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::single::Node;
+use crate::support::process::Process;
 use crate::support::socket::until;
 use quartet_client::blocking::Client;
 use quartet_client::{Session, SetOptions};
@@ -62,7 +62,7 @@ fn all_watchers_get_the_same_changes_through_faults_and_membership_changes() {
         cluster.until(0, "the new node", |status| status["nodes"][usize::from(node)]["state"] == "up");
         (node, process)
     };
-    let mut nodes: BTreeMap<u16, Node> = (0..3).map(join).collect();
+    let mut nodes: BTreeMap<u16, Process> = (0..3).map(join).collect();
     cluster.until(0, "three voters", |status| has_voters(status, 3));
     let watch =
         |node| Running::start(&cluster.address(node, 0), &["watch", "w/", "--initial", "--deadline", "30s"]);

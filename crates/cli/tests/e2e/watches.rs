@@ -1,9 +1,8 @@
 //! Watches through the Redis protocol, server-sent events and `quartet watch`, with permissions.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit};
 use crate::support::lines::Running;
-use crate::support::socket::{Socket, until};
+use crate::support::socket::{Socket, connect_tcp, until};
 use crate::support::web;
 use quartet_client::Reply;
 use serde_json::{Value, json};
@@ -15,8 +14,7 @@ struct Events(BufReader<TcpStream>);
 
 impl Events {
     fn open(http: &str, query: &str, header: &str) -> Events {
-        let mut stream = TcpStream::connect(http).expect("the HTTP port accepts");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let mut stream = connect_tcp(http);
         write!(stream, "GET /watch?{query} HTTP/1.0\r\n{header}\r\n\r\n").expect("the request is sent");
         Events(BufReader::new(stream))
     }

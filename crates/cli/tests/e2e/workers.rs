@@ -4,73 +4,19 @@
 //! A node assigns clients round-robin, so consecutive connections go to different workers. All
 //! other tests also run with several workers if `QUARTET_CORES` is set, as in the soak.
 
-use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, run, stderr};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::mixed::Mixed;
-use crate::support::single::start;
+use crate::support::process::start;
+use crate::support::socket::{Socket, until};
 use crate::support::web::request;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
-
-/// A client that shows each reply as its words.
-struct TextClient(BufReader<TcpStream>);
-
-impl TextClient {
-    fn open(address: &str) -> TextClient {
-        let stream = TcpStream::connect(address).expect("it listens");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-        TextClient(BufReader::new(stream))
-    }
-
-    fn send(&mut self, line: &str) {
-        self.0.get_mut().write_all(format!("{line}\r\n").as_bytes()).expect("it reads");
-    }
-
-    fn reply(&mut self) -> String {
-        let mut line = String::new();
-        self.0.read_line(&mut line).expect("a reply");
-        let Some((kind, rest)) = line.trim_end().split_at_checked(1) else { return "closed".to_owned() };
-        match (kind, rest.parse::<usize>()) {
-            ("*", Ok(count)) => (0..count).map(|_| self.reply()).collect::<Vec<_>>().join(" "),
-            ("$", Ok(bytes)) => {
-                let mut text = vec![0; bytes + 2];
-                self.0.read_exact(&mut text).expect("a reply");
-                String::from_utf8_lossy(&text[..bytes]).into_owned()
-            }
-            _ => rest.to_owned(),
-        }
-    }
-
-    fn call(&mut self, line: &str) -> String {
-        self.send(line);
-        self.reply()
-    }
-
-    #[track_caller]
-    fn wait_for_reply(&mut self, line: &str, part: &str) {
-        let end = Instant::now() + TIMEOUT;
-        while !self.call(line).contains(part) {
-            assert!(Instant::now() < end, "{line} does not show {part}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    }
-}
 
 /// One node with a client on each of its three workers.
-fn three_workers(flags: &[&str]) -> (TestCluster, [TextClient; 3]) {
-    let cluster = TestCluster::start_with(1, |plan| {
-        plan.flags.extend(["--cores", "3"].iter().chain(flags).map(Into::into))
-    });
-    let address = &cluster.node(1).resp;
-    TextClient::open(address).wait_for_reply(
-        "QUARTET STATUS",
-        &format!("\"protocol\":{}", proto::versions::Versions::OURS.newest),
-    );
-    let mut clients = [(); 3].map(|()| TextClient::open(address));
+fn three_workers(flags: &[&str]) -> (TestCluster, [Socket; 3]) {
+    let cluster = TestCluster::with_flags(1, &[&["--cores", "3"], flags].concat()).upgraded();
+    let mut clients = [(); 3].map(|()| Socket::connect(&cluster.node(1).resp));
     let mut cores =
-        clients.each_mut().map(|client| (client.call("CLIENT ID").parse::<u64>().expect("an id") >> 14) % 3);
+        clients.each_mut().map(|client| (client.text("CLIENT ID").parse::<u64>().expect("an id") >> 14) % 3);
     cores.sort_unstable();
     assert_eq!(cores, [0, 1, 2]);
     (cluster, clients)
@@ -83,9 +29,9 @@ fn an_acknowledged_acl_change_is_in_force_on_all_workers() {
     for _ in 0..200 {
         clients.rotate_left(1);
         let [admin, user, _] = &mut clients;
-        assert_eq!(admin.call("ACL SETUSER default -echo"), "OK");
-        assert!(user.call("ECHO denied").starts_with("NOPERM"));
-        assert_eq!([admin.call("ACL SETUSER default +@all"), user.call("ECHO allowed")], ["OK", "allowed"]);
+        assert_eq!(admin.text("ACL SETUSER default -echo"), "OK");
+        assert!(user.text("ECHO denied").starts_with("NOPERM"));
+        assert_eq!([admin.text("ACL SETUSER default +@all"), user.text("ECHO allowed")], ["OK", "allowed"]);
     }
 }
 
@@ -96,36 +42,39 @@ fn node_wide_commands_cover_all_workers() {
     for round in 1..=3 {
         clients.rotate_left(1);
         let [one, two, three] = &mut clients;
-        assert_eq!(one.call("CONFIG RESETSTAT"), "OK");
-        (0..100).for_each(|key| assert_eq!(two.call(&format!("INCR k{key}")), round.to_string()));
-        let info = three.call("INFO");
+        assert_eq!(one.text("CONFIG RESETSTAT"), "OK");
+        (0..100).for_each(|key| assert_eq!(two.text(&format!("INCR k{key}")), round.to_string()));
+        let info = three.text("INFO");
         for line in ["quartet_cores:3\r", "db0:keys=100,", "answers_linearizable:100\r"] {
             assert!(info.contains(line), "{line} is not in {info}");
         }
-        assert!(one.call("QUARTET WHERE k7").contains("\"present\":true"));
+        assert!(one.text("QUARTET WHERE k7").contains("\"present\":true"));
 
-        assert_eq!([one.call("CONFIG SET slowlog-log-slower-than 0"), two.call("ECHO slow")], ["OK", "slow"]);
-        assert!(three.call("SLOWLOG GET 1").contains("ECHO slow"));
-        assert_eq!(one.call("CONFIG SET slowlog-log-slower-than -1"), "OK");
+        assert_eq!([one.text("CONFIG SET slowlog-log-slower-than 0"), two.text("ECHO slow")], ["OK", "slow"]);
+        assert!(three.text("SLOWLOG GET 1").contains("ECHO slow"));
+        assert_eq!(one.text("CONFIG SET slowlog-log-slower-than -1"), "OK");
 
         let by_name = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
         assert_eq!(
-            [one.call("EVAL \"return 1\" 0"), two.call(by_name), three.call("SCRIPT FLUSH")],
+            [one.text("EVAL \"return 1\" 0"), two.text(by_name), three.text("SCRIPT FLUSH")],
             ["1", "1", "OK"]
         );
-        assert!(two.call(by_name).starts_with("NOSCRIPT"));
+        assert!(two.text(by_name).starts_with("NOSCRIPT"));
 
-        let id = two.call("CLIENT ID");
+        let id = two.text("CLIENT ID");
         two.send("BLPOP nothing 0");
-        one.wait_for_reply("INFO clients", "blocked_clients:1");
-        assert_eq!([one.call("MULTI"), one.call("CLIENT LIST")], ["OK", "QUEUED"]);
-        assert!(one.call("EXEC").contains(&format!("id={id} ")));
-        assert_eq!([one.call(&format!("CLIENT UNBLOCK {id}")), two.reply()], ["1", "-1"]);
+        until("the client is blocked", || one.info("blocked_clients") == 1);
+        assert_eq!([one.text("MULTI"), one.text("CLIENT LIST")], ["OK", "QUEUED"]);
+        assert!(one.text("EXEC").contains(&format!("id={id} ")));
+        assert_eq!([one.text(&format!("CLIENT UNBLOCK {id}")), two.next_text()], ["1", "nil"]);
     }
     let metrics = request(&cluster.node(1).http, "GET", "/metrics", &[], b"").text();
     assert!(metrics.contains("command=\"incr\",outcome=\"ok\"} 300\n"), "{metrics}");
     let [one, two, three] = &mut clients;
-    assert_eq!([one.call("CLIENT KILL TYPE normal"), two.reply(), three.reply()], ["2", "closed", "closed"]);
+    assert_eq!(
+        [one.text("CLIENT KILL TYPE normal"), two.next_text(), three.next_text()],
+        ["2", "closed", "closed"]
+    );
 }
 
 #[test]
@@ -139,8 +88,8 @@ fn monitoring_pauses_no_worker_and_sees_every_earlier_command() {
     let before = pauses();
     for count in 1..=60 {
         let client = &mut clients[count % 3];
-        assert_eq!(client.call(&format!("SET k{count} v")), "OK");
-        let info = client.call("INFO keyspace commandstats");
+        assert_eq!(client.text(&format!("SET k{count} v")), "OK");
+        let info = client.text("INFO keyspace commandstats");
         assert!(
             info.contains(&format!("keys={count},")) && info.contains(&format!("set:calls={count},")),
             "{info}"
@@ -150,13 +99,13 @@ fn monitoring_pauses_no_worker_and_sees_every_earlier_command() {
         LATENCY LATEST,LATENCY HISTOGRAM,MEMORY STATS,MODULE LIST,SENTINEL MASTERS,QUARTET STATUS,QUARTET PLAN,\
         QUARTET SETTINGS,QUARTET DOCTOR,QUARTET REPLICA k1,QUARTET RELAY 1 QUARTET ACTIVITY";
     for client in &mut clients {
-        routine.split(',').for_each(|line| assert!(!client.call(line).starts_with("ERR"), "{line}"));
+        routine.split(',').for_each(|line| assert!(!client.text(line).starts_with("ERR"), "{line}"));
     }
     for page in ["status", "members", "nodes", "activity", "slowlog", "doctor", "replicas/a", "replicas/b"] {
         assert_eq!(get(&format!("/admin/{page}")).status, 200, "{page}");
     }
     assert_eq!((get("/readyz").status, &pauses()), (200, &before));
-    assert_eq!(clients[0].call("CLIENT KILL TYPE pubsub"), "0");
+    assert_eq!(clients[0].text("CLIENT KILL TYPE pubsub"), "0");
     assert_ne!(pauses(), before);
 }
 
@@ -165,7 +114,7 @@ fn monitoring_pauses_no_worker_and_sees_every_earlier_command() {
 fn a_reply_is_sent_although_the_next_pipelined_command_blocks() {
     let (_cluster, clients) = three_workers(&[]);
     for mut client in clients {
-        assert_eq!(client.call("SET k v\r\nBLPOP nothing 0"), "OK");
+        assert_eq!(client.text("SET k v\r\nBLPOP nothing 0"), "OK");
     }
 }
 
@@ -176,32 +125,32 @@ fn messages_reach_the_clients_of_other_workers() {
     for _ in 0..3 {
         clients.rotate_left(1);
         let [listener, reader, writer] = &mut clients;
-        let id = listener.call("CLIENT ID");
+        let id = listener.text("CLIENT ID");
         for _ in 0..50 {
             assert_eq!(
-                [listener.call("SUBSCRIBE news"), writer.call("PUBLISH news a")],
+                [listener.text("SUBSCRIBE news"), writer.text("PUBLISH news a")],
                 ["subscribe news 1", "1"]
             );
-            assert_eq!(listener.reply(), "message news a");
+            assert_eq!(listener.next_text(), "message news a");
             assert_eq!(
-                [listener.call("UNSUBSCRIBE"), writer.call("PUBLISH news b")],
+                [listener.text("UNSUBSCRIBE"), writer.text("PUBLISH news b")],
                 ["unsubscribe news 0", "0"]
             );
         }
-        listener.call("SUBSCRIBE __redis__:invalidate");
-        assert_eq!(reader.call(&format!("CLIENT TRACKING ON REDIRECT {id}")), "OK");
+        listener.text("SUBSCRIBE __redis__:invalidate");
+        assert_eq!(reader.text(&format!("CLIENT TRACKING ON REDIRECT {id}")), "OK");
         for key in 0..20 {
-            reader.call(&format!("GET k{key}"));
-            writer.call(&format!("INCR k{key}"));
-            assert_eq!(listener.reply(), format!("message __redis__:invalidate k{key}"));
+            reader.text(&format!("GET k{key}"));
+            writer.text(&format!("INCR k{key}"));
+            assert_eq!(listener.next_text(), format!("message __redis__:invalidate k{key}"));
         }
         assert_eq!(
-            [reader.call("RESET"), listener.call("RESET"), listener.call("MONITOR")],
+            [reader.text("RESET"), listener.text("RESET"), listener.text("MONITOR")],
             ["RESET", "RESET", "OK"]
         );
-        writer.call("ECHO seen");
-        assert!((0..2).any(|_| listener.reply().ends_with("\"ECHO\" \"seen\"")));
-        assert_eq!(listener.call("RESET"), "RESET");
+        writer.text("ECHO seen");
+        assert!((0..2).any(|_| listener.next_text().ends_with("\"ECHO\" \"seen\"")));
+        assert_eq!(listener.text("RESET"), "RESET");
     }
 }
 
@@ -212,7 +161,7 @@ fn a_pipeline_keeps_its_order_on_shards_of_other_workers() {
     for key in 0..30 {
         // The first read of a shard finds no lease, so the other worker sends it back.
         client.send(&format!("GET k{key}\r\nGET@eventual k{key}\r\nINCR k{key}\r\nGET k{key}"));
-        assert_eq!([(); 4].map(|()| client.reply()), ["-1", "-1", "1", "1"]);
+        assert_eq!([(); 4].map(|()| client.next_text()), ["nil", "nil", "1", "1"]);
     }
 }
 
@@ -222,12 +171,12 @@ fn a_cross_shard_script_uses_a_large_value_of_other_workers() {
     let (_cluster, mut clients) = three_workers(&[]);
     let elements = 4 * proto::limits::VALUE_CHUNK_BYTES / 1_000_000 + 1;
     for _ in 0..elements {
-        clients[0].call("EVAL \"return redis.call('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
+        clients[0].text("EVAL \"return redis.text('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
     }
     let push =
-        "EVAL \"redis.call('incr', KEYS[2]) return redis.call('rpush', KEYS[1], 'job')\" 2 queue count";
+        "EVAL \"redis.text('incr', KEYS[2]) return redis.text('rpush', KEYS[1], 'job')\" 2 queue count";
     clients.iter_mut().for_each(|client| client.send(push));
-    let mut lengths = clients.each_mut().map(TextClient::reply);
+    let mut lengths = clients.each_mut().map(Socket::next_text);
     lengths.sort_by_key(|length| length.parse::<usize>().ok());
     assert_eq!(lengths, [1, 2, 3].map(|more| (elements + more).to_string()));
 }
@@ -237,10 +186,10 @@ fn a_cross_shard_script_uses_a_large_value_of_other_workers() {
 fn the_workers_share_the_memory_limit() {
     let (_cluster, [mut client, ..]) = three_workers(&["--memory-limit", "1m"]);
     let mut is_taken =
-        |key: &usize| !client.call(&format!("SET k{key} {}", "v".repeat(10_000))).starts_with("OOM");
+        |key: &usize| !client.text(&format!("SET k{key} {}", "v".repeat(10_000))).starts_with("OOM");
     let taken = (0..400).filter(&mut is_taken).count();
     assert!((90..=112).contains(&taken), "{taken} values of 10 kB");
-    assert_eq!([client.call("FLUSHALL"), client.call("SET again 1")], ["OK", "OK"]);
+    assert_eq!([client.text("FLUSHALL"), client.text("SET again 1")], ["OK", "OK"]);
 }
 
 #[test]
@@ -283,14 +232,14 @@ fn no_message_follows_the_confirmation_of_an_unsubscribe() {
     for (kind, publish) in kinds.into_iter().flat_map(|kind| [kind; 150]) {
         clients.rotate_left(1);
         let [publisher, subscriber, _] = &mut clients;
-        assert_eq!(subscriber.call(&format!("{kind}subscribe news")), format!("{kind}subscribe news 1"));
+        assert_eq!(subscriber.text(&format!("{kind}subscribe news")), format!("{kind}subscribe news 1"));
         publisher.send(&format!("{publish} news hello"));
-        let mut reply = subscriber.call(&format!("{kind}unsubscribe news"));
+        let mut reply = subscriber.text(&format!("{kind}unsubscribe news"));
         if reply.ends_with("hello") {
-            reply = subscriber.reply();
+            reply = subscriber.next_text();
         }
         assert_eq!(reply, format!("{kind}unsubscribe news 0"));
-        publisher.reply();
-        assert_eq!(subscriber.call("PING"), "PONG");
+        publisher.next_text();
+        assert_eq!(subscriber.text("PING"), "PONG");
     }
 }

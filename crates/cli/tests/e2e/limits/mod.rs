@@ -14,7 +14,7 @@ mod ways;
 
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
 use crate::support::manual::ManualCluster;
-use crate::support::socket::{Socket, until};
+use crate::support::socket::{Socket, first_error, until};
 use cases::{Case, Limit};
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use quartet_client::Reply;
@@ -44,14 +44,6 @@ fn connect(address: &str, level: &str, database: u8) -> Socket {
     let mut socket = Socket::at_level(address, level);
     socket.ok(&format!("SELECT {database}"));
     socket
-}
-
-fn first_error(reply: &Reply) -> Option<String> {
-    match reply {
-        Reply::Error(text) => Some(text.chars().take(300).collect()),
-        Reply::Array(items) => items.iter().find_map(first_error),
-        _ => None,
-    }
 }
 
 fn contains(reply: &Reply, part: &Reply) -> bool {

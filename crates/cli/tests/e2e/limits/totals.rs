@@ -3,9 +3,9 @@
 use super::cases::words;
 use super::content::Content;
 use super::ways::import;
-use super::{assert_survives, connect, first_error, start};
+use super::{assert_survives, connect, start};
 use crate::support::harness::expect_exit;
-use crate::support::socket::until;
+use crate::support::socket::{first_error, until};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quartet_client::Reply;
 

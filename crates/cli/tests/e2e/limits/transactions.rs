@@ -1,7 +1,8 @@
 //! After a command was rejected instead of queued, EXEC applies nothing.
 
 use super::cases::words;
-use super::{connect, first_error, start};
+use super::{connect, start};
+use crate::support::socket::first_error;
 use proto::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_VALUE_BYTES};
 use quartet_client::Reply;
 

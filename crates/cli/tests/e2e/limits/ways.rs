@@ -1,10 +1,10 @@
 //! The ways in which data enters a cluster.
 
 use super::cases::{Case, Limit, Words, words};
+use super::connect;
 use super::content::json_array;
-use super::{connect, first_error};
 use crate::support::harness::{TestCluster, stderr};
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, first_error};
 use crate::support::web;
 use proto::limits::{MAX_KEY_BYTES, MAX_SCRIPT_EFFECT_BYTES};
 use quartet_client::Reply;

@@ -1,11 +1,10 @@
 //! Sends the same request through either frontend, so that a test can check one guarantee for both
 //! the Redis protocol and HTTP.
 
-use super::TIMEOUT;
 use super::harness::TestCluster;
+use super::socket::Socket;
 use super::web::request;
 use quartet_client::Reply;
-use quartet_client::blocking::Connection;
 
 /// A frontend of one node.
 #[derive(Clone, Debug)]
@@ -105,9 +104,7 @@ fn redis(address: &str, inner: &[&str], options: RequestOptions<'_>) -> Result<S
     words.extend(staleness.iter().flat_map(|ms| ["MAXSTALE", ms]));
     words.extend(["DEADLINE", &deadline, "META", "DO"]);
     words.extend(inner);
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut connection = Connection::open(address, None, TIMEOUT).expect("clients reach every node");
-    let reply = connection.call(&words, TIMEOUT).expect("a reply");
+    let reply = Socket::resp3(address).call_words(&words);
     let rejected = |text: &str| Err(text.split(' ').next().unwrap_or_default().to_owned());
     let pair = match reply {
         Reply::Error(text) => return rejected(&text),

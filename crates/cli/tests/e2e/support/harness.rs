@@ -3,11 +3,14 @@
 
 use super::TIMEOUT;
 use super::ports::Ports;
-use super::socket::until;
+use super::socket::{Socket, eventually, until};
 use cli::dev::{Cluster, Plan};
+use console::connect::view::View;
+use proto::versions::Versions;
 use quartet_client::Options;
 use quartet_client::blocking::Client;
 use std::ops::{Deref, DerefMut};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -28,6 +31,11 @@ impl TestCluster {
         TestCluster::start_with(nodes, |_| {})
     }
 
+    /// The same, with further flags for each node.
+    pub(crate) fn with_flags(nodes: usize, flags: &[&str]) -> TestCluster {
+        TestCluster::start_with(nodes, |plan| plan.flags.extend(flags.iter().map(Into::into)))
+    }
+
     /// The same, with changes to the plan.
     pub(crate) fn start_with(nodes: usize, change: impl FnOnce(&mut Plan)) -> TestCluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
@@ -43,6 +51,25 @@ impl TestCluster {
     /// Waits until every running node has a leader for every shard.
     pub(crate) fn wait_for_service(&mut self) {
         self.cluster.wait_until_serving(TIMEOUT).expect("the cluster serves");
+    }
+
+    /// Waits until a node's status satisfies `holds`.
+    #[track_caller]
+    pub(crate) fn until(&self, id: u64, what: &str, holds: impl Fn(&View) -> bool) {
+        until(&format!("node {id} shows {what}"), || self.view(id).is_ok_and(|view| holds(&view)));
+    }
+
+    /// Waits until every node uses the newest peer protocol.
+    pub(crate) fn upgraded(self) -> TestCluster {
+        for id in self.ids() {
+            self.until(id, "the newest protocol", |view| view.protocol == Versions::OURS.newest);
+        }
+        self
+    }
+
+    /// A RESP3 connection to a node.
+    pub(crate) fn socket(&self, id: u64) -> Socket {
+        Socket::resp3(&self.node(id).resp)
     }
 
     /// A client that has all addresses.
@@ -64,14 +91,11 @@ impl TestCluster {
 
     /// The leader of a key's shard. Waits if there is none, as during an election.
     pub(crate) fn leader_of(&self, key: &str) -> u64 {
-        let mut leader = None;
-        until("the key has a leader", || {
+        eventually(|| {
             let output = self.quartet(&["where", "--json", key]);
             let place: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            leader = place["leader"].as_u64();
-            leader.is_some()
-        });
-        leader.expect("a leader")
+            place["leader"].as_u64().ok_or("the key has no leader")
+        })
     }
 
     /// Waits until every node reports each shard's preferred leader, its first replica. No further
@@ -139,6 +163,17 @@ pub(crate) fn run(command: &mut Command, input: &[u8]) -> Output {
     let _unread = stdin.write_all(input);
     drop(stdin);
     child.wait_with_output().expect("the command ends")
+}
+
+/// Restores a backup into a new data directory.
+pub(crate) fn restore(from: &Path, data: &Path) -> Output {
+    run(Command::new(QUARTET).arg("restore").arg(from).arg("--data").arg(data), b"")
+}
+
+/// The backup that a successful `quartet backup` has made.
+pub(crate) fn made(output: &Output) -> PathBuf {
+    expect_exit(output, 0);
+    PathBuf::from(stdout(output).trim_end())
 }
 
 /// The stdout of a command.

@@ -2,8 +2,8 @@
 
 use super::TIMEOUT;
 use super::harness::QUARTET;
-use super::single::Node;
-use rustix::process::{Pid, Signal, kill_process};
+use super::process::Process;
+use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -13,7 +13,7 @@ const MAX_UNREAD_LINES: usize = 100_000;
 
 /// The command is killed when this is dropped.
 pub(crate) struct Running {
-    process: Node,
+    process: Process,
     lines: Receiver<String>,
 }
 
@@ -29,7 +29,7 @@ impl Running {
         std::thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Running { process: Node(child), lines }
+        Running { process: Process(child), lines }
     }
 
     #[track_caller]
@@ -43,7 +43,7 @@ impl Running {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process.0), signal).expect("the command runs");
+        self.process.signal(signal);
     }
 
     /// Waits until the command and all its descendants have closed stdout. Returns its exit code.

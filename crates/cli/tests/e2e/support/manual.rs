@@ -1,15 +1,15 @@
 //! A cluster whose nodes are started individually with `quartet start`, and join by address.
 
-use super::TIMEOUT;
 use super::harness::{QUARTET, run, stderr, stdout};
 use super::ports::Ports;
-use super::single::{Node, start};
+use super::process::{Process, start};
+use super::socket::eventually;
 use quartet_client::Options;
 use quartet_client::blocking::Client;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// The directory and ports of the nodes, which are numbered from 0.
@@ -40,12 +40,12 @@ impl ManualCluster {
     }
 
     /// Starts a node.
-    pub(crate) fn spawn(&self, node: u16, more: &[&str]) -> Node {
-        Node(self.command(node, more).spawn().expect("the node starts"))
+    pub(crate) fn spawn(&self, node: u16, more: &[&str]) -> Process {
+        Process::spawn(&mut self.command(node, more))
     }
 
     /// Starts a node that joins the cluster through `member`.
-    pub(crate) fn join(&self, node: u16, member: u16) -> Node {
+    pub(crate) fn join(&self, node: u16, member: u16) -> Process {
         self.spawn(node, &["--join", &self.address(member, 200)])
     }
 
@@ -64,20 +64,11 @@ impl ManualCluster {
 
     /// Waits until a node's status satisfies `holds`.
     pub(crate) fn until(&self, node: u16, what: &str, holds: impl Fn(&Value) -> bool) {
-        let end = Instant::now() + TIMEOUT;
-        loop {
+        eventually(|| {
             let output = self.quartet(node, &["status", "--json"]);
-            if serde_json::from_slice(&output.stdout).is_ok_and(|status: Value| holds(&status)) {
-                return;
-            }
-            assert!(
-                Instant::now() < end,
-                "timed out waiting for {what}: {}{}",
-                stdout(&output),
-                stderr(&output)
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            let status = serde_json::from_slice(&output.stdout).ok().filter(&holds);
+            status.ok_or_else(|| format!("waiting for {what}: {}{}", stdout(&output), stderr(&output)))
+        });
     }
 }
 

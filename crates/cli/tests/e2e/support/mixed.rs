@@ -7,6 +7,7 @@
 //! history lacks the outcomes of tentative writes, which only the nodes' logs have, so the checkers
 //! are less strict with them than in the simulator (`docs/reference/history-format.md`).
 
+use super::socket::until;
 use checker::{Class, Commitment, Dot, History, OpName, Record, Scope, SearchLimits, Status, check_history};
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
@@ -83,11 +84,7 @@ impl Mixed {
     /// Waits until this many more operations have succeeded.
     pub(crate) fn wait_for_ops(&self, more: u64) {
         let wanted = self.done.load(Ordering::Relaxed) + more;
-        let end = Instant::now() + super::TIMEOUT;
-        while self.done.load(Ordering::Relaxed) < wanted {
-            assert!(Instant::now() < end, "the mixed load makes no progress");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        until("the mixed load makes progress", || self.done.load(Ordering::Relaxed) >= wanted);
     }
 
     /// Stops the load, and asserts that the history is valid at every level.

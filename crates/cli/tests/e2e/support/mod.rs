@@ -8,7 +8,7 @@ pub(crate) mod lines;
 pub(crate) mod manual;
 pub(crate) mod mixed;
 pub(crate) mod ports;
-pub(crate) mod single;
+pub(crate) mod process;
 pub(crate) mod socket;
 pub(crate) mod split;
 pub(crate) mod web;

@@ -2,8 +2,10 @@
 
 use super::TIMEOUT;
 use bytes::{Bytes, BytesMut};
+use console::connect::reply::text_of;
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
+use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -17,11 +19,17 @@ pub(crate) struct Socket {
 
 impl Socket {
     pub(crate) fn connect(address: &str) -> Socket {
-        let stream = TcpStream::connect(address).expect("a connection");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let stream = connect_tcp(address);
         stream.set_write_timeout(Some(TIMEOUT)).expect("a timeout");
         stream.set_nodelay(true).expect("a socket");
         Socket { stream, input: BytesMut::new(), decoder: ReplyDecoder::default() }
+    }
+
+    /// Connects with RESP3.
+    pub(crate) fn resp3(address: &str) -> Socket {
+        let mut socket = Socket::connect(address);
+        assert!(matches!(socket.call("HELLO 3"), Reply::Map(_)));
+        socket
     }
 
     /// Connects at this level, with a deadline that allows for large values on a busy machine.
@@ -84,6 +92,17 @@ impl Socket {
         self.reply()
     }
 
+    /// Like `call`, with the reply as its words.
+    #[track_caller]
+    pub(crate) fn text(&mut self, line: &str) -> String {
+        shown(&self.call(line))
+    }
+
+    /// The next reply as its words, or `closed`.
+    pub(crate) fn next_text(&mut self) -> String {
+        self.try_reply().as_ref().map_or("closed".to_owned(), shown)
+    }
+
     /// Sends a command that must return `OK`.
     #[track_caller]
     pub(crate) fn ok(&mut self, line: &str) {
@@ -101,8 +120,7 @@ impl Socket {
 
     /// A numeric field of the node's `INFO`.
     pub(crate) fn info(&mut self, field: &str) -> u64 {
-        let Reply::Bulk(info) = self.call("INFO") else { panic!("INFO returns text") };
-        let info = String::from_utf8_lossy(&info);
+        let info = self.text("INFO");
         let value = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
         value.expect(field).parse().expect("a number")
     }
@@ -111,9 +129,48 @@ impl Socket {
 /// Polls until the condition holds.
 #[track_caller]
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + TIMEOUT;
-    while !holds() {
-        assert!(Instant::now() < end, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(5));
+    eventually(|| holds().then_some(()).ok_or_else(|| format!("waiting until {what}")));
+}
+
+/// Polls until an attempt succeeds. After the timeout, it fails with the last error.
+#[track_caller]
+pub(crate) fn eventually<T, E: Display>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Ok(found) => return found,
+            Err(why) => assert!(began.elapsed() < TIMEOUT, "timed out: {why}"),
+        }
+        // An attempt may start a process, so a long wait polls less often.
+        std::thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(5), Duration::from_millis(50)));
+    }
+}
+
+/// A bare connection whose reads time out.
+#[track_caller]
+pub(crate) fn connect_tcp(address: &str) -> TcpStream {
+    let stream = TcpStream::connect(address).expect("a connection");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    stream
+}
+
+/// A reply as its words. A push begins with `>`.
+pub(crate) fn shown(reply: &Reply) -> String {
+    let all = |items: &[Reply]| items.iter().map(shown).collect::<Vec<_>>().join(" ");
+    match reply {
+        Reply::Array(items) => all(items),
+        Reply::Push(items) => format!(">{}", all(items)),
+        Reply::Nil | Reply::NilArray => "nil".to_owned(),
+        Reply::Double(number) => number.to_string(),
+        other => text_of(other).unwrap_or_else(|| format!("{other:?}")),
+    }
+}
+
+/// The beginning of the first error in a reply.
+pub(crate) fn first_error(reply: &Reply) -> Option<String> {
+    match reply {
+        Reply::Error(text) => Some(text.chars().take(300).collect()),
+        Reply::Array(items) => items.iter().find_map(first_error),
+        _ => None,
     }
 }

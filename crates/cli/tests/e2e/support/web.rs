@@ -53,6 +53,11 @@ pub(crate) fn get(at: &str, path: &str) -> Response {
     request(at, "GET", path, &[], b"")
 }
 
+/// The status code of a path, or `None` if nothing listens.
+pub(crate) fn status_at(at: &str, path: &str) -> Option<u16> {
+    TcpStream::connect(at).is_ok().then(|| get(at, path).status)
+}
+
 /// The `Authorization` header for `USER:PASSWORD`.
 pub(crate) fn basic(login: &str) -> String {
     format!("Basic {}", base64::Engine::encode(&base64::engine::general_purpose::STANDARD, login))

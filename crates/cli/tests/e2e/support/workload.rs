@@ -6,6 +6,7 @@
 //! search. An operation without a reply is *unknown*, and its client continues under a new name.
 //! Acknowledged writes to write-once keys are recorded separately, and verified after a crash.
 
+use super::socket::until;
 use checker::{Class, Level, OpName, Record, Status, check_records};
 use quartet_client::blocking::Client;
 use quartet_client::{Answer, Bytes, Error, ErrorKind, Reply};
@@ -26,19 +27,11 @@ const OPERATIONS_PER_ERA: u64 = 200;
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
-    threads: Vec<JoinHandle<Outcome>>,
+    threads: Vec<JoinHandle<History>>,
 }
 
-/// The records of one thread.
+/// The records of one thread, or of all.
 #[derive(Default)]
-struct Outcome {
-    records: Vec<Record>,
-    errors: Vec<Error>,
-    longest: Duration,
-    acknowledged: Vec<(String, String)>,
-}
-
-/// The records of all threads.
 pub(crate) struct History {
     pub(crate) records: Vec<Record>,
     /// Operations that did not succeed.
@@ -64,7 +57,7 @@ impl Load {
                     life: 0,
                     started,
                     random: Random::new(thread as u64),
-                    outcome: Outcome::default(),
+                    history: History::default(),
                 };
                 let (stop, done) = (stop.clone(), done.clone());
                 std::thread::spawn(move || worker.run(&stop, &done))
@@ -81,22 +74,13 @@ impl Load {
     /// Waits until this many more operations have succeeded.
     pub(crate) fn wait_for_ops(&self, more: u64) {
         let wanted = self.done() + more;
-        let end = Instant::now() + super::TIMEOUT;
-        while self.done() < wanted {
-            assert!(Instant::now() < end, "the load is stuck at {} of {wanted}", self.done());
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        until(&format!("the load has made {wanted} operations"), || self.done() >= wanted);
     }
 
     /// Stops the threads and joins their records.
     pub(crate) fn finish(self) -> History {
         self.stop.store(true, Ordering::Relaxed);
-        let mut history = History {
-            records: Vec::new(),
-            errors: Vec::new(),
-            longest: Duration::ZERO,
-            acknowledged: Vec::new(),
-        };
+        let mut history = History::default();
         for thread in self.threads {
             let outcome = thread.join().expect("a worker panicked");
             history.records.extend(outcome.records);
@@ -151,11 +135,11 @@ struct Worker {
     life: u32,
     started: Instant,
     random: Random,
-    outcome: Outcome,
+    history: History,
 }
 
 impl Worker {
-    fn run(mut self, stop: &AtomicBool, done: &AtomicU64) -> Outcome {
+    fn run(mut self, stop: &AtomicBool, done: &AtomicU64) -> History {
         let mut count = 0;
         while !stop.load(Ordering::Relaxed) {
             count += 1;
@@ -164,7 +148,7 @@ impl Worker {
                 done.fetch_add(1, Ordering::Relaxed);
             }
         }
-        self.outcome
+        self.history
     }
 
     fn operation(&mut self, count: u64, era: u64) -> bool {
@@ -195,7 +179,7 @@ impl Worker {
                 let key = format!("{name}:once:{unique}");
                 let acknowledged = self.perform(OpName::Set, key.clone(), Some(unique.clone()), None);
                 if acknowledged {
-                    self.outcome.acknowledged.push((key, unique));
+                    self.history.acknowledged.push((key, unique));
                 }
                 acknowledged
             }
@@ -205,7 +189,7 @@ impl Worker {
     /// The last value of the register that this thread has seen. A CAS that never matches would
     /// test little.
     fn last_seen(&self, key: &str) -> Option<String> {
-        let newest = self.outcome.records.iter().rev().find(|record| {
+        let newest = self.history.records.iter().rev().find(|record| {
             record.key == key && record.status == Status::Ok && matches!(record.op, OpName::Get | OpName::Set)
         });
         newest.and_then(|record| record.value.clone())
@@ -232,7 +216,7 @@ impl Worker {
             (OpName::Append, _) => self.client.ask(&["APPEND", &key, &value]),
         };
         let returned = self.now_ns();
-        self.outcome.longest = self.outcome.longest.max(Duration::from_nanos(returned - record.invoke_ns));
+        self.history.longest = self.history.longest.max(Duration::from_nanos(returned - record.invoke_ns));
         let answered = match answer {
             Ok(answer) => {
                 record.return_ns = Some(returned);
@@ -251,12 +235,12 @@ impl Worker {
                 if record.status == Status::Fail {
                     record.return_ns = Some(returned);
                 }
-                self.outcome.errors.push(error);
+                self.history.errors.push(error);
                 self.life += 1;
                 false
             }
         };
-        self.outcome.records.push(record);
+        self.history.records.push(record);
         answered
     }
 }
