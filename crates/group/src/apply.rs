@@ -76,13 +76,12 @@ impl Group {
             last = (index, term);
         }
         self.applied = last;
-        let (expired, evicted) = (self.machine.take_expired(), self.machine.take_evicted());
-        let dropped_replies = self.machine.take_dropped_replies();
-        ctx.conflict_records.append(&mut self.machine.take_conflict_records());
+        let mut tally = self.machine.take_tally();
+        ctx.conflict_records.append(&mut tally.conflict_records);
         if self.led.is_some() {
-            ctx.memory.dropped_replies += dropped_replies;
-            self.expired_keys += expired;
-            ctx.memory.evicted_keys += evicted;
+            ctx.memory.dropped_replies += tally.dropped_replies;
+            self.expired_keys += tally.expired_keys;
+            ctx.memory.evicted_keys += tally.evicted_keys;
             self.superseded_writes += superseded(self).saturating_sub(superseded_before);
         }
         self.growing.applied(Some(last.0), ctx.memory);

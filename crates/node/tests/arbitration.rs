@@ -20,8 +20,7 @@ use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringW
 use proto::outcome::{Outcome, State};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
-use shard::arbitration::overlay::{self, OverlayRead};
-use shard::arbitration::{Verdict, strong_time};
+use shard::arbitration::{Verdict, overlay, strong_time};
 use shard::limits::MAX_CONFLICTS;
 use shard::query::{ReadResult, answer};
 use shard::{Applied, ShardMachine, StateMachine};
@@ -54,18 +53,7 @@ fn dots<const N: usize>(all: [Dot; N]) -> Dots {
 /// seen nothing.
 fn operation(node: u64, number: u64, time: u64, text: &str) -> Operation {
     let tentative = write(text).into_tentative(0).expect("the command supports weak levels");
-    Operation {
-        dot: dot(node, number),
-        predecessor: 0,
-        time: Timestamp(time),
-        seen: Timestamp::ZERO,
-        held: Dots::NONE,
-        dep_hlc: Timestamp::ZERO,
-        dots: Dots::NONE,
-        client: None,
-        details: None,
-        write: tentative.into_iter().next().expect("of one key"),
-    }
+    Operation::new(dot(node, number), 0, Timestamp(time), tentative.into_iter().next().expect("of one key"))
 }
 
 struct Shard {
@@ -140,7 +128,7 @@ impl Shard {
         text(self.answer(&get(key)).reply)
     }
 
-    fn shown(&self, operations: &[&Operation], read: &Read) -> OverlayRead {
+    fn shown(&self, operations: &[&Operation], read: &Read) -> ReadResult {
         overlay::read(self.shard(), operations, self.now().wall_ms(), read)
     }
 
@@ -888,7 +876,7 @@ proptest! {
             .collect();
         let before = shard.machine.digest();
         let operations: Vec<&Operation> = held.iter().rev().collect();
-        let shown: Vec<OverlayRead> = reads().iter().map(|read| shard.shown(&operations, read)).collect();
+        let shown: Vec<ReadResult> = reads().iter().map(|read| shard.shown(&operations, read)).collect();
         prop_assert_eq!(shard.machine.digest(), before, "a read changed the shard");
         held.sort_by_key(|operation| (operation.time, operation.dot));
         for operation in &held {

@@ -12,7 +12,7 @@ use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{Step, Transaction};
 use proto::quota::Quota;
 use proto::slots::slot_of;
-use proto::tentative::{Dots, Operation, Watermark};
+use proto::tentative::{Operation, Watermark};
 use proto::two_phase::{Prepare, TransactionId};
 use proto::watch::Scope;
 use shard::StateMachine;
@@ -63,16 +63,15 @@ fn command(incarnation: u64, client: Option<ClientRequestId>, line: &str) -> Log
 
 fn weak(node: u64, number: u64, client: Option<ClientRequestId>, line: &str) -> LogEntry {
     let operation = Operation {
-        dot: dot(node, number),
-        predecessor: number - 1,
-        time: Timestamp(number),
         seen: ZERO,
-        held: Dots::NONE,
         dep_hlc: ZERO,
-        dots: Dots::NONE,
         client,
-        details: None,
-        write: write(line).into_tentative(0).expect("the command supports weak levels").remove(0),
+        ..Operation::new(
+            dot(node, number),
+            number - 1,
+            Timestamp(number),
+            write(line).into_tentative(0).expect("the command supports weak levels").remove(0),
+        )
     };
     LogEntry::Tentative { proposed: ZERO, operation }
 }

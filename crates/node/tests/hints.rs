@@ -364,16 +364,13 @@ impl Shard {
     fn commit(&mut self, origin: Origin, number: u64, time: u64, seen: Timestamp, line: &str) -> Verdict {
         let tentative = write(line).into_tentative(0).expect("the command supports weak levels");
         let operation = Operation {
-            dot: Dot { origin, number },
-            predecessor: number - 1,
-            time: Timestamp(time),
             seen,
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: tentative.into_iter().next().expect("of one key"),
+            ..Operation::new(
+                Dot { origin, number },
+                number - 1,
+                Timestamp(time),
+                tentative.into_iter().next().expect("of one key"),
+            )
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
             Applied::Tentative { verdict, .. } => verdict,

@@ -11,7 +11,7 @@ use proto::log_entry::LogEntry;
 use proto::ops::{StringWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::tentative::{Dot, Operation, Origin};
 use shard::arbitration::Verdict;
 use shard::{Applied, StateMachine};
 use std::time::Duration;
@@ -102,18 +102,12 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
         || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
     let write = |number: u64| {
         let key = bytes::Bytes::from_static(b"k");
-        let operation = Operation {
-            dot: Dot { origin: Origin::first_of(node), number },
-            predecessor: number - 1,
-            time: Timestamp(number),
-            seen: Timestamp::ZERO,
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::String(StringWrite::IncrBy { key, delta: 1 }),
-        };
+        let operation = Operation::new(
+            Dot { origin: Origin::first_of(node), number },
+            number - 1,
+            Timestamp(number),
+            Write::String(StringWrite::IncrBy { key, delta: 1 }),
+        );
         postcard::to_stdvec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
             .expect("in-memory operations cannot fail")
     };

@@ -18,7 +18,7 @@ use proto::ops::Write;
 use proto::outcome::Outcome;
 use proto::quota::Quota;
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
+use proto::tentative::{Dot, Operation, Origin, SupersedeReason, Watermark};
 use proto::watch::Scope;
 use shard::arbitration::Verdict;
 use shard::{Applied, StateMachine};
@@ -72,16 +72,15 @@ impl Life {
 
     fn weak_with(&mut self, client: Option<ClientRequestId>, dot: Dot, time: u64, text: &str) -> Verdict {
         let operation = Operation {
-            dot,
-            predecessor: dot.number - 1,
-            time: Timestamp(time),
             seen: Timestamp(time / 2),
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
             dots: [Dot { number: 3, ..self::dot(8, 3) }].into_iter().collect(),
             client,
-            details: None,
-            write: write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
+            ..Operation::new(
+                dot,
+                dot.number - 1,
+                Timestamp(time),
+                write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
+            )
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
             Applied::Tentative { verdict, .. } => verdict,

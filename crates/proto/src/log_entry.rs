@@ -431,7 +431,7 @@ mod tests {
     use super::*;
     use crate::ids::NodeId;
     use crate::ops::{StringRead, StringWrite};
-    use crate::tentative::{Dot, Dots};
+    use crate::tentative::Dot;
 
     /// Logs outlive the program that wrote them. The first two actions are encoded like the
     /// `Option<Write>` that they replaced.
@@ -455,18 +455,8 @@ mod tests {
         let proposed = Timestamp(7);
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number: 2 };
-        let operation = Operation {
-            dot,
-            predecessor: 1,
-            time: proposed,
-            seen: proposed,
-            held: Dots::NONE,
-            dep_hlc: proposed,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write,
-        };
+        let operation =
+            Operation { seen: proposed, dep_hlc: proposed, ..Operation::new(dot, 1, proposed, write) };
         let position = ChannelPosition {
             coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),

@@ -207,6 +207,22 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// A write that has seen nothing and depends on nothing but its predecessor.
+    pub fn new(dot: Dot, predecessor: u64, time: Timestamp, write: Write) -> Operation {
+        Operation {
+            dot,
+            predecessor,
+            time,
+            seen: Timestamp::ZERO,
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write,
+        }
+    }
+
     /// The approximate size in bytes, for limits.
     pub fn weight_bytes(&self) -> usize {
         let details = self.details.as_deref().map_or(0, Details::weight_bytes);

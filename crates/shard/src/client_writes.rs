@@ -9,10 +9,17 @@ use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::outcome::{Certificate, Outcome};
+use proto::reply::Reply;
 use proto::script_calls::ScriptCalls;
 use proto::stored_errors;
 use proto::tentative::Dots;
 use proto::two_phase::Prepare;
+
+/// The outcome of a write that the entry at this time has applied.
+#[inline]
+pub(crate) fn done(reply: Reply, version: Timestamp, at: Timestamp) -> Outcome {
+    Outcome::Done { reply, certificate: Certificate { version, as_of: at, served_by: NodeId::default() } }
+}
 
 impl ShardMachine {
     pub(super) fn write(
@@ -82,27 +89,11 @@ impl ShardMachine {
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
             (None, EntryAction::Apply(write)) => {
                 let applied = self.apply_write(at, write, &mut dots);
-                let certificate =
-                    Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
-                Outcome::Done { reply: applied.reply, certificate }
+                done(applied.reply, applied.version, at)
             }
-            (None, EntryAction::Together(transaction)) => {
-                let (applied, seen) = self.apply_together(at, transaction);
-                dots = seen;
-                let certificate =
-                    Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
-                Outcome::Done { reply: applied.reply, certificate }
-            }
-            (None, EntryAction::Prepare(part)) => {
-                let (outcome, seen) = self.prepare(at, Prepare::clone(part));
-                dots = seen;
-                outcome
-            }
-            (None, EntryAction::Commit(part)) => {
-                let (outcome, seen) = self.commit(at, part);
-                dots = seen;
-                outcome
-            }
+            (None, EntryAction::Together(transaction)) => self.apply_together(at, transaction, &mut dots),
+            (None, EntryAction::Prepare(part)) => self.prepare(at, Prepare::clone(part), &mut dots),
+            (None, EntryAction::Commit(part)) => self.commit(at, part, &mut dots),
         };
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));

@@ -1,14 +1,16 @@
 //! Applies one log entry: finds its time, expires keys, and passes it to the module for its kind.
 
+use super::arbitration::{self, Verdict};
 use super::written::{empties, written_by};
-use super::{Applied, StateMachine};
+use super::{Applied, MetadataMachine, ShardMachine, StateMachine};
 use crate::rebuilds::Rebuild;
 use bytes::Bytes;
 use instruments::Planted;
+use metadata::state::Change;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, ReplicaId};
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::tentative::Origin;
+use proto::tentative::{Operation, Origin};
 use proto::wire::Reader;
 use std::mem::take;
 
@@ -39,161 +41,175 @@ impl StateMachine {
     /// Like `apply`. It takes the content out of a batch's entry. The state keeps no reference to
     /// the memory of a plain SET.
     #[inline]
-    pub fn apply_decoded(&mut self, mut entry: Option<&mut LogEntry>) -> Applied {
+    pub fn apply_decoded(&mut self, entry: Option<&mut LogEntry>) -> Applied {
         let at = self.time_of(entry.as_deref());
-        match entry.as_deref() {
-            Some(&LogEntry::Rebuilt { replica, nonce, data_dir, .. }) => {
-                self.take_in(replica, Rebuild { nonce, data_dir }, None);
-            }
-            Some(&LogEntry::Admitted { replica, nonce, data_dir, base, .. }) => {
-                self.take_in(replica, Rebuild { nonce, data_dir }, Some((at, base)));
-            }
-            _ => {}
-        }
         match self {
-            StateMachine::Shard(shard) => {
-                let before = match entry.as_deref() {
-                    Some(entry) if shard.images.is_some() => shard.images_before(entry, at),
-                    _ => None,
-                };
-                shard.expire(at, entry.as_deref());
-                if shard.history.is_some()
-                    || matches!(entry, Some(LogEntry::RecordChanges { .. } | LogEntry::RecordScopes { .. }))
-                {
-                    shard.update_recordings(at, entry.as_deref());
-                }
-                if let (Some(touched), Some(entry)) = (&mut shard.touched, entry.as_deref())
-                    && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
-                        || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
-                {
-                    let keys = written_by(entry, &shard.two_phase, &shard.batches);
-                    touched.keys.extend(keys.into_iter().map(|key| Bytes::copy_from_slice(key)));
-                    touched.is_everything |= empties(entry, &shard.two_phase, &shard.batches);
-                }
-                if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
-                    shard.dedup.ids.keep_longer(by_ms);
-                    shard.filters.keep_longer(by_ms);
-                }
-                if let Some(entry) = entry.as_deref().filter(|_| shard.followed.wants_writes()) {
-                    shard.follow_entry(entry);
-                }
-                if matches!(
-                    entry,
-                    Some(
-                        LogEntry::Write { .. }
-                            | LogEntry::Tentative { .. }
-                            | LogEntry::BatchCommit { .. }
-                            | LogEntry::BatchOutcome { .. }
-                    )
-                ) {
-                    shard.written_at = at;
-                }
-                shard.dedup.ids.age(at);
-                shard.two_phase.age(at);
-                let applied = match entry.as_deref_mut() {
-                    Some(LogEntry::Write { position, client, action, .. }) => {
-                        shard.write(at, *position, client.as_ref(), action)
-                    }
-                    Some(LogEntry::Tentative { operation, .. }) => shard.resolve(at, operation),
-                    Some(LogEntry::Promises { promises, hints, watermarks, .. }) => {
-                        shard.record_promises(promises, *hints, watermarks);
-                        Applied::Quietly
-                    }
-                    Some(LogEntry::GcFloor { gc_floor, watermarks, .. }) => {
-                        shard.arbitration.raise_floor(*gc_floor, watermarks);
-                        Applied::Quietly
-                    }
-                    Some(&mut LogEntry::Closed { origin, .. }) => {
-                        shard.arbitration.close(origin);
-                        shard.origins.close(origin);
-                        shard.follow_origins();
-                        if shard.arbitration.planted.is(Planted::DedupRowDropped) {
-                            shard.dedup.forget_coordinator(CoordinatorId(origin.node.0));
-                        }
-                        Applied::Quietly
-                    }
-                    Some(&mut LogEntry::Decided { id, committed, .. }) => shard.decided(at, id, committed),
-                    Some(LogEntry::Finished { ids, .. }) => {
-                        shard.two_phase.forget(ids);
-                        Applied::Quietly
-                    }
-                    Some(LogEntry::BatchPrepare { part, .. }) => {
-                        shard.prepare_batch(at, take(part)).map_or(Applied::Quietly, Applied::Batch)
-                    }
-                    Some(LogEntry::BatchCommit { commit, .. }) => {
-                        shard.commit_batch(at, take(commit)).map_or(Applied::Quietly, Applied::Batch)
-                    }
-                    Some(&mut LogEntry::BatchOutcome { id, committed, .. }) => {
-                        shard.finish_batch(at, id, committed).map_or(Applied::Quietly, Applied::Batch)
-                    }
-                    Some(LogEntry::Evict { victims, .. }) => {
-                        shard.evict(at, victims);
-                        Applied::Quietly
-                    }
-                    Some(&mut LogEntry::Quota { quota, seed, .. }) => {
-                        shard.set_quota(quota, seed, at);
-                        Applied::Quietly
-                    }
-                    Some(&mut LogEntry::Rules { version, .. }) => {
-                        shard.set_rules(version);
-                        Applied::Quietly
-                    }
-                    Some(LogEntry::HintOrigins { nodes, .. }) => {
-                        shard.set_hint_origins(nodes);
-                        Applied::Quietly
-                    }
-                    Some(&mut LogEntry::Left { origin, since, .. }) => {
-                        shard.origins.leave(origin, since);
-                        shard.follow_origins();
-                        Applied::Quietly
-                    }
-                    Some(
-                        LogEntry::Empty { .. }
-                        | LogEntry::Metadata { .. }
-                        | LogEntry::Rebuilt { .. }
-                        | LogEntry::Admitted { .. }
-                        | LogEntry::Stepped { .. }
-                        | LogEntry::Migration { .. }
-                        | LogEntry::RecordChanges { .. }
-                        | LogEntry::RecordScopes { .. }
-                        | LogEntry::Expire { .. },
-                    )
-                    | None => Applied::Quietly,
-                };
-                if let Some(entry) = entry.as_deref().filter(|_| shard.followed.wants_writes()) {
-                    shard.follow_result(entry, &applied);
-                }
-                if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
-                    shard.keep_images(before, entry, &applied);
-                }
-                shard.enforce_quota();
-                if shard.arbitration.planted.is(Planted::TombstonesDropped) {
-                    shard.arbitration.drop_deletions(&shard.state);
-                }
-                applied
-            }
-            StateMachine::Metadata(metadata) => {
-                metadata.last = at;
-                match entry {
-                    Some(LogEntry::Metadata { change, .. }) => metadata.change(change),
-                    _ => Applied::Quietly,
-                }
-            }
+            StateMachine::Shard(shard) => shard.apply(at, entry),
+            StateMachine::Metadata(metadata) => metadata.apply(at, entry.as_deref()),
         }
     }
+}
 
-    /// Admits a replica. `listing` has the entry's time and the origin's base, unless an earlier
-    /// version wrote the entry.
-    fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild, listing: Option<(Timestamp, u64)>) {
-        let is_news = self.rebuilds_mut().take_in(replica, rebuild);
-        let StateMachine::Shard(shard) = self else { return };
-        match listing {
-            _ if !is_news => {}
-            Some((at, base)) => {
-                shard.origins.list(Origin::of_data_dir(replica.node(), rebuild.data_dir), at, base);
-            }
-            None => shard.origins.list_data_dirs(replica.node(), rebuild.data_dir, &shard.arbitration),
+/// The replica that an entry admits, and the base of its origin, unless an earlier version wrote
+/// the entry.
+#[inline]
+fn admitted_by(entry: &LogEntry) -> Option<(ReplicaId, Rebuild, Option<u64>)> {
+    match *entry {
+        LogEntry::Rebuilt { replica, nonce, data_dir, .. } => {
+            Some((replica, Rebuild { nonce, data_dir }, None))
         }
-        shard.follow_origins();
+        LogEntry::Admitted { replica, nonce, data_dir, base, .. } => {
+            Some((replica, Rebuild { nonce, data_dir }, Some(base)))
+        }
+        _ => None,
+    }
+}
+
+impl MetadataMachine {
+    fn apply(&mut self, at: Timestamp, entry: Option<&LogEntry>) -> Applied {
+        self.last = at;
+        if let Some((replica, rebuild, _)) = entry.and_then(admitted_by) {
+            self.rebuilds.take_in(replica, rebuild);
+        }
+        let Some(LogEntry::Metadata { change, .. }) = entry else { return Applied::Quietly };
+        if let Ok(change) = Change::decode(change) {
+            self.state.apply(&change);
+        }
+        Applied::Metadata
+    }
+}
+
+impl ShardMachine {
+    #[inline]
+    fn apply(&mut self, at: Timestamp, mut entry: Option<&mut LogEntry>) -> Applied {
+        if let Some((replica, rebuild, base)) = entry.as_deref().and_then(admitted_by) {
+            match (self.rebuilds.take_in(replica, rebuild), base) {
+                (false, _) => {}
+                (true, Some(base)) => {
+                    self.origins.list(Origin::of_data_dir(replica.node(), rebuild.data_dir), at, base)
+                }
+                (true, None) => {
+                    self.origins.list_data_dirs(replica.node(), rebuild.data_dir, &self.arbitration)
+                }
+            }
+            self.follow_origins();
+        }
+        let before = match entry.as_deref() {
+            Some(entry) if self.images.is_some() => self.images_before(entry, at),
+            _ => None,
+        };
+        self.expire(at, entry.as_deref());
+        if self.history.is_some()
+            || matches!(entry, Some(LogEntry::RecordChanges { .. } | LogEntry::RecordScopes { .. }))
+        {
+            self.update_recordings(at, entry.as_deref());
+        }
+        if let (Some(touched), Some(entry)) = (&mut self.touched, entry.as_deref())
+            && (!self.arbitration.planted.is(Planted::WokenByPushesOnly)
+                || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
+        {
+            let keys = written_by(entry, &self.two_phase, &self.batches);
+            touched.keys.extend(keys.into_iter().map(|key| Bytes::copy_from_slice(key)));
+            touched.is_everything |= empties(entry, &self.two_phase, &self.batches);
+        }
+        if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
+            self.dedup.ids.keep_longer(by_ms);
+            self.filters.keep_longer(by_ms);
+        }
+        if let Some(entry) = entry.as_deref().filter(|_| self.followed.wants_writes()) {
+            self.follow_entry(entry);
+        }
+        if matches!(
+            entry,
+            Some(
+                LogEntry::Write { .. }
+                    | LogEntry::Tentative { .. }
+                    | LogEntry::BatchCommit { .. }
+                    | LogEntry::BatchOutcome { .. }
+            )
+        ) {
+            self.written_at = at;
+        }
+        self.dedup.ids.age(at);
+        self.two_phase.age(at);
+        let applied = entry.as_deref_mut().map_or(Applied::Quietly, |entry| self.execute(at, entry));
+        if let Some(entry) = entry.as_deref().filter(|_| self.followed.wants_writes()) {
+            self.follow_result(entry, &applied);
+        }
+        if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
+            self.keep_images(before, entry, &applied);
+        }
+        self.enforce_quota();
+        if self.arbitration.planted.is(Planted::TombstonesDropped) {
+            self.arbitration.drop_deletions(&self.state);
+        }
+        applied
+    }
+
+    /// Does what is particular to an entry's kind.
+    #[inline]
+    fn execute(&mut self, at: Timestamp, entry: &mut LogEntry) -> Applied {
+        let mut progress = None;
+        match entry {
+            LogEntry::Write { position, client, action, .. } => {
+                return self.write(at, *position, client.as_ref(), action);
+            }
+            LogEntry::Tentative { operation, .. } => return self.resolve(at, operation),
+            LogEntry::Decided { id, committed, .. } => return self.decided(at, *id, *committed),
+            LogEntry::Finished { ids, .. } => self.two_phase.forget(ids),
+            LogEntry::BatchPrepare { part, .. } => progress = self.prepare_batch(at, take(part)),
+            LogEntry::BatchCommit { commit, .. } => progress = self.commit_batch(at, take(commit)),
+            LogEntry::BatchOutcome { id, committed, .. } => progress = self.finish_batch(at, *id, *committed),
+            LogEntry::Promises { promises, hints, watermarks, .. } => {
+                self.record_promises(promises, *hints, watermarks)
+            }
+            LogEntry::GcFloor { gc_floor, watermarks, .. } => {
+                self.arbitration.raise_floor(*gc_floor, watermarks)
+            }
+            LogEntry::Closed { origin, .. } => {
+                self.arbitration.close(*origin);
+                self.origins.close(*origin);
+                self.follow_origins();
+                if self.arbitration.planted.is(Planted::DedupRowDropped) {
+                    self.dedup.forget_coordinator(CoordinatorId(origin.node.0));
+                }
+            }
+            LogEntry::Left { origin, since, .. } => {
+                self.origins.leave(*origin, *since);
+                self.follow_origins();
+            }
+            LogEntry::Evict { victims, .. } => self.evict(at, victims),
+            LogEntry::Quota { quota, seed, .. } => self.set_quota(*quota, *seed, at),
+            LogEntry::Rules { version, .. } => self.set_rules(*version),
+            LogEntry::HintOrigins { nodes, .. } => self.set_hint_origins(nodes),
+            LogEntry::Empty { .. }
+            | LogEntry::Metadata { .. }
+            | LogEntry::Rebuilt { .. }
+            | LogEntry::Admitted { .. }
+            | LogEntry::Stepped { .. }
+            | LogEntry::Migration { .. }
+            | LogEntry::RecordChanges { .. }
+            | LogEntry::RecordScopes { .. }
+            | LogEntry::Expire { .. } => {}
+        }
+        progress.map_or(Applied::Quietly, Applied::Batch)
+    }
+
+    /// Resolves a tentative write, and emits its keyspace notifications.
+    fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
+        self.keep_departed_ids();
+        self.state.charge(datatypes::replay_cost::of_arbitration(&operation.write));
+        let endangered = self.value_that_may_expire_late(at, operation);
+        let is_duplicate = arbitration::is_duplicate(&*self, operation);
+        let verdict = self.observing(&operation.write, None, |shard, report| {
+            arbitration::resolve(shard, at, operation, report)
+        });
+        self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
+        Applied::Tentative {
+            dot: operation.dot,
+            at,
+            verdict,
+            took_effect: verdict == Verdict::Applied && !is_duplicate,
+        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! For the consistency levels an eviction is like an expiry, not like a strong write.
 
-use super::{ShardMachine, StateMachine, arbitration};
+use super::{ShardMachine, arbitration};
 use instruments::marks::{Mark, reached};
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
@@ -30,20 +30,10 @@ impl ShardMachine {
             }
             evicted.push(Expired { key: key.to_vec(), version: *version, at, past, item: None });
         }
-        self.evicted_keys += evicted.len() as u64;
+        self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
         if let Some(bytes) = victims.max_history_bytes.filter(|_| self.quota().is_none()) {
             self.arbitration.shrink_marks(bytes);
-        }
-    }
-}
-
-impl StateMachine {
-    /// The number of keys that were evicted since the last call.
-    pub fn take_evicted(&mut self) -> u64 {
-        match self {
-            StateMachine::Shard(shard) => std::mem::take(&mut shard.evicted_keys),
-            StateMachine::Metadata(_) => 0,
         }
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! The commands that set an expiry are in `datatypes::keys` and `datatypes::hashes`.
 
-use super::arbitration::KeptValue;
-use super::{ShardMachine, arbitration, written_by};
+use super::ShardMachine;
+use super::arbitration::{self, KeptValue};
+use super::written::written_by;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
@@ -99,7 +100,7 @@ impl ShardMachine {
             _ if are_left => REMOVED_PER_ENTRY,
             _ => usize::MAX,
         }));
-        self.expired_keys += expired.len() as u64;
+        self.tally.expired_keys += expired.len() as u64;
         expired.iter().for_each(|expired| self.notify_expired(&expired.key));
         if let Some(touched) = &mut self.touched {
             touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));

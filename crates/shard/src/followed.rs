@@ -3,8 +3,8 @@
 //!
 //! This is not replicated state. Nothing is recorded unless the holder asks for it.
 
-use super::arbitration::{KeptValue, Verdict};
-use super::written::{empties, written_by};
+use super::arbitration::KeptValue;
+use super::written::{changed_by, empties};
 use super::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -62,10 +62,7 @@ impl ShardMachine {
         if empties(entry, &self.two_phase, &self.batches) {
             self.followed.since = None;
         }
-        let keys = match entry {
-            LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
-            _ => written_by(entry, &self.two_phase, &self.batches),
-        };
+        let keys = changed_by(entry, &self.two_phase, &self.batches);
         let changes = keys.into_iter().map(|key| (Bytes::copy_from_slice(key), KeyChange::Other));
         self.followed.changes.extend(changes);
     }
@@ -87,13 +84,7 @@ impl ShardMachine {
     /// Records what an entry with a single write did.
     pub(super) fn follow_result(&mut self, entry: &LogEntry, applied: &Applied) {
         let change = match (entry, applied) {
-            (
-                _,
-                Applied::Tentative {
-                    verdict: Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy,
-                    ..
-                },
-            ) => {
+            (_, Applied::Tentative { verdict, .. }) if !verdict.is_final() => {
                 return drop(self.followed.changes.pop());
             }
             (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. }) => {

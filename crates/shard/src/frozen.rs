@@ -2,7 +2,6 @@
 //!
 //! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
 
-use super::StateMachine;
 use super::arbitration::{Arbitration, LaterParts, MixedParts};
 use super::batch::Batches;
 use super::bookkeeping::AppliedQuota;
@@ -12,6 +11,7 @@ use super::history::{Account, ChangeHistory, StoredHistory};
 use super::legacy::two_phase::TwoPhase;
 use super::origin_filters::{OriginFilters, Rows};
 use super::origins::Origins;
+use super::{MetadataMachine, ShardMachine, StateMachine};
 use crate::rebuilds::Rebuilds;
 use bytes::Bytes;
 use instruments::{Planted, impossible};
@@ -23,6 +23,7 @@ use proto::slots::slot_of;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::sync::Arc;
 use storage::state::{Item, ShardState, SlotState};
 
@@ -70,14 +71,27 @@ impl ShardTables {
     }
 }
 
-/// The same by reference, for encoding, with the list of origins.
-#[derive(Serialize)]
-struct ShardTablesRef<'a> {
-    last: Timestamp,
-    dedup: &'a DedupTable,
-    arbitration: &'a Arbitration,
-    rebuilds: &'a Rebuilds,
-    origins: &'a Origins,
+/// The fields of [`ShardTables`], followed by the origins.
+fn first_tables(shard: &ShardMachine, dedup: &DedupTable) -> impl Serialize {
+    (shard.state.last(), dedup, &shard.arbitration, &shard.rebuilds, &shard.origins)
+}
+
+/// A shard's encoded tables. They end with the last part that is needed, so that they equal those
+/// of the releases that lack the later ones.
+#[derive(Default)]
+struct Parts {
+    bytes: Vec<u8>,
+    needed: usize,
+}
+
+impl Parts {
+    fn push(&mut self, part: &impl Serialize, is_needed: bool) {
+        self.bytes =
+            postcard::to_extend(part, take(&mut self.bytes)).expect("encoding to memory cannot fail");
+        if is_needed {
+            self.needed = self.bytes.len();
+        }
+    }
 }
 
 impl Frozen {
@@ -153,75 +167,43 @@ impl StateMachine {
 
     /// The same, to manage its backlog.
     pub fn history_mut(&mut self) -> Option<&mut ChangeHistory> {
-        if let StateMachine::Shard(shard) = self { shard.history.as_deref_mut() } else { None }
+        self.as_shard_mut()?.history.as_deref_mut()
     }
 
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
     fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes], with_filters: bool) -> Bytes {
-        match self {
-            StateMachine::Shard(shard) => {
-                let tables = ShardTablesRef {
-                    last: shard.state.last(),
-                    dedup: &shard.dedup,
-                    arbitration: &shard.arbitration,
-                    rebuilds: &shard.rebuilds,
-                    origins: &shard.origins,
-                };
-                match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
-                    _ if shard.quota.is_some() => {
-                        let lacks_locks = shard.arbitration.planted.is(Planted::LocksNotInSnapshot);
-                        let nothing = (&TwoPhase::default(), &Batches::default());
-                        let locks = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
-                        let later = (
-                            shard.quota,
-                            shard.dedup.ids.stored_quota_state(),
-                            shard.arbitration.later_parts(),
-                        );
-                        let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
-                        let tables = (tables, locks, history, staged, later, filters);
-                        match history {
-                            _ if shard.arbitration.rules() > 0 => encode(&(
-                                tables,
-                                history.map(ChangeHistory::accounts).unwrap_or_default(),
-                                shard.migration,
-                                (
-                                    shard.arbitration.rules(),
-                                    with_filters.then(|| shard.filters.rows_of_hints()),
-                                    shard.arbitration.mixed_parts(),
-                                ),
-                            )),
-                            _ if shard.migration != Stage::default() => encode(&(
-                                tables,
-                                history.map(ChangeHistory::accounts).unwrap_or_default(),
-                                shard.migration,
-                            )),
-                            Some(history) => encode(&(tables, history.accounts())),
-                            None => encode(&tables),
-                        }
-                    }
-                    _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
-                    _ if !staged.is_empty() => {
-                        encode(&(tables, &shard.two_phase, &shard.batches, history, staged))
-                    }
-                    _ if history.is_some() => encode(&(tables, &shard.two_phase, &shard.batches, history)),
-                    (true, true) => encode(&tables),
-                    (false, true) => encode(&(tables, &shard.two_phase)),
-                    (_, false) => encode(&(tables, &shard.two_phase, &shard.batches)),
-                }
-            }
-            StateMachine::Metadata(metadata) => {
-                encode(&(metadata.last, metadata.state.encode(), &metadata.rebuilds))
+        let shard = match self {
+            StateMachine::Shard(shard) => shard,
+            StateMachine::Metadata(it) => return encode(&(it.last, it.state.encode(), &it.rebuilds)),
+        };
+        let ShardMachine { dedup, arbitration, filters, .. } = &**shard;
+        let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
+        let nothing = (&TwoPhase::default(), &Batches::default());
+        let (two_phase, batches) = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
+        let mut parts = Parts::default();
+        parts.push(&first_tables(shard, dedup), true);
+        parts.push(two_phase, !two_phase.is_empty());
+        parts.push(batches, !batches.is_unused());
+        parts.push(&history, history.is_some());
+        parts.push(&staged, !staged.is_empty());
+        if shard.quota.is_some() {
+            parts.push(&(shard.quota, dedup.ids.stored_quota_state(), arbitration.later_parts()), true);
+            parts.push(&with_filters.then(|| (filters, dedup.ids.filter())), true);
+            parts.push(&history.map(ChangeHistory::accounts).unwrap_or_default(), history.is_some());
+            parts.push(&shard.migration, shard.migration != Stage::default());
+            if arbitration.rules() > 0 {
+                let of_hints = with_filters.then(|| filters.rows_of_hints());
+                parts.push(&(arbitration.rules(), of_hints, arbitration.mixed_parts()), true);
             }
         }
+        Bytes::from(parts.bytes).slice(..parts.needed)
     }
 
     /// The planted bug: a snapshot without the dedup table.
     pub fn freeze_without_dedup(&self) -> Frozen {
         let mut frozen = self.freeze();
         if let StateMachine::Shard(shard) = self {
-            let (last, arbitration) = (shard.state.last(), &shard.arbitration);
-            let (dedup, rebuilds, origins) = (&DedupTable::default(), &shard.rebuilds, &shard.origins);
-            frozen.tables = encode(&ShardTablesRef { last, dedup, arbitration, rebuilds, origins });
+            frozen.tables = encode(&first_tables(shard, &DedupTable::default()));
         }
         frozen
     }
@@ -241,79 +223,59 @@ impl StateMachine {
 
     /// The same with slots that are already loaded.
     pub fn restore_loaded(&mut self, state: Option<ShardState>, tables: &[u8]) -> bool {
-        match self {
-            StateMachine::Shard(shard) => {
-                let Some(mut state) = state else { return impossible() };
-                let Ok((mut decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
-                    return false;
-                };
-                let (origins, rest) = if rest.is_empty() {
-                    let (rebuilds, arbitration) = (&decoded.rebuilds, &decoded.arbitration);
-                    (Origins::of_earlier_tables(&shard.initial_members, rebuilds, arbitration), rest)
-                } else {
-                    let Ok(found) = postcard::take_from_bytes(rest) else { return false };
-                    found
-                };
-                let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
-                let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
-                let Some((history, rest)) = optional::<Option<StoredHistory>>(rest) else {
-                    return false;
-                };
-                let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
-                let Some((quota, filters, accounts, migration)) = decoded.restore_later_parts(rest) else {
-                    return false;
-                };
-                let history = match history.map(|history| history.restore(quota.map(|_| accounts))) {
-                    Some(None) => return false,
-                    restored => restored.flatten().map(Box::new),
-                };
-                let counts = [
-                    decoded.dedup.ids.bytes(),
-                    batches.prepared().map_or(0, |prepared| prepared.staged.bytes()),
-                ];
-                let is_valid = batches.restore_staged(&staged)
-                    && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
-                    && (quota.is_none() || filters.are_for(&origins))
-                    && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
-                if !is_valid {
-                    return false;
-                }
-                let StateMachine::Shard(shard) = self else { return impossible() };
-                state.hold_expiry(migration.is_migrating());
-                if quota.is_some() {
-                    state.record_births();
-                    state.use_later_kinds();
-                }
-                state.advance(decoded.last);
-                let old = std::mem::replace(&mut shard.state, state);
-                shard.state.lazy_free().absorb(&mut old.into_lazy_free());
-                shard.dedup = decoded.dedup;
-                shard.rebuilds = decoded.rebuilds;
-                (shard.origins, shard.migration) = (origins, migration);
-                (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
-                shard.followed.since = None;
-                shard.two_phase = two_phase;
-                shard.batches = batches;
-                shard.history = history;
-                let planted = shard.arbitration.planted;
-                shard.arbitration = decoded.arbitration;
-                shard.arbitration.planted = planted;
-                shard.rebase();
-                true
-            }
-            StateMachine::Metadata(metadata) => {
-                let Ok((last, bytes, rebuilds)) =
-                    postcard::from_bytes::<(Timestamp, Bytes, Rebuilds)>(tables)
-                else {
-                    return false;
-                };
-                let Ok(state) = MetadataState::decode(&bytes) else { return false };
-                metadata.last = last;
-                metadata.state = state;
-                metadata.rebuilds = rebuilds;
-                true
-            }
+        let StateMachine::Metadata(metadata) = self else {
+            return state.map_or_else(impossible, |state| self.restore_shard(state, tables).is_some());
+        };
+        let Ok((last, bytes, rebuilds)) = postcard::from_bytes::<(_, Bytes, _)>(tables) else { return false };
+        let Ok(state) = MetadataState::decode(&bytes) else { return false };
+        **metadata = MetadataMachine { state, last, rebuilds };
+        true
+    }
+
+    fn restore_shard(&mut self, mut state: ShardState, tables: &[u8]) -> Option<()> {
+        let (mut decoded, rest) = postcard::take_from_bytes::<ShardTables>(tables).ok()?;
+        let members = &self.as_shard()?.initial_members;
+        let (origins, rest) = match rest {
+            [] => (Origins::of_earlier_tables(members, &decoded.rebuilds, &decoded.arbitration), rest),
+            _ => postcard::take_from_bytes(rest).ok()?,
+        };
+        let (two_phase, rest) = optional::<TwoPhase>(rest)?;
+        let (mut batches, rest) = optional::<Batches>(rest)?;
+        let (history, rest) = optional::<Option<StoredHistory>>(rest)?;
+        let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
+        let (quota, filters, accounts, migration) = decoded.restore_later_parts(rest)?;
+        let history = match history {
+            Some(stored) => Some(Box::new(stored.restore(quota.map(|_| accounts))?)),
+            None => None,
+        };
+        let counts =
+            [decoded.dedup.ids.bytes(), batches.prepared().map_or(0, |prepared| prepared.staged.bytes())];
+        let is_valid = batches.restore_staged(&staged)
+            && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
+            && (quota.is_none() || filters.are_for(&origins))
+            && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
+        let shard = self.as_shard_mut().filter(|_| is_valid)?;
+        state.hold_expiry(migration.is_migrating());
+        if quota.is_some() {
+            state.record_births();
+            state.use_later_kinds();
         }
+        state.advance(decoded.last);
+        let old = std::mem::replace(&mut shard.state, state);
+        shard.state.lazy_free().absorb(&mut old.into_lazy_free());
+        shard.dedup = decoded.dedup;
+        shard.rebuilds = decoded.rebuilds;
+        (shard.origins, shard.migration) = (origins, migration);
+        (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
+        shard.followed.since = None;
+        shard.two_phase = two_phase;
+        shard.batches = batches;
+        shard.history = history;
+        let planted = shard.arbitration.planted;
+        shard.arbitration = decoded.arbitration;
+        shard.arbitration.planted = planted;
+        shard.rebase();
+        Some(())
     }
 
     /// Imports this shard's slots from a shard of another cluster, to restore a backup: the data

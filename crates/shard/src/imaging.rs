@@ -1,10 +1,10 @@
 //! Takes the images of the keys that entries change (`images`), while stable reads are on.
 
-use super::arbitration::{Verdict, is_first_attempt};
+use super::arbitration::is_first_attempt;
 use super::batch::BatchProgress;
 use super::dedup::IdState;
 use super::images::{Image, Images};
-use super::written::{empties, written_by};
+use super::written::{changed_by, empties};
 use super::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use instruments::Planted;
@@ -157,10 +157,7 @@ impl ShardMachine {
         {
             return Some(Before { moves_base: true, ..Before::default() });
         }
-        let keys = match entry {
-            LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
-            _ => written_by(entry, &self.two_phase, &self.batches),
-        };
+        let keys = changed_by(entry, &self.two_phase, &self.batches);
         let image = |key: &Bytes| self.image_of(key, self.state.stored(key).map(ItemRef::to_item), at);
         let mut taken: SmallVec<[Image; 1]> = keys.into_iter().map(image).collect();
         let id = match entry {
@@ -205,15 +202,7 @@ impl ShardMachine {
         match (entry, applied) {
             _ if moves_base => return self.rebase(),
             (_, Applied::Write { fresh: false, .. } | Applied::Gap { .. }) => return,
-            (
-                _,
-                Applied::Tentative {
-                    verdict: Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy,
-                    ..
-                },
-            ) => {
-                return;
-            }
+            (_, Applied::Tentative { verdict, .. }) if !verdict.is_final() => return,
             // No overlay shows a hint, so it counts like a strong write.
             (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. })
                 if !operation.dot.origin.is_hints() =>

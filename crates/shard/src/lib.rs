@@ -64,7 +64,7 @@ use bytes::Bytes;
 use dedup::IndependentReplies;
 use followed::Followed;
 use instruments::Planted;
-use metadata::state::{Change, MetadataState};
+use metadata::state::MetadataState;
 use origin_filters::OriginFilters;
 use proto::changed_keys::Touched;
 use proto::conflict_record::ConflictRecord;
@@ -75,11 +75,10 @@ use proto::log_entry::ChannelPosition;
 use proto::migration::Stage;
 use proto::outcome::Outcome;
 use proto::subscribers::Publication;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
 use std::mem::take;
 use storage::state::ShardState;
-use written::written_by;
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -146,7 +145,20 @@ pub enum StateMachine {
     Metadata(Box<MetadataMachine>),
 }
 
-/// A shard's replicated state.
+/// What some entries have removed or rejected.
+#[derive(Debug, Default)]
+pub struct Tally {
+    /// The number of keys that have expired.
+    pub expired_keys: u64,
+    /// The number of keys that were evicted.
+    pub evicted_keys: u64,
+    /// The number of replies that the quota for request IDs has displaced.
+    pub dropped_replies: u64,
+    /// What did not take effect.
+    pub conflict_records: Vec<ConflictRecord>,
+}
+
+/// A shard's replicated state. Other crates can read it, but change it only through the log.
 #[derive(Debug)]
 pub struct ShardMachine {
     first: Slot,
@@ -177,19 +189,14 @@ pub struct ShardMachine {
     pub independent_replies: IndependentReplies,
     /// No client has written after this time. Not replicated.
     pub written_at: Timestamp,
-    /// What did not take effect since the last [`StateMachine::take_conflict_records`]. Not
-    /// replicated.
-    conflict_records: Vec<ConflictRecord>,
+    /// The tally since the last [`StateMachine::take_tally`]. Not replicated.
+    tally: Tally,
     /// What the holder of its unresolved writes must learn. Not replicated.
     followed: Followed,
     /// The earlier versions of its keys, while stable reads are on. Not replicated.
     images: Option<Box<images::Images>>,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
-    /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
-    expired_keys: u64,
-    /// The same for evicted keys.
-    evicted_keys: u64,
     /// The use of keys, unless the policy is `noeviction`. Not replicated.
     pub accesses: Option<AccessTable>,
     /// The keys that entries have changed, if tracking is enabled. Not replicated.
@@ -227,7 +234,7 @@ impl StateMachine {
             migration: Stage::default(),
             filters: OriginFilters::default(),
             written_at: Timestamp::ZERO,
-            conflict_records: Vec::new(),
+            tally: Tally::default(),
             followed: Followed::default(),
             images: None,
             two_phase: TwoPhase::default(),
@@ -235,8 +242,6 @@ impl StateMachine {
             history: None,
             initial_members: Vec::new(),
             independent_replies: IndependentReplies::default(),
-            expired_keys: 0,
-            evicted_keys: 0,
             accesses: None,
             touched: None,
             published: Vec::new(),
@@ -275,28 +280,11 @@ impl StateMachine {
         self.as_shard().map_or(self.last(), ShardMachine::safe_time)
     }
 
-    /// The number of keys that have expired since the last call.
-    pub fn take_expired(&mut self) -> u64 {
-        match self {
-            StateMachine::Shard(shard) => take(&mut shard.expired_keys),
-            StateMachine::Metadata(_) => 0,
-        }
-    }
-
-    /// The number of replies that the quota for request IDs has displaced since the last call.
-    pub fn take_dropped_replies(&mut self) -> u64 {
-        match self {
-            StateMachine::Shard(shard) => shard.dedup.ids.take_dropped_replies(),
-            StateMachine::Metadata(_) => 0,
-        }
-    }
-
-    /// Takes the records of what has not taken effect since the last call.
-    pub fn take_conflict_records(&mut self) -> Vec<ConflictRecord> {
-        match self {
-            StateMachine::Shard(shard) => take(&mut shard.conflict_records),
-            StateMachine::Metadata(_) => Vec::new(),
-        }
+    /// Takes what the entries since the last call have removed or rejected.
+    #[inline]
+    pub fn take_tally(&mut self) -> Tally {
+        let Some(shard) = self.as_shard_mut() else { return Tally::default() };
+        Tally { dropped_replies: shard.dedup.ids.take_dropped_replies(), ..take(&mut shard.tally) }
     }
 
     /// Enables or disables tracking of the keys that later entries change.
@@ -308,10 +296,7 @@ impl StateMachine {
 
     /// Takes the tracked keys.
     pub fn take_touched(&mut self) -> Touched {
-        match self {
-            StateMachine::Shard(shard) => shard.touched.take().unwrap_or_default(),
-            StateMachine::Metadata(_) => Touched::default(),
-        }
+        self.as_shard_mut().and_then(|shard| shard.touched.take()).unwrap_or_default()
     }
 
     /// Sets the enabled classes of keyspace notifications.
@@ -325,10 +310,9 @@ impl StateMachine {
     /// call, if there are any.
     #[inline]
     pub fn take_published(&mut self) -> Option<Vec<Publication>> {
-        match self {
-            StateMachine::Shard(shard) if !shard.published.is_empty() => Some(take(&mut shard.published)),
-            _ => None,
-        }
+        self.as_shard_mut()
+            .filter(|shard| !shard.published.is_empty())
+            .map(|shard| take(&mut shard.published))
     }
 
     /// Enables a planted bug of the state machine.
@@ -358,13 +342,6 @@ impl StateMachine {
         }
     }
 
-    fn rebuilds_mut(&mut self) -> &mut Rebuilds {
-        match self {
-            StateMachine::Shard(shard) => &mut shard.rebuilds,
-            StateMachine::Metadata(metadata) => &mut metadata.rebuilds,
-        }
-    }
-
     /// The weight of the state, which stands in for the size of its snapshot.
     pub fn bytes(&self) -> u64 {
         self.bytes_with(ShardState::bytes)
@@ -379,17 +356,13 @@ impl StateMachine {
     }
 
     fn bytes_with(&self, of_data: impl Fn(&ShardState) -> u64) -> u64 {
-        match self {
-            StateMachine::Shard(shard) => {
-                of_data(&shard.state)
-                    + shard.arbitration.bytes()
-                    + shard.filters.bytes()
-                    + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
-                    + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
-                    + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
-            }
-            StateMachine::Metadata(_) => 0,
-        }
+        let Some(shard) = self.as_shard() else { return 0 };
+        of_data(&shard.state)
+            + shard.arbitration.bytes()
+            + shard.filters.bytes()
+            + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
+            + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
+            + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
     }
 
     /// The state machine of the shard, if it is one.
@@ -398,6 +371,12 @@ impl StateMachine {
             StateMachine::Shard(shard) => Some(shard),
             StateMachine::Metadata(_) => None,
         }
+    }
+
+    /// The same, to change its local state.
+    #[inline]
+    pub fn as_shard_mut(&mut self) -> Option<&mut ShardMachine> {
+        if let StateMachine::Shard(shard) = self { Some(shard) } else { None }
     }
 
     /// The state machine of the metadata group, if it is one.
@@ -410,36 +389,9 @@ impl StateMachine {
 }
 
 impl ShardMachine {
-    /// Resolves a tentative write, and emits its keyspace notifications.
-    fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
-        self.keep_departed_ids();
-        self.state.charge(datatypes::replay_cost::of_arbitration(&operation.write));
-        let endangered = self.value_that_may_expire_late(at, operation);
-        let is_duplicate = arbitration::is_duplicate(&*self, operation);
-        let verdict = self.observing(&operation.write, None, |shard, report| {
-            arbitration::resolve(shard, at, operation, report)
-        });
-        self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
-        Applied::Tentative {
-            dot: operation.dot,
-            at,
-            verdict,
-            took_effect: verdict == Verdict::Applied && !is_duplicate,
-        }
-    }
-
     /// The time by which this origin was listed. `None` if it is not listed and so accepts no
     /// writes of this shard.
     pub fn listed_by(&self, origin: Origin) -> Option<Timestamp> {
         self.origins.get(origin).map(|listing| listing.since.unwrap_or_else(|| self.state.last()))
-    }
-}
-
-impl MetadataMachine {
-    fn change(&mut self, change: &[u8]) -> Applied {
-        if let Ok(change) = Change::decode(change) {
-            self.state.apply(&change);
-        }
-        Applied::Metadata
     }
 }

@@ -170,7 +170,7 @@ mod tests {
     use proto::log_entry::LogEntry;
     use proto::ops::{HashWrite, Step, Write};
     use proto::quota::first_quota;
-    use proto::tentative::{Dot, Dots, Operation, Origin};
+    use proto::tentative::{Dot, Operation, Origin};
     use proto::versions::Versions;
 
     static KEY: Bytes = Bytes::from_static(b"k");
@@ -252,16 +252,13 @@ mod tests {
         let fields = ["followed", "rival", "later"];
         let pairs = fields.map(|field| (field.into(), "weak".into())).into();
         let operation = Operation {
-            dot: Dot { origin: Origin::first_of(NodeId(2)), number: 1 },
-            predecessor: 0,
-            time: at(12),
             seen: at(11),
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::Hash(HashWrite::Set { key: KEY.clone(), fields: pairs, ok_reply: false }),
+            ..Operation::new(
+                Dot { origin: Origin::first_of(NodeId(2)), number: 1 },
+                0,
+                at(12),
+                Write::Hash(HashWrite::Set { key: KEY.clone(), fields: pairs, ok_reply: false }),
+            )
         };
         let past = log.shard().past_of(&[&KEY], at(25));
         let writes = [Held::of(&operation)];

@@ -15,7 +15,7 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use proto::ops::{KeyRead, Read, ReadScope, StringRead, scope_of};
-use proto::outcome::Lookups;
+use proto::outcome::{Lookups, State};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dots;
@@ -34,6 +34,8 @@ pub struct ReadResult {
     pub seen: Timestamp,
     /// The dots on which the reader depends from now on. Some may be resolved by now.
     pub dots: Dots,
+    /// Whether an overlay has shown any unresolved write.
+    pub state: State,
     /// The keys that the read looked up.
     pub lookups: Lookups,
 }
@@ -79,7 +81,14 @@ pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what
         return answer(shard, now_ms, what);
     };
     let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
-    ReadResult { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
+    ReadResult {
+        reply,
+        version,
+        seen,
+        dots: Dots::NONE,
+        state: State::Committed,
+        lookups: Lookups::default(),
+    }
 }
 
 /// Serves a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
@@ -92,7 +101,14 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
     {
         let (reply, mut lookups) = (Reply::Bulk(content), Lookups::default());
         lookups.add(true);
-        return ReadResult { reply, version, seen: version, dots: Dots::NONE, lookups };
+        return ReadResult {
+            reply,
+            version,
+            seen: version,
+            dots: Dots::NONE,
+            state: State::Committed,
+            lookups,
+        };
     }
     let reply = datatypes::read(state, now_ms, read);
     let mut lookups = Lookups::default();
@@ -123,7 +139,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
     if is_no_use {
         lookups = Lookups::default();
     }
-    ReadResult { reply, version, seen, dots: Dots::NONE, lookups }
+    ReadResult { reply, version, seen, dots: Dots::NONE, state: State::Committed, lookups }
 }
 
 /// Whether the read would see a key that has expired by this clock. If so, an empty entry must be

@@ -4,32 +4,39 @@
 //! Each write follows the rules for strong writes (`arbitration::strong`), as if it were alone.
 
 use super::{ShardMachine, arbitration, query};
+use crate::client_writes::done;
 use bytes::Bytes;
-use datatypes::{Applied, replay_cost};
+use datatypes::replay_cost;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
+use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::tentative::Dots;
 
 impl ShardMachine {
     /// Applies the operations at their commit timestamp. Returns the answer, with the version of
     /// the key if there is one operation, and the dots on which the client depends from now on.
-    pub(super) fn apply_together(&mut self, at: Timestamp, transaction: &Transaction) -> (Applied, Dots) {
-        let (mut dots, mut version) = (Dots::NONE, Timestamp::ZERO);
-        if !self.are_as_they_were(&transaction.watches, &mut dots) {
-            return (Applied { reply: Reply::NilArray, version }, dots);
+    pub(super) fn apply_together(
+        &mut self,
+        at: Timestamp,
+        transaction: &Transaction,
+        dots: &mut Dots,
+    ) -> Outcome {
+        let mut version = Timestamp::ZERO;
+        if !self.are_as_they_were(&transaction.watches, dots) {
+            return done(Reply::NilArray, version, at);
         }
         self.published.extend(transaction.publications().cloned());
         if let Some(script) = &transaction.script {
-            version = self.apply_script(at, transaction, script, &mut dots);
-            return (Applied { reply: script.reply.clone(), version }, dots);
+            version = self.apply_script(at, transaction, script, dots);
+            return done(script.reply.clone(), version, at);
         }
         let (mut replies, mut bytes) = (Vec::with_capacity(transaction.steps.len()), 0);
         for step in &transaction.steps {
             let reply = match step {
                 Step::Write(write) => {
-                    let applied = self.apply_write(at, write, &mut dots);
+                    let applied = self.apply_write(at, write, dots);
                     version = applied.version;
                     applied.reply
                 }
@@ -51,11 +58,16 @@ impl ShardMachine {
         if replies.len() != 1 {
             version = Timestamp::ZERO;
         }
-        (Applied { reply: Reply::Array(replies), version }, dots)
+        done(Reply::Array(replies), version, at)
     }
 
     /// Applies one strong write and emits its keyspace notifications.
-    pub(super) fn apply_write(&mut self, at: Timestamp, write: &Write, dots: &mut Dots) -> Applied {
+    pub(super) fn apply_write(
+        &mut self,
+        at: Timestamp,
+        write: &Write,
+        dots: &mut Dots,
+    ) -> datatypes::Applied {
         let (applied, seen) = self.observing(write, None, |shard, report| {
             arbitration::apply_strong(&mut shard.state, &mut shard.arbitration, at, write, report)
         });

@@ -46,6 +46,18 @@ pub(super) fn written_by<'a>(
     writes_of(entry, two_phase, batches).into_iter().flat_map(keys_of).collect()
 }
 
+/// The keys that an entry writes or evicts.
+pub(super) fn changed_by<'a>(
+    entry: &'a LogEntry,
+    two_phase: &'a TwoPhase,
+    batches: &'a Batches,
+) -> Few<&'a Bytes> {
+    match entry {
+        LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
+        _ => written_by(entry, two_phase, batches),
+    }
+}
+
 /// Whether an entry empties the shard, or a database in it.
 pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches) -> bool {
     writes_of(entry, two_phase, batches).into_iter().any(Write::is_flush)
@@ -54,11 +66,8 @@ pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches)
 impl super::StateMachine {
     /// The keys that the next entry may write or evict.
     pub fn keys_changed_by(&self, entry: Option<&LogEntry>) -> Vec<Bytes> {
-        let keys = match (self.as_shard(), entry) {
-            (_, Some(LogEntry::Evict { victims, .. })) => victims.keys.iter().map(|(key, _)| key).collect(),
-            (Some(shard), Some(entry)) => written_by(entry, &shard.two_phase, &shard.batches),
-            _ => Few::new(),
-        };
+        let (Some(shard), Some(entry)) = (self.as_shard(), entry) else { return Vec::new() };
+        let keys = changed_by(entry, &shard.two_phase, &shard.batches);
         keys.into_iter().map(|key| Bytes::copy_from_slice(key)).collect()
     }
 }

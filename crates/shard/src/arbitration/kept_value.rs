@@ -339,18 +339,12 @@ mod tests {
 
     #[test]
     fn a_write_is_added_once_although_earlier_ones_of_its_origin_may_be_missing() {
-        let operation = Operation {
-            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 7 },
-            predecessor: 6,
-            time: Timestamp(5),
-            seen: Timestamp::ZERO,
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::String(StringWrite::Append { key: "k".into(), value: "a".into() }),
-        };
+        let operation = Operation::new(
+            Dot { origin: Origin::first_of(NodeId(1)), number: 7 },
+            6,
+            Timestamp(5),
+            Write::String(StringWrite::Append { key: "k".into(), value: "a".into() }),
+        );
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
             let writes = [Held { operation: &operation, lifetime: None, took_effect: false }];
@@ -369,16 +363,14 @@ mod tests {
             let step = proto::commands::parse(&words).unwrap().into_step().unwrap();
             let lifetime = Lifetime { until_ms: Some(900), renewed_by: None };
             let operation = Operation {
-                dot: dot(1, number),
-                predecessor: number - 1,
-                time: Timestamp(10 + number),
                 seen: Timestamp(3),
-                held: Dots::NONE,
-                dep_hlc: Timestamp::ZERO,
-                dots: Dots::NONE,
-                client: None,
                 details: Some(Box::new(Details { lifetime, ..Details::default() })),
-                write: step.as_write().unwrap().clone(),
+                ..Operation::new(
+                    dot(1, number),
+                    number - 1,
+                    Timestamp(10 + number),
+                    step.as_write().unwrap().clone(),
+                )
             };
             let writes = [Held { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);

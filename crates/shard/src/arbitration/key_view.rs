@@ -353,18 +353,12 @@ mod tests {
     fn a_write_from_a_fast_clock_does_not_move_the_view_ahead() {
         let machine = StateMachine::shard(Slot(0), 16_384);
         let (shard, key) = (machine.as_shard().unwrap().into(), Bytes::from("k"));
-        let operation = Operation {
-            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
-            predecessor: 0,
-            time: Timestamp::from_wall_ms(30_000),
-            seen: Timestamp::ZERO,
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
-        };
+        let operation = Operation::new(
+            Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
+            0,
+            Timestamp::from_wall_ms(30_000),
+            Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
+        );
         let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
         assert!(view.extend(shard, Held::of(&operation), 1_200, &|_| Supply::Nothing));
         assert_eq!(view.scratch().last().wall_ms(), 1_200);

@@ -105,6 +105,13 @@ pub enum Verdict {
     LacksCopy,
 }
 
+impl Verdict {
+    /// Whether this entry has resolved the write.
+    pub(crate) fn is_final(self) -> bool {
+        !matches!(self, Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy)
+    }
+}
+
 /// The snapshot encoding of what a shard has gained with its quota: the time of the latest
 /// compacted history, the flushes of databases, and the later part of each history.
 pub(super) type LaterParts<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);

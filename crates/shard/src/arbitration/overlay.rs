@@ -8,7 +8,8 @@
 
 use super::expiry_rules::Supply;
 use super::key_view::KeyView;
-use crate::{Committed, ShardMachine, query};
+use crate::query::{self, ReadResult};
+use crate::{Committed, ShardMachine};
 use bytes::Bytes;
 use datatypes::work;
 use instruments::Planted;
@@ -16,8 +17,7 @@ use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::ops::{KeyRead, Read, keys_of_read, single_key};
-use proto::outcome::{Lookups, State};
-use proto::reply::Reply;
+use proto::outcome::State;
 use proto::tentative::{Dots, Operation};
 use std::collections::BTreeSet;
 use storage::state::ShardState;
@@ -38,27 +38,10 @@ impl<'a> Held<'a> {
     }
 }
 
-/// The result of a causal or eventual read.
-#[derive(Clone, Debug, PartialEq)]
-pub struct OverlayRead {
-    /// The reply for the client.
-    pub reply: Reply,
-    /// The version of the underlying committed value; zero unless the read has a single key.
-    pub version: Timestamp,
-    /// The newest commit timestamp that the read observed, including through the visible writes.
-    pub seen: Timestamp,
-    /// The unresolved writes on which the reader depends.
-    pub dots: Dots,
-    /// Whether any unresolved write was shown.
-    pub state: State,
-    /// The keys that the read looked up.
-    pub lookups: Lookups,
-}
-
 /// Serves a read from the committed state and these tentative writes, which may be in any order.
 /// Each counts with the lifetime that it carries. Resolved writes and writes of other keys are
 /// ignored.
-pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> OverlayRead {
+pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> ReadResult {
     let view = |key: &Bytes| {
         let is_unresolved = |it: &Operation| it.dot.number > shard.arbitration.mark(it.dot.origin);
         let of_key = operations.iter().filter(|it| single_key(&it.write) == Some(key) && is_unresolved(it));
@@ -78,10 +61,8 @@ pub fn read_views(
     views: &[(&Bytes, &KeyView)],
     now_ms: u64,
     read: &Read,
-) -> OverlayRead {
-    let query::ReadResult { reply, version, seen, dots, lookups } =
-        query::serve_within_limit(shard, now_ms, read);
-    let mut result = OverlayRead { reply, version, seen, dots, state: State::Committed, lookups };
+) -> ReadResult {
+    let mut result = query::serve_within_limit(shard, now_ms, read);
     let shows_writes = views.iter().any(|(_, view)| view.shows_writes());
     let has_expiries = query::needs_empty_entry(shard.state, now_ms, read)
         && !shard.arbitration.planted.is(Planted::WeakReadBySafeTime);
@@ -94,7 +75,7 @@ pub fn read_views(
     let visible =
         keys.as_ref().map_or_else(|| shard.state.listing_at(now), |keys| visible(shard, keys, views, now));
     if let Some(reply) = work::rejection(work::of_read(&visible, read)) {
-        return OverlayRead { reply, ..result };
+        return ReadResult { reply, ..result };
     }
     let above = query::read(&visible, now_ms, read);
     if !matches!(read, Read::Key(KeyRead::Conflicts { .. })) {

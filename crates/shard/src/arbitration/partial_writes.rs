@@ -5,32 +5,21 @@
 //! of a collection's expiry, starts a history, which keeps the version from before the write. It
 //! marks only what it names, even if it creates or empties the key.
 
-use super::Arbitration;
 use super::marks::{KeyHistory, Located};
-use super::strong::{counts_as_write, note_deletion};
+use super::strong::{StrongWrite, note_deletion};
 use bytes::Bytes;
+use datatypes::Applied;
 use datatypes::footprint::{Names, Part, footprint};
-use datatypes::{Applied, Report};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ops::{SetWrite, Write, single_key};
 use proto::reply::Reply;
 use proto::tentative::Dots;
-use storage::state::ShardState;
 
-/// One strong write, and the state that it changes.
-pub(super) struct PartialWrite<'a> {
-    pub(super) state: &'a mut ShardState,
-    pub(super) arbitration: &'a mut Arbitration,
-    pub(super) at: Timestamp,
-    pub(super) write: &'a Write,
-    pub(super) report: &'a mut Report,
-}
-
-impl PartialWrite<'_> {
+impl StrongWrite<'_> {
     /// Applies and records the write. Returns `None`, and does nothing, if it is of another kind.
     #[inline]
-    pub(super) fn apply(mut self) -> Option<(Applied, Dots)> {
+    pub(super) fn apply_partial(&mut self) -> Option<(Applied, Dots)> {
         if !self.arbitration.mixes_levels() || self.arbitration.planted.is(Planted::ElementMarksKey) {
             return None;
         }
@@ -56,7 +45,7 @@ impl PartialWrite<'_> {
     fn execute(&mut self, key: &[u8]) -> (Applied, Dots) {
         let mut dots = Dots::NONE;
         self.arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
-        (datatypes::apply_reporting(self.state, self.at, self.write, self.report), dots)
+        (self.run(), dots)
     }
 
     fn write_elements(&mut self, key: &Bytes, names: Names<'_>) -> (Applied, Dots) {
@@ -65,7 +54,7 @@ impl PartialWrite<'_> {
         if self.report.has_changes() {
             self.mark(key, located, names, true);
             self.report.transient_keys().for_each(|key| self.state.note_absence(key, self.at));
-        } else if counts_as_write(self.state, key, self.write, &result.0) {
+        } else if self.counts_as_write(key, &result.0) {
             self.mark(key, located, names, self.state.get(key).is_some());
             self.state.note_absence(key, self.at);
         }
@@ -115,7 +104,7 @@ impl PartialWrite<'_> {
         let (len, at) = (self.state.len(), self.at);
         let result = self.execute(key);
         let is_changed = self.report.has_changes();
-        if is_changed || counts_as_write(self.state, key, self.write, &result.0) {
+        if is_changed || self.counts_as_write(key, &result.0) {
             self.arbitration.keys.write_strongly(key, located, |history| {
                 history.strong = at;
                 history.advance(at, true);

@@ -196,6 +196,6 @@ fn record(shard: &mut ShardMachine, at: Timestamp, operation: &Operation, loss: 
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }
     if !shard.arbitration.planted.is(Planted::LossNotRecorded) {
-        shard.conflict_records.push(ConflictRecord::new(key, operation, at, loss));
+        shard.tally.conflict_records.push(ConflictRecord::new(key, operation, at, loss));
     }
 }

@@ -9,14 +9,15 @@
 //! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
 //! deciding shard aborts it permanently.
 
+use crate::client_writes::done;
 use crate::limits::MAX_UNFINISHED_TRANSACTIONS;
 use crate::{Applied, ShardMachine};
 use instruments::Planted;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::GroupId;
 use proto::ops::Transaction;
-use proto::outcome::{Certificate, Outcome};
+use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::stored_errors;
 use proto::tentative::Dots;
@@ -103,12 +104,8 @@ impl TwoPhase {
     }
 }
 
-fn refused(why: &str) -> (Outcome, Dots) {
-    (Outcome::Failed(Failure::new(ErrorKind::Retry, why)), Dots::NONE)
-}
-
-fn done(reply: Reply, version: Timestamp, at: Timestamp) -> Outcome {
-    Outcome::Done { reply, certificate: Certificate { version, as_of: at, served_by: NodeId::default() } }
+fn refused(why: &str) -> Outcome {
+    Outcome::Failed(Failure::new(ErrorKind::Retry, why))
 }
 
 impl ShardMachine {
@@ -126,23 +123,22 @@ impl ShardMachine {
 
     /// Prepares a part. The answer is 1, nil if something that was watched has changed, or a
     /// failure. After the last two the transaction cannot be committed.
-    pub(crate) fn prepare(&mut self, at: Timestamp, part: Prepare) -> (Outcome, Dots) {
+    pub(crate) fn prepare(&mut self, at: Timestamp, part: Prepare, dots: &mut Dots) -> Outcome {
         if let Some(why) = self.hindrance(at, &part.id) {
             return refused(why);
         }
-        let mut dots = Dots::NONE;
-        if !self.are_as_they_were(&part.transaction.watches, &mut dots) {
-            return (done(Reply::NilArray, Timestamp::ZERO, at), dots);
+        if !self.are_as_they_were(&part.transaction.watches, dots) {
+            return done(Reply::NilArray, Timestamp::ZERO, at);
         }
         let transaction = Transaction { watches: Vec::new(), ..part.transaction };
         if !(transaction.steps.is_empty() && self.arbitration.planted.is(Planted::WatchedNotLocked)) {
             self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
         }
-        (done(Reply::Int(1), Timestamp::ZERO, at), dots)
+        done(Reply::Int(1), Timestamp::ZERO, at)
     }
 
     /// Commits a transaction, whose participants have all prepared, and carries out its part here.
-    pub(crate) fn commit(&mut self, at: Timestamp, part: &Commit) -> (Outcome, Dots) {
+    pub(crate) fn commit(&mut self, at: Timestamp, part: &Commit, dots: &mut Dots) -> Outcome {
         if let Some(why) = self.hindrance(at, &part.id) {
             return refused(why);
         }
@@ -151,12 +147,12 @@ impl ShardMachine {
                 "too many transactions over several shards wait for shards that do not answer; nothing was applied",
             );
         }
-        let (applied, dots) = self.apply_together(at, &part.transaction);
-        if applied.reply != Reply::NilArray {
+        let outcome = self.apply_together(at, &part.transaction, dots);
+        if !matches!(outcome, Outcome::Done { reply: Reply::NilArray, .. }) {
             let committed = Committed { at, participants: part.participants.clone() };
             self.two_phase.committed.insert(part.id, committed);
         }
-        (done(applied.reply, applied.version, at), dots)
+        outcome
     }
 
     /// The outcome of a transaction has come. If it was not committed, this shard will not take
@@ -171,9 +167,8 @@ impl ShardMachine {
         let (mut outcome, mut dots) = (None, Dots::NONE);
         if let Some(committed) = committed {
             if let Some(prepared) = prepared {
-                let (applied, seen) = self.apply_together(at, &prepared.transaction);
+                outcome = Some(self.apply_together(at, &prepared.transaction, &mut dots));
                 self.backdate_changes(committed);
-                (outcome, dots) = (Some(done(applied.reply, applied.version, at)), seen);
             }
         } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {
             self.two_phase.refused.insert((id.latest, id));

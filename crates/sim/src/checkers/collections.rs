@@ -523,7 +523,7 @@ impl Collections {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::tentative::{Dots, Origin};
+    use proto::tentative::Origin;
 
     fn name(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())
@@ -535,16 +535,9 @@ mod tests {
 
     fn operation(node: u64, number: u64, seen: u64, held: &[Dot], write: Write) -> Operation {
         Operation {
-            dot: dot(node, number),
-            predecessor: number - 1,
-            time: Timestamp(1_000 + number),
             seen: Timestamp(seen),
             held: held.iter().copied().collect(),
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write,
+            ..Operation::new(dot(node, number), number - 1, Timestamp(1_000 + number), write)
         }
     }
 

@@ -191,7 +191,7 @@ mod tests {
     use bytes::Bytes;
     use proto::ids::{NodeId, Term};
     use proto::ops::{KeyWrite, Write};
-    use proto::tentative::{Dots, Operation};
+    use proto::tentative::Operation;
 
     fn dot(number: u64) -> Dot {
         Dot { origin: Origin::first_of(NodeId(1)), number }
@@ -199,16 +199,13 @@ mod tests {
 
     fn operation(number: u64) -> Operation {
         Operation {
-            dot: dot(number),
-            predecessor: number - 1,
-            time: Timestamp(50 + number),
             seen: Timestamp(40),
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::Key(KeyWrite::Del { keys: vec![Bytes::from_static(b"k")] }),
+            ..Operation::new(
+                dot(number),
+                number - 1,
+                Timestamp(50 + number),
+                Write::Key(KeyWrite::Del { keys: vec![Bytes::from_static(b"k")] }),
+            )
         }
     }
 

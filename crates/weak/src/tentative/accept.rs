@@ -24,7 +24,7 @@ use super::drafts::Draft;
 use super::estimates::{Estimate, combine_replies};
 use super::overlays::Viewer;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
-use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, answer, protocol_14};
+use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, protocol_14};
 use crate::stable::Lens;
 use group::notify::served_by;
 use instruments::marks::{Mark, reached};
@@ -44,7 +44,6 @@ use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::wire::SharedOperation;
 use shard::Committed;
 use shard::arbitration::strong_time;
-use worker::event::Event;
 use worker::weak_action::WeakAction;
 
 /// Why the origin does not accept a write.
@@ -183,7 +182,7 @@ impl Tentative {
         };
         if !parts.iter().all(is_ours) {
             let why = format!("it forwarded a write to group {id} with keys of another shard");
-            ctx.events.push(Event::PeerRejected { node: request.coordinator.node(), why });
+            ctx.reject(request.coordinator.node(), why);
             return Err(NotAccepted::Over);
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();
@@ -335,7 +334,7 @@ impl Tentative {
         let outcome =
             Outcome::Done { reply, certificate: Certificate { version, as_of, served_by: ctx.outbox.me() } };
         let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));
-        let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), dot);
+        let answer = request.answer(outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);
@@ -367,7 +366,7 @@ pub(super) fn reject(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outc
         // request ID.
         session.see(certificate.version.max(certificate.as_of));
     }
-    ctx.outbox.answer(request.coordinator, answer(request.incarnation, request.id, outcome, session, None));
+    ctx.outbox.answer(request.coordinator, request.answer(outcome, session, None));
 }
 
 /// Whether a write loses to a strong write of its key that it has not seen.

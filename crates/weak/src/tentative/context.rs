@@ -90,6 +90,11 @@ impl TentativeContext<'_> {
         }
     }
 
+    /// Reports an invalid message of a peer.
+    pub(super) fn reject(&mut self, node: NodeId, why: impl Into<String>) {
+        self.events.push(Event::PeerRejected { node, why: why.into() });
+    }
+
     /// This node's clock in milliseconds, no earlier than the last entry of this state.
     pub(super) fn now_ms(&self, machine: &ShardMachine) -> u64 {
         self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms()

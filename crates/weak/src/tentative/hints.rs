@@ -28,7 +28,7 @@ use super::overlays::{Overlays, Source};
 use super::replicate::{invalid_write_message, is_valid};
 use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
-use super::{Pending, PendingReply, Tentative, TentativeContext, answer, protocol_14};
+use super::{Pending, PendingReply, Tentative, TentativeContext, protocol_14};
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use maps::SmallMap;
@@ -45,7 +45,6 @@ use proto::tentative::{Dot, Dots, Heard, LAST_NUMBER, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use shard::StateMachine;
-use worker::event::Event;
 use worker::memory::Memory;
 use worker::outbox::Outbox;
 use worker::resend_timer::ResendTimer;
@@ -272,16 +271,14 @@ impl Tentative {
             *newest = self.layout.number_after(*newest);
             let dot = Dot { origin: *origin, number: *newest };
             let operation = Operation {
-                dot,
-                predecessor: hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.resolved_up_to),
-                time: ctx.clock.next_operation(ctx.now.wall_ms),
-                seen: Timestamp::ZERO,
-                held: Dots::NONE,
-                dep_hlc: Timestamp::ZERO,
-                dots: Dots::NONE,
                 client: client.clone(),
                 details: Some(Box::new(Details { heard, ..draft.details })),
-                write: draft.write,
+                ..Operation::new(
+                    dot,
+                    hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.resolved_up_to),
+                    ctx.clock.next_operation(ctx.now.wall_ms),
+                    draft.write,
+                )
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
             hinted.holdings.insert(operation.into(), at, ctx.now.mono, false);
@@ -289,7 +286,7 @@ impl Tentative {
             self.pending.push_back((at, Pending::Hint(id, dot)));
             last = Some(dot);
         }
-        let answer = answer(request.incarnation, request.id, outcome, Session::default(), last);
+        let answer = request.answer(outcome, Session::default(), last);
         let (number, coordinator) = (*newest, request.coordinator);
         self.pending_replies.push_back(PendingReply {
             at,
@@ -376,7 +373,7 @@ impl Tentative {
                 && is_valid(operation, id, ctx.routing)
         };
         if !operations.iter().all(is_hint) {
-            return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
+            return ctx.reject(from, invalid_write_message(id));
         }
         let mark = machine.arbitration.mark(origin);
         if let Some(shard) = self.shards.get_mut(&id) {
@@ -418,7 +415,7 @@ impl Tentative {
         }
         if number > self.hints.newest || !ctx.routing.replicas(id).contains(&from) {
             let why = format!("it acknowledged hints for group {id} that this node never sent to it");
-            return ctx.events.push(Event::PeerRejected { node: from, why });
+            return ctx.reject(from, why);
         }
         if self.hints.mark_resolved(id, number, &mut self.journal) {
             self.journal.push(ctx.log, &JournalEntry::Handed(id, number));

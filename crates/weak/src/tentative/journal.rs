@@ -24,7 +24,7 @@
 use super::Tentative;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
-use maps::{IdMap, SmallMap};
+use maps::IdMap;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
 use proto::tentative::{Dot, Operation};
@@ -43,7 +43,7 @@ const MAX_REWRITE_BYTES: usize = 4 * 1024 * 1024;
 /// The variant number of `JournalEntry::Operation`.
 const OPERATION: u8 = 0;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Live {
     Unresolved(GroupId, Dot),
     /// Resolved, at the latest by the entry with this index.
@@ -63,11 +63,10 @@ pub struct Journal {
     mark: LogIndex,
     live: BTreeMap<LogIndex, Live>,
     places: IdMap<(GroupId, Dot), LogIndex>,
-    promises: SmallMap<GroupId, LogIndex>,
-    handed: SmallMap<GroupId, LogIndex>,
-    numbers: Option<LogIndex>,
-    cut: Option<(LogIndex, Option<Cut>)>,
-    values: BTreeMap<(GroupId, Bytes), LogIndex>,
+    /// The index of each other entry that a later one of its kind replaces.
+    replaceable: BTreeMap<Live, LogIndex>,
+    /// The content of the last `JournalEntry::Cut`.
+    cut: Option<Cut>,
 }
 
 impl Journal {
@@ -133,42 +132,25 @@ impl Journal {
     }
 
     fn book(&mut self, kept: &JournalEntry) {
-        match kept {
+        let live = match kept {
             JournalEntry::Operation(group, operation) | JournalEntry::Hint(group, operation) => {
-                self.book_write(*group, operation.dot);
+                return self.book_write(*group, operation.dot);
             }
-            JournalEntry::Promise(group, _) => {
-                if let Some(old) = self.promises.insert(*group, self.newest) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Promise(*group));
-            }
-            JournalEntry::Handed(group, _) => {
-                if let Some(old) = self.handed.insert(*group, self.newest) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Handed(*group));
-            }
-            JournalEntry::Numbers { .. } => {
-                if let Some(old) = self.numbers.replace(self.newest) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Numbers);
-            }
+            JournalEntry::Promise(group, _) => Live::Promise(*group),
+            JournalEntry::Handed(group, _) => Live::Handed(*group),
+            JournalEntry::Numbers { .. } => Live::Numbers,
             JournalEntry::Cut(cut) => {
-                if let Some((old, _)) = self.cut.replace((self.newest, cut.clone())) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Cut);
+                self.cut.clone_from(cut);
+                Live::Cut
             }
             JournalEntry::Value(group, key, _) => {
-                let place = (*group, Bytes::copy_from_slice(key));
-                if let Some(old) = self.values.insert(place.clone(), self.newest) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Value(Box::new(place)));
+                Live::Value(Box::new((*group, Bytes::copy_from_slice(key))))
             }
+        };
+        if let Some(old) = self.replaceable.insert(live.clone(), self.newest) {
+            self.live.remove(&old);
         }
+        self.live.insert(self.newest, live);
     }
 
     /// The index of the newest entry.
@@ -202,9 +184,7 @@ impl Journal {
 
     /// Releases a key's value, if the journal has one.
     pub fn release_value(&mut self, group: GroupId, key: &Bytes) {
-        if !self.values.is_empty()
-            && let Some(index) = self.values.remove(&(group, key.clone()))
-        {
+        if let Some(index) = self.replaceable.remove(&Live::Value(Box::new((group, key.clone())))) {
             self.live.remove(&index);
         }
     }
@@ -213,7 +193,7 @@ impl Journal {
     /// back. Entries that waited for its snapshot are no longer needed. Neither is its promise,
     /// because a later replica starts from a newer state.
     pub fn release(&mut self, group: GroupId) {
-        self.promises.remove(&group);
+        self.replaceable.remove(&Live::Promise(group));
         self.live.retain(|_, live| match live {
             Live::Resolved(of, _) | Live::Promise(of) => *of != group,
             Live::Unresolved(..) | Live::Handed(_) | Live::Numbers | Live::Cut | Live::Value(_) => true,
@@ -245,36 +225,9 @@ impl Journal {
     }
 
     /// The oldest live entry, which pins the journal's oldest segment.
-    pub fn oldest(&self) -> Option<Oldest> {
-        Some(match *self.live.first_key_value()?.1 {
-            Live::Unresolved(group, dot) => Oldest::Operation(group, dot),
-            Live::Resolved(group, _) => Oldest::Shard(group),
-            Live::Promise(group) => Oldest::Promise(group),
-            Live::Handed(group) => Oldest::Handed(group),
-            Live::Numbers => Oldest::Numbers,
-            Live::Cut => Oldest::Cut,
-            Live::Value(ref place) => Oldest::Value(place.0, place.1.clone()),
-        })
+    fn oldest(&self) -> Option<Live> {
+        self.live.values().next().cloned()
     }
-}
-
-/// The kind of the oldest live entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Oldest {
-    /// An unresolved tentative write.
-    Operation(GroupId, Dot),
-    /// A tentative write that this shard has resolved since its last snapshot.
-    Shard(GroupId),
-    /// This shard's newest promise.
-    Promise(GroupId),
-    /// The number up to which this shard's hints are resolved.
-    Handed(GroupId),
-    /// This origin's newest number.
-    Numbers,
-    /// The node's cut.
-    Cut,
-    /// The kept value of this key.
-    Value(GroupId, Bytes),
 }
 
 impl Tentative {
@@ -338,30 +291,31 @@ impl Tentative {
     /// snapshot of its shard.
     fn oldest_entry(&self) -> Option<JournalEntry> {
         Some(match self.journal.oldest()? {
-            Oldest::Operation(group, dot) if dot.origin.is_hints() => {
+            Live::Unresolved(group, dot) if dot.origin.is_hints() => {
                 JournalEntry::Hint(group, self.hints.get(group, dot)?)
             }
-            Oldest::Operation(group, dot) => {
+            Live::Unresolved(group, dot) => {
                 let held = self.shards.get(&group)?.holdings.get(dot).filter(|held| held.is_durable)?;
                 JournalEntry::Operation(group, Operation::clone(&held.operation))
             }
-            Oldest::Promise(group) => {
+            Live::Promise(group) => {
                 JournalEntry::Promise(group, self.promised(group).max(self.hint_floors.promised(group)))
             }
-            Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
-            Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
-            Oldest::Cut => JournalEntry::Cut(self.recorded_cut().cloned()),
-            Oldest::Value(group, key) => {
+            Live::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
+            Live::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
+            Live::Cut => JournalEntry::Cut(self.recorded_cut().cloned()),
+            Live::Value(place) => {
+                let (group, key) = *place;
                 let shard = self.shards.get(&group)?;
                 shard.kept.journal_entry(group, self.origin, &shard.holdings, &key)?
             }
-            Oldest::Shard(_) => return None,
+            Live::Resolved(..) => return None,
         })
     }
 
     /// The newest cut in the journal.
     pub fn recorded_cut(&self) -> Option<&Cut> {
-        self.journal.cut.as_ref()?.1.as_ref()
+        self.journal.cut.as_ref()
     }
 
     /// Appends the node's cut, and returns its index.
@@ -372,7 +326,7 @@ impl Tentative {
     /// The shard whose snapshot would release the journal's oldest entry, if there is one.
     pub fn pinning_shard(&self) -> Option<GroupId> {
         match self.journal.oldest()? {
-            Oldest::Shard(group) => Some(group),
+            Live::Resolved(group, _) => Some(group),
             _ => None,
         }
     }
@@ -396,21 +350,13 @@ impl Journal {
             assert!(self.mark < *index && *index <= self.newest, "a crash would lose a live entry");
             let place = match live {
                 Live::Unresolved(group, dot) => self.places.get(&(*group, *dot)),
-                Live::Promise(group) => self.promises.get(group),
-                Live::Handed(group) => self.handed.get(group),
-                Live::Numbers => self.numbers.as_ref(),
-                Live::Cut => self.cut.as_ref().map(|(index, _)| index),
-                Live::Value(place) => self.values.get(place),
                 Live::Resolved(..) => continue,
+                other => self.replaceable.get(other),
             };
             assert!(place == Some(index), "an entry of the journal would never be released");
             indexed += 1;
         }
-        let others = self.promises.len()
-            + self.handed.len()
-            + self.values.len()
-            + usize::from(self.numbers.is_some())
-            + usize::from(self.cut.is_some());
+        let others = self.replaceable.len();
         assert_eq!(self.places.len() + others, indexed, "the journal has released an entry that it needs");
         assert_eq!(self.places.len(), held, "the journal keeps a write that the node does not hold");
     }
@@ -459,9 +405,13 @@ mod tests {
         let (mut journal, kept) = Journal::recover(found(&written)).expect("it was written here");
         assert_eq!(kept.into_iter().map(|(_, kept)| kept).collect::<Vec<_>>(), written);
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
-        assert_eq!(journal.oldest(), Some(Oldest::Operation(SHARD, dot(1))));
+        assert_eq!(journal.oldest(), Some(Live::Unresolved(SHARD, dot(1))));
         journal.mark_resolved(SHARD, dot(1), LogIndex(40));
-        assert_eq!(journal.oldest(), Some(Oldest::Shard(SHARD)), "a crash can roll the shard back");
+        assert_eq!(
+            journal.oldest(),
+            Some(Live::Resolved(SHARD, LogIndex(40))),
+            "a crash can roll the shard back"
+        );
     }
 
     #[test]
@@ -488,7 +438,7 @@ mod tests {
     fn a_rewritten_entry_counts_at_its_last_index() {
         let written = [operation(1), JournalEntry::Promise(SHARD, Timestamp(5)), operation(1)];
         let (journal, _) = Journal::recover(found(&written)).expect("it was written here");
-        assert_eq!(journal.oldest(), Some(Oldest::Promise(SHARD)));
+        assert_eq!(journal.oldest(), Some(Live::Promise(SHARD)));
     }
 
     #[test]

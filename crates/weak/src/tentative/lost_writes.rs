@@ -141,20 +141,8 @@ mod tests {
     /// A write of node 1, after another one of it and after what it held of others.
     fn operation(number: u64, predecessor: u64, held: &[Dot]) -> Operation {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let (held, dots, client) = (held.iter().copied().collect(), Dots::NONE, None);
-        let (time, seen, dep_hlc) = (Timestamp(9), Timestamp(1), Timestamp(2));
-        Operation {
-            dot: dot(1, number),
-            predecessor,
-            time,
-            seen,
-            held,
-            dep_hlc,
-            dots,
-            client,
-            details: None,
-            write,
-        }
+        let plain = Operation::new(dot(1, number), predecessor, Timestamp(9), write);
+        Operation { seen: Timestamp(1), held: held.iter().copied().collect(), dep_hlc: Timestamp(2), ..plain }
     }
 
     /// Resends a write until the leader drops its missing predecessors. Returns the number of

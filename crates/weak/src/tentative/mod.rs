@@ -93,10 +93,8 @@ use maps::{GroupMap, SmallMap};
 use own_watermark::OwnWatermark;
 use pending_watermarks::PendingWatermarks;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
-use proto::outcome::Outcome;
+use proto::ids::{CoordinatorId, CoreId, GroupId, LogIndex, NodeId};
 use proto::peer::Message;
-use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use shard::ShardMachine;
@@ -411,17 +409,6 @@ impl Tentative {
         }
         !dropped.is_empty()
     }
-}
-
-/// The reply message for a causal or eventual write.
-fn answer(
-    incarnation: Incarnation,
-    id: u64,
-    outcome: Outcome,
-    session: Session,
-    dot: Option<Dot>,
-) -> Message {
-    Message::TentativeReply { incarnation, id, outcome, session, dot }
 }
 
 impl UnresolvedWrites for Tentative {

@@ -16,7 +16,6 @@ use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{LAST_NUMBER, PendingWatermark, Watermark};
 use std::collections::BTreeSet;
-use worker::event::Event;
 use worker::siblings::messages::WorkerMessage;
 
 /// The record of this origin's own writes.
@@ -152,8 +151,8 @@ impl Tentative {
     pub fn folded(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, watermarks: Vec<Watermark>) {
         for watermark in watermarks {
             if watermark.number > LAST_NUMBER {
-                let why = "it sent a watermark whose number is out of range".to_owned();
-                return ctx.events.push(Event::PeerRejected { node: from, why });
+                let why = "it sent a watermark whose number is out of range";
+                return ctx.reject(from, why);
             }
             if !ctx.clock.merge_session(watermark.at, ctx.now.wall_ms) {
                 return; // it is sent again later

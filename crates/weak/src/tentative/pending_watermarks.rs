@@ -28,7 +28,6 @@ use proto::tentative::{LAST_NUMBER, Origin, PendingWatermark, Watermark};
 use proto::time::Mono;
 use shard::ShardMachine;
 use std::collections::{BTreeMap, BTreeSet};
-use worker::event::Event;
 use worker::limits::MAX_WATERMARKS_PER_ORIGIN;
 use worker::resend_timer::ResendTimer;
 use worker::watermarks::Watermarks;
@@ -154,8 +153,8 @@ impl Tentative {
         let are_shards = || pending.unresolved.iter().all(|(id, _)| !ctx.routing.replicas(*id).is_empty());
         let is_its_own = origin.node == from && number <= LAST_NUMBER;
         if !is_its_own || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS || !are_shards() {
-            let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards".to_owned();
-            return ctx.events.push(Event::PeerRejected { node: from, why });
+            let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards";
+            return ctx.reject(from, why);
         }
         if number > self.watermarks.newest_of(origin) {
             self.to_complete.pending.entry(origin).or_default().add(pending, ctx.now.mono);

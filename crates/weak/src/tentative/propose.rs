@@ -18,7 +18,6 @@ use group::UnresolvedWrites;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::wire::SharedOperation;
-use worker::event::Event;
 
 impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
@@ -122,7 +121,7 @@ impl Tentative {
         };
         for (place, operation) in operations.iter().cloned().enumerate() {
             if !is_valid(&operation, id, ctx.routing) {
-                return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
+                return ctx.reject(from, invalid_write_message(id));
             }
             if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
                 return; // the sender repeats it

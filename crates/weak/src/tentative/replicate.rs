@@ -22,7 +22,6 @@ use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, LAST_NUMBER, Operation, Origin};
 use proto::wire::SharedOperation;
 use std::collections::BTreeSet;
-use worker::event::Event;
 
 /// A peer's older writes are stored only while there is room. For a newer one, its origin has just
 /// checked the memory limit, with all the writes that it held.
@@ -226,7 +225,7 @@ impl Tentative {
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
         if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing)) || covered > LAST_NUMBER {
-            return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
+            return ctx.reject(from, invalid_write_message(id));
         }
         for operation in &operations {
             if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {

@@ -304,8 +304,8 @@ impl Tentative {
         for WaitingRequest { request, .. } in overdue {
             if matches!(request.what, Weak::Write { .. }) {
                 let outcome = Outcome::Failed(worker::outcomes::behind());
-                let session = request.session.unwrap_or_default();
-                let answer = super::answer(request.incarnation, request.id, outcome, session, None);
+                let session = request.session.clone().unwrap_or_default();
+                let answer = request.answer(outcome, session, None);
                 ctx.outbox.answer(request.coordinator, answer);
             }
         }

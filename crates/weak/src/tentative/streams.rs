@@ -241,7 +241,7 @@ mod tests {
     use proto::hlc::Timestamp;
     use proto::ids::LogIndex;
     use proto::ops::{StringWrite, Write};
-    use proto::tentative::{Dot, Dots, Operation};
+    use proto::tentative::{Dot, Operation};
     use std::time::Duration;
 
     const PEER: NodeId = NodeId(2);
@@ -253,18 +253,12 @@ mod tests {
     fn holding(numbers: &[u64]) -> Unresolved {
         let (mut holdings, mut predecessor) = (Unresolved::default(), 0);
         for &number in numbers {
-            let operation = Operation {
-                dot: Dot { origin: stream(1).origin, number },
-                predecessor: std::mem::replace(&mut predecessor, number),
-                time: Timestamp(number),
-                seen: Timestamp::ZERO,
-                held: Dots::NONE,
-                dep_hlc: Timestamp::ZERO,
-                dots: Dots::NONE,
-                client: None,
-                details: None,
-                write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
-            };
+            let operation = Operation::new(
+                Dot { origin: stream(1).origin, number },
+                std::mem::replace(&mut predecessor, number),
+                Timestamp(number),
+                Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
+            );
             holdings.insert(operation.into(), LogIndex(number), Mono(0), true);
         }
         holdings

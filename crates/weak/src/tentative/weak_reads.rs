@@ -19,8 +19,9 @@ use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::tentative::{Dots, Operation};
-use shard::arbitration::overlay::{self, Held, OverlayRead};
-use shard::{ShardMachine, query};
+use shard::ShardMachine;
+use shard::arbitration::overlay::{self, Held};
+use shard::query::{self, ReadResult};
 
 /// The keys of a read, each once. `None` for a read of the key space.
 fn distinct_keys(read: &Read) -> Option<Vec<&Bytes>> {
@@ -44,7 +45,7 @@ fn expiry_wait(turn: Turn<'_>, now_ms: u64) -> MissingDependency {
     turn.lens.map_or(MissingDependency::Expiry(now), |_| MissingDependency::Cut(Session::at(now)))
 }
 
-fn reply(ctx: &mut TentativeContext<'_>, request: &WeakRequest, shown: OverlayRead, as_of: Timestamp) {
+fn reply(ctx: &mut TentativeContext<'_>, request: &WeakRequest, shown: ReadResult, as_of: Timestamp) {
     let certificate = Certificate { version: shown.version, as_of, served_by: ctx.outbox.me() };
     let message = Message::ReadReply {
         incarnation: request.incarnation,
@@ -160,17 +161,11 @@ impl Tentative {
         if turn.may_wait && has_expiry && reaches_leader(ctx, id) {
             return Err(expiry_wait(turn, now_ms));
         }
-        let query::ReadResult { reply: answer, version, mut seen, mut dots, lookups } =
-            query::serve_within_limit(committed, now_ms, read);
+        let mut shown = query::serve_within_limit(committed, now_ms, read);
         if let Some(lens) = turn.lens {
-            (seen, dots) = (lens.cap(seen), lens.cap_dots(&dots));
+            (shown.seen, shown.dots) = (lens.cap(shown.seen), lens.cap_dots(&shown.dots));
         }
-        reply(
-            ctx,
-            request,
-            OverlayRead { reply: answer, version, seen, dots, state: State::Committed, lookups },
-            time,
-        );
+        reply(ctx, request, shown, time);
         Ok(())
     }
 

@@ -23,6 +23,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::log_entry::ClientRequestId;
 use proto::ops::{KeyRead, Read, keys_of_read};
+use proto::outcome::Outcome;
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
@@ -99,6 +100,11 @@ pub(super) struct Turn<'a> {
 }
 
 impl WeakRequest {
+    /// The reply to it, if it is a write.
+    pub(super) fn answer(&self, outcome: Outcome, session: Session, dot: Option<Dot>) -> Message {
+        Message::TentativeReply { incarnation: self.incarnation, id: self.id, outcome, session, dot }
+    }
+
     /// Whether it is a causal write behind which its coordinator may have sent others.
     fn may_be_pipelined(&self, ctx: &TentativeContext<'_>) -> bool {
         self.session.is_some()

@@ -104,8 +104,7 @@ impl Unresolved {
 
     /// The number of writes accepted up to this time.
     pub fn taken_by(&self, at: Timestamp) -> usize {
-        let all = self.by_origin.values().flat_map(|origin_writes| origin_writes.operations.values());
-        all.filter(|held| held.operation.time <= at).count()
+        self.iter().filter(|write| write.time <= at).count()
     }
 
     /// About how many bytes the writes take in the journal.
@@ -127,17 +126,17 @@ impl Unresolved {
         let dot = operation.dot;
         self.retries.add(&operation);
         self.count += 1;
-        self.bytes += weight(&operation);
+        self.bytes += operation.weight_bytes();
         self.expiring += usize::from(is_expiring(&operation));
         self.by_key.extend(single_key(&operation.write).map(|key| (xxh3_64(key), dot)));
-        let origin_writes = self.by_origin.entry(dot.origin).or_default();
-        let (from, to) = origin_writes.unbroken;
-        origin_writes.unbroken =
+        let writes = self.by_origin.entry(dot.origin).or_default();
+        let (from, to) = writes.unbroken;
+        writes.unbroken =
             (if to == operation.predecessor { from } else { operation.predecessor }, dot.number);
-        origin_writes.reached = origin_writes.reached.max(dot.number);
-        origin_writes.last = origin_writes.last.max(dot.number);
-        *origin_writes.seen.entry(operation.seen).or_default() += 1;
-        origin_writes
+        writes.reached = writes.reached.max(dot.number);
+        writes.last = writes.last.max(dot.number);
+        *writes.seen.entry(operation.seen).or_default() += 1;
+        writes
             .operations
             .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable, reserved_bytes: 0 });
     }
@@ -145,8 +144,7 @@ impl Unresolved {
     /// Counts more memory for a write until it is resolved.
     pub(super) fn reserve(&mut self, dot: Dot, bytes: usize) {
         if bytes > 0
-            && let Some(held) =
-                self.by_origin.get_mut(&dot.origin).and_then(|it| it.operations.get_mut(&dot.number))
+            && let Some(held) = self.get_mut(dot)
         {
             let more = u32::try_from(bytes).unwrap_or(u32::MAX).min(u32::MAX - held.reserved_bytes);
             held.reserved_bytes += more;
@@ -157,11 +155,11 @@ impl Unresolved {
     /// Restores a write from the journal at startup, for a state with these `marks`.
     pub fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
         let dot = operation.dot;
-        let origin_writes = self.by_origin.entry(dot.origin).or_default();
-        if operation.predecessor > origin_writes.last.max(marks.of(dot.origin)) {
-            origin_writes.bridged = operation.predecessor;
+        let writes = self.by_origin.entry(dot.origin).or_default();
+        if operation.predecessor > writes.last.max(marks.of(dot.origin)) {
+            writes.bridged = operation.predecessor;
         }
-        origin_writes.last = origin_writes.last.max(dot.number);
+        writes.last = writes.last.max(dot.number);
         self.cover(dot.origin, dot.number);
         if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
             self.insert(operation.into(), at, Mono(0), true);
@@ -237,45 +235,42 @@ impl Unresolved {
     /// Records that the recovered state has resolved everything up to this dot.
     pub fn recover_mark(&mut self, mark: Dot) {
         self.cover(mark.origin, mark.number);
-        let origin_writes = self.by_origin.entry(mark.origin).or_default();
-        origin_writes.last = origin_writes.last.max(mark.number);
+        let writes = self.by_origin.entry(mark.origin).or_default();
+        writes.last = writes.last.max(mark.number);
     }
 
     /// Whether a write of this origin is held.
     pub fn holds(&self, origin: Origin) -> bool {
-        self.by_origin.get(&origin).is_some_and(|origin_writes| !origin_writes.operations.is_empty())
+        self.by_origin.get(&origin).is_some_and(|writes| !writes.operations.is_empty())
     }
 
     /// The number up to which nothing of this origin is missing. Part of it may not be durable yet.
     pub fn reached(&self, origin: Origin) -> u64 {
-        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.reached)
+        self.by_origin.get(&origin).map_or(0, |writes| writes.reached)
     }
 
     /// Records that no write of this origin up to `number` is missing, once the held writes are
     /// durable.
     pub fn reach(&mut self, origin: Origin, number: u64) {
-        let origin_writes = self.by_origin.entry(origin).or_default();
-        origin_writes.reached = origin_writes.reached.max(number);
+        let writes = self.by_origin.entry(origin).or_default();
+        writes.reached = writes.reached.max(number);
     }
 
     /// Records that no write of this origin up to `number` is missing, and all are durable.
     pub fn cover(&mut self, origin: Origin, number: u64) {
-        let origin_writes = self.by_origin.entry(origin).or_default();
-        origin_writes.covered = origin_writes.covered.max(number);
-        origin_writes.reached = origin_writes.reached.max(number);
+        let writes = self.by_origin.entry(origin).or_default();
+        writes.covered = writes.covered.max(number);
+        writes.reached = writes.reached.max(number);
     }
 
     /// The number up to which nothing of this origin is missing, and all of it is durable.
     pub fn covered(&self, origin: Origin) -> u64 {
-        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.covered)
+        self.by_origin.get(&origin).map_or(0, |writes| writes.covered)
     }
 
     /// The same for all origins that have writes here, or had some.
     pub fn all_covered(&self) -> Dots {
-        self.by_origin
-            .iter()
-            .map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered })
-            .collect()
+        self.origins().map(|origin| Dot { origin, number: self.covered(origin) }).collect()
     }
 
     /// The part of that which holds for a state with these `marks`.
@@ -291,11 +286,7 @@ impl Unresolved {
 
     /// Marks the write with this dot as durable.
     pub fn durable(&mut self, dot: Dot) {
-        if let Some(held) = self
-            .by_origin
-            .get_mut(&dot.origin)
-            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
-        {
+        if let Some(held) = self.get_mut(dot) {
             held.is_durable = true;
         }
     }
@@ -303,6 +294,10 @@ impl Unresolved {
     /// The write of this dot, if it is here.
     pub fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&dot.origin)?.operations.get(&dot.number)
+    }
+
+    fn get_mut(&mut self, dot: Dot) -> Option<&mut UnresolvedWrite> {
+        self.by_origin.get_mut(&dot.origin)?.operations.get_mut(&dot.number)
     }
 
     /// The origins that have writes here, or had some.
@@ -333,11 +328,7 @@ impl Unresolved {
 
     /// Records a write's new index in the journal.
     pub fn moved(&mut self, dot: Dot, to: LogIndex) {
-        if let Some(held) = self
-            .by_origin
-            .get_mut(&dot.origin)
-            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
-        {
+        if let Some(held) = self.get_mut(dot) {
             held.at = to;
         }
     }
@@ -360,12 +351,11 @@ impl Unresolved {
 
     /// The newest durable or resolved write of each origin except `but`.
     pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
-        let held =
-            self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, origin_writes)| {
-                let newest = origin_writes.operations.iter().rev().find(|(_, held)| held.is_durable);
-                let number = newest.map_or(0, |(number, _)| *number);
-                Dot { origin: *origin, number }
-            });
+        let held = self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, writes)| {
+            let newest = writes.operations.iter().rev().find(|(_, held)| held.is_durable);
+            let number = newest.map_or(0, |(number, _)| *number);
+            Dot { origin: *origin, number }
+        });
         let mut all: Dots = held.collect();
         all.join(marks);
         all.retain(|dot| dot.origin != but);
@@ -377,12 +367,8 @@ impl Unresolved {
     /// durable number.
     pub fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
         dots.iter().all(|dot| {
-            self.has(dot, marks, origins, own) && {
-                let unresolved = self.by_origin.get(&dot.origin).and_then(|origin_writes| {
-                    origin_writes.operations.keys().find(|number| **number > marks.of(dot.origin)).copied()
-                });
-                unresolved.is_none_or(|number| number > dot.number)
-            }
+            let mut unresolved = self.numbered(dot.origin, ..=dot.number);
+            self.has(dot, marks, origins, own) && unresolved.all(|it| it.dot.number <= marks.of(dot.origin))
         })
     }
 
@@ -395,7 +381,7 @@ impl Unresolved {
         let mark = marks.of(dot.origin);
         let covered = match self.by_origin.get(&dot.origin) {
             _ if dot.origin == own.origin => own.number,
-            Some(origin_writes) if mark >= origin_writes.bridged => origin_writes.covered,
+            Some(writes) if mark >= writes.bridged => writes.covered,
             _ => 0,
         };
         if dot.number <= covered.max(mark) {
@@ -416,8 +402,7 @@ impl Unresolved {
     /// The durable writes of an origin after this number, in their order. They have no gap between
     /// them.
     pub fn run(&self, origin: Origin, number: u64) -> impl Iterator<Item = &SharedOperation> {
-        let later =
-            self.by_origin.get(&origin).map(|origin_writes| origin_writes.operations.range(number + 1..));
+        let later = self.by_origin.get(&origin).map(|writes| writes.operations.range(number + 1..));
         let mut before = None;
         later.unwrap_or_default().map_while(move |(number, held)| {
             // This node never held the write in between. The receiver must not skip that gap.
@@ -431,7 +416,7 @@ impl Unresolved {
         let mut left = bytes;
         let fits = |operation: &&SharedOperation| {
             let has_room = left > 0;
-            left = left.saturating_sub(weight(operation));
+            left = left.saturating_sub(operation.weight_bytes());
             has_room
         };
         self.run(origin, number).take_while(fits).map(|operation| self.current(operation)).collect()
@@ -439,13 +424,12 @@ impl Unresolved {
 
     /// The number of the newest write of an origin that is here, or was.
     pub fn last_number(&self, origin: Origin) -> u64 {
-        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.last)
+        self.by_origin.get(&origin).map_or(0, |writes| writes.last)
     }
 
     /// The oldest held write of each origin, if it is durable.
     pub fn oldest(&self) -> impl Iterator<Item = &UnresolvedWrite> {
-        let firsts =
-            self.by_origin.values().filter_map(|origin_writes| origin_writes.operations.values().next());
+        let firsts = self.by_origin.values().filter_map(|writes| writes.operations.values().next());
         firsts.filter(|held| held.is_durable)
     }
 
@@ -461,13 +445,8 @@ impl Unresolved {
 
     /// The predecessor of the next write of this origin.
     pub fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
-        let held = self
-            .by_origin
-            .get(&origin)
-            .and_then(|origin_writes| origin_writes.operations.keys().next_back())
-            .copied()
-            .unwrap_or(0);
-        held.max(marks.of(origin))
+        let held = self.by_origin.get(&origin).and_then(|writes| writes.operations.keys().next_back());
+        marks.of(origin).max(held.copied().unwrap_or(0))
     }
 
     /// Drops the resolved writes, and returns their dots.
@@ -476,21 +455,19 @@ impl Unresolved {
         if self.count == 0 {
             return dropped;
         }
-        for (origin, origin_writes) in &mut self.by_origin {
+        for (origin, writes) in &mut self.by_origin {
             let mark = marks.of(*origin);
-            while let Some(first) =
-                origin_writes.operations.first_entry().filter(|first| *first.key() <= mark)
-            {
+            while let Some(first) = writes.operations.first_entry().filter(|first| *first.key() <= mark) {
                 let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
-                if let Entry::Occupied(mut count) = origin_writes.seen.entry(held.operation.seen) {
+                if let Entry::Occupied(mut count) = writes.seen.entry(held.operation.seen) {
                     *count.get_mut() -= 1;
                     if *count.get() == 0 {
                         count.remove();
                     }
                 }
                 self.count -= 1;
-                self.bytes -= weight(&held.operation);
+                self.bytes -= held.operation.weight_bytes();
                 self.reserved_bytes -= held.reserved_bytes as usize;
                 self.expiring -= usize::from(is_expiring(&held.operation));
                 if let Some(key) = single_key(&held.operation.write) {
@@ -524,10 +501,6 @@ impl Unresolved {
     }
 }
 
-fn weight(operation: &Operation) -> usize {
-    operation.weight_bytes()
-}
-
 fn is_expiring(operation: &Operation) -> bool {
     operation.found().is_some_and(|found| found.expires_at_ms.is_some() || operation.is_renewal())
 }
@@ -554,7 +527,7 @@ impl Unresolved {
                 previous = *number;
                 *seen.entry(held.operation.seen).or_default() += 1;
                 count += 1;
-                bytes += weight(&held.operation);
+                bytes += held.operation.weight_bytes();
             }
             assert!(writes.seen == seen, "a promise would ignore a write, or wait for a resolved one");
         }

@@ -24,16 +24,13 @@ fn origins() -> Origins {
 
 fn operation(node: u64, number: u64, predecessor: u64) -> Operation {
     Operation {
-        dot: dot(node, number),
-        predecessor,
-        time: Timestamp(number),
         seen: Timestamp(number),
-        held: Dots::NONE,
-        dep_hlc: Timestamp::ZERO,
-        dots: Dots::NONE,
-        client: None,
-        details: None,
-        write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
+        ..Operation::new(
+            dot(node, number),
+            predecessor,
+            Timestamp(number),
+            Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
+        )
     }
 }
 
