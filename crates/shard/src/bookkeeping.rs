@@ -10,8 +10,8 @@
 //!
 //! Invariant: after every entry, each part is within its quota, except for the newest reply.
 
-use super::ShardMachine;
-use super::origin_filters::{OriginFilters, speaks_for};
+use crate::ShardMachine;
+use crate::origin_filters::{OriginFilters, speaks_for};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;

@@ -1,17 +1,22 @@
 //! Expires the keys and fields that are due at an entry's timestamp, before the entry is applied.
 //!
 //! The commands that set an expiry are in `datatypes::keys` and `datatypes::hashes`.
+//!
+//! Evictions are applied here too: for the consistency levels, they are like expiries, not like
+//! strong writes. `group::eviction` has chosen their keys.
 
-use super::ShardMachine;
-use super::arbitration::{self, KeptValue};
-use super::written::written_by;
+use crate::ShardMachine;
+use crate::arbitration::{self, KeptValue};
+use crate::entries::written_by;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
+use proto::eviction::Victims;
 use proto::hlc::Timestamp;
+use proto::key_events::KeyEvents;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::LogEntry;
 use proto::migration::Stage;
-use storage::state::Expired;
+use storage::state::{Expired, Item, prefetch};
 
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
 /// on more than one key, so overdue items do not accumulate. This number is part of the log's
@@ -118,6 +123,33 @@ impl ShardMachine {
             expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
         }
         arbitration::note_expired(&mut self.arbitration, expired);
+    }
+
+    /// Removes the victims that are neither changed nor locked.
+    pub(super) fn evict(&mut self, at: Timestamp, victims: &Victims) {
+        let mut evicted = Vec::with_capacity(victims.keys.len());
+        prefetch(victims.keys.iter().map(|(key, _)| (&self.state, &key[..])));
+        for (key, version) in &victims.keys {
+            let is_locked = self.two_phase.prepared().is_some()
+                || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));
+            let removed = if is_locked { None } else { self.state.remove_version(key, *version, at) };
+            let Some(Item { past, .. }) = removed else {
+                reached(Mark::VictimSpared);
+                continue;
+            };
+            reached(Mark::KeyEvicted);
+            self.record_removal(key, "evicted");
+            self.notify(KeyEvents::EVICTED, "evicted", key);
+            if let Some(touched) = &mut self.touched {
+                touched.expired.push(key.clone());
+            }
+            evicted.push(Expired { key: key.to_vec(), version: *version, at, past, item: None });
+        }
+        self.tally.evicted_keys += evicted.len() as u64;
+        arbitration::note_expired(&mut self.arbitration, evicted);
+        if let Some(bytes) = victims.max_history_bytes.filter(|_| self.quota().is_none()) {
+            self.arbitration.shrink_marks(bytes);
+        }
     }
 }
 

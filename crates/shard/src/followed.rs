@@ -3,9 +3,9 @@
 //!
 //! This is not replicated state. Nothing is recorded unless the holder asks for it.
 
-use super::arbitration::KeptValue;
-use super::written::{changed_by, empties};
-use super::{Applied, ShardMachine, StateMachine};
+use crate::arbitration::KeptValue;
+use crate::entries::{changed_by, empties};
+use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::{EntryAction, LogEntry};

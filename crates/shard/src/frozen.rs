@@ -1,18 +1,22 @@
 //! Freezes a group's state for a snapshot, and restores it from one.
 //!
 //! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
+//!
+//! `frozen` replaces a shard's state by its own snapshot, so that tests reach the stored forms. The
+//! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
+//! after a restart. A state that differs is not installed.
 
-use super::arbitration::{Arbitration, LaterParts, MixedParts};
-use super::batch::Batches;
-use super::bookkeeping::AppliedQuota;
-use super::dedup::{DedupTable, StoredQuotaState};
-use super::filter::Filter;
-use super::history::{Account, ChangeHistory, StoredHistory};
-use super::legacy::two_phase::TwoPhase;
-use super::origin_filters::{OriginFilters, Rows};
-use super::origins::Origins;
-use super::{MetadataMachine, ShardMachine, StateMachine};
+use crate::arbitration::{Arbitration, LaterParts, MixedParts};
+use crate::batch::Batches;
+use crate::bookkeeping::AppliedQuota;
+use crate::dedup::{DedupTable, StoredQuotaState};
+use crate::filter::Filter;
+use crate::history::{Account, ChangeHistory, StoredHistory};
+use crate::legacy::two_phase::TwoPhase;
+use crate::origin_filters::{OriginFilters, Rows};
+use crate::origins::Origins;
 use crate::rebuilds::Rebuilds;
+use crate::{MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
 use instruments::{Planted, impossible};
 use metadata::state::MetadataState;
@@ -25,7 +29,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
-use storage::state::{Item, ShardState, SlotState};
+use storage::snapshot::{SlotAssembler, SlotPieces};
+use storage::state::{Item, LazyFree, ShardState, SlotState};
 
 /// No table is counted as larger than this, so the sum over all shards cannot overflow. The counts
 /// cannot be derived again: digests cover them, and earlier releases counted some replies twice.
@@ -319,6 +324,26 @@ impl StateMachine {
         }
         hash.digest128()
     }
+
+    /// Reloads a shard. The error names the part that a snapshot does not preserve.
+    pub fn reload(&mut self) -> Result<(), String> {
+        let Some(shard) = self.as_shard() else { return Ok(()) };
+        let mut copy = StateMachine::shard(shard.first, shard.count);
+        let frozen = self.freeze();
+        let slots = frozen.slots.into_iter().map(|(slot, content)| Ok((slot, recoded(slot, content)?)));
+        let slots = slots.collect::<Result<BTreeMap<_, _>, String>>()?;
+        let is_same = copy.restore(slots.clone(), &frozen.tables)
+            && copy.digest() == self.digest()
+            && copy.freeze().tables == frozen.tables;
+        if !is_same || !self.restore(slots, &frozen.tables) {
+            return Err("its tables change when they are decoded".to_owned());
+        }
+        if let StateMachine::Shard(shard) = self {
+            // Otherwise the old state would count against the memory limit for a while.
+            *shard.state.lazy_free() = LazyFree::default();
+        }
+        Ok(())
+    }
 }
 
 /// Decodes a trailing part of the tables, which may be omitted. `None` if it is malformed.
@@ -328,4 +353,34 @@ fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
 
 fn encode<T: Serialize>(value: &T) -> Bytes {
     Bytes::from(postcard::to_stdvec(value).expect("encoding to memory cannot fail"))
+}
+
+/// Encodes and decodes a slot, and checks its digest.
+fn recoded(slot: Slot, content: Arc<SlotState>) -> Result<Arc<SlotState>, String> {
+    let mut assembler = SlotAssembler::new(slot, content.digest(), u64::MAX);
+    let decoded = SlotPieces::new(content)
+        .try_fold(None, |_, piece| assembler.push(piece.number, piece.last, &piece.data))
+        .map_err(|error| format!("slot {slot} changes when it is decoded ({error:?})"))?;
+    Ok(Arc::new(decoded.expect("the last piece completes a slot")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::hlc::Timestamp;
+    use proto::slots::slot_of;
+    use storage::state::Item;
+
+    #[test]
+    fn a_reload_installs_an_equal_copy() {
+        let mut machine = StateMachine::shard(slot_of(b"k"), 1);
+        let StateMachine::Shard(shard) = &mut machine else { unreachable!() };
+        shard.state.advance(Timestamp(5));
+        shard.state.put(b"k", Item::string(b"value", Timestamp(5)));
+        let (before, digest) = (machine.freeze(), machine.digest());
+        assert_eq!(machine.reload(), Ok(()));
+        let after = machine.freeze();
+        assert_eq!((after.keys(), machine.digest()), (1, digest));
+        assert!(!Arc::ptr_eq(&before.slots[0].1, &after.slots[0].1));
+    }
 }

@@ -10,9 +10,9 @@
 //! * Every change after the later of `base` and `dropped` has an image.
 //! * The times of one key's images do not decrease.
 
-use super::arbitration::SavedHistory;
-use super::arbitration::overlay::Held;
-use super::earlier_deletions::EarlierDeletions;
+use crate::arbitration::SavedHistory;
+use crate::arbitration::overlay::Held;
+use crate::earlier_deletions::EarlierDeletions;
 use bytes::Bytes;
 use maps::IdMap;
 use proto::hlc::Timestamp;
@@ -202,7 +202,7 @@ impl Images {
     }
 
     /// Dates the images of the keys that have expired under a lock, which ends at `until`. An
-    /// expiry counts no earlier than that, and a key that the batch has `written` changes then.
+    /// expiry counts no earlier than that, and a key that the batch has `entries` changes then.
     pub(super) fn unlock(&mut self, until: Timestamp, written: impl Fn(&[u8]) -> bool) {
         for number in std::mem::take(&mut self.under_lock) {
             let Some(place) = number.checked_sub(self.first) else { continue };

@@ -1,11 +1,11 @@
 //! Takes the images of the keys that entries change (`images`), while stable reads are on.
 
-use super::arbitration::is_first_attempt;
-use super::batch::BatchProgress;
-use super::dedup::IdState;
-use super::images::{Image, Images};
-use super::written::{changed_by, empties};
-use super::{Applied, ShardMachine, StateMachine};
+use crate::arbitration::is_first_attempt;
+use crate::batch::BatchProgress;
+use crate::dedup::IdState;
+use crate::entries::{changed_by, empties};
+use crate::images::{Image, Images};
+use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use instruments::Planted;
 use proto::batch::BatchId;

@@ -4,8 +4,8 @@
 //! Notifications are not part of the state. Each replica collects them while it applies an entry,
 //! and the leader publishes its own.
 
-use super::ShardMachine;
-use super::legacy::changes::Before;
+use crate::ShardMachine;
+use crate::legacy::changes::Before;
 use bytes::Bytes;
 use datatypes::Report;
 use proto::database::{Database, plain};

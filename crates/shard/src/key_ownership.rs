@@ -3,10 +3,10 @@
 //! A shard's state is an array of its own slots, and an access outside it would stop the node. So
 //! keys from a peer or a disk are checked first. The metadata group has no keys.
 
-use super::StateMachine;
-use super::arbitration::Arbitration;
-use super::batch::{Batches, PreparedPart};
-use super::legacy::two_phase::TwoPhase;
+use crate::StateMachine;
+use crate::arbitration::Arbitration;
+use crate::batch::{Batches, PreparedPart};
+use crate::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
 use proto::batch::BatchPart;
 use proto::eviction::Victims;

@@ -21,7 +21,6 @@ pub mod dedup;
 pub mod dump;
 mod earlier_deletions;
 mod entries;
-mod evicting;
 mod expiring;
 mod filter;
 pub mod followed;
@@ -29,8 +28,6 @@ mod frozen;
 mod history;
 mod images;
 mod imaging;
-#[cfg(debug_assertions)]
-mod invariants;
 mod key_events;
 mod key_ownership;
 pub mod legacy;
@@ -40,32 +37,27 @@ pub mod origins;
 mod past;
 pub mod query;
 pub mod rebuilds;
-mod reload;
 pub mod restore;
 mod safe_time;
 pub mod split;
-mod together;
-mod written;
 
 pub use frozen::Frozen;
 pub use past::Committed;
 pub use past::PastState;
 
-use crate::access_table::AccessTable;
-use crate::arbitration::{Arbitration, Verdict};
-use crate::batch::{BatchProgress, Batches};
-use crate::dedup::DedupTable;
-use crate::history::ChangeHistory;
-use crate::legacy::two_phase::TwoPhase;
-use crate::origins::Origins;
-use crate::rebuilds::Rebuilds;
+use access_table::AccessTable;
+use arbitration::{Arbitration, Verdict};
+use batch::{BatchProgress, Batches};
 use bookkeeping::AppliedQuota;
 use bytes::Bytes;
-use dedup::IndependentReplies;
+use dedup::{DedupTable, IndependentReplies};
 use followed::Followed;
+use history::ChangeHistory;
 use instruments::Planted;
+use legacy::two_phase::TwoPhase;
 use metadata::state::MetadataState;
 use origin_filters::OriginFilters;
+use origins::Origins;
 use proto::changed_keys::Touched;
 use proto::conflict_record::ConflictRecord;
 use proto::hlc::Timestamp;
@@ -77,6 +69,7 @@ use proto::outcome::Outcome;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
+use rebuilds::Rebuilds;
 use std::mem::take;
 use storage::state::ShardState;
 
@@ -393,5 +386,27 @@ impl ShardMachine {
     /// writes of this shard.
     pub fn listed_by(&self, origin: Origin) -> Option<Timestamp> {
         self.origins.get(origin).map(|listing| listing.since.unwrap_or_else(|| self.state.last()))
+    }
+}
+
+#[cfg(debug_assertions)]
+impl ShardMachine {
+    /// Checks the replicated state. This visits all of it.
+    pub fn check_invariants(&self) {
+        self.state.check_invariants();
+        self.dedup.check_invariants();
+        self.independent_replies.check_invariants();
+        self.arbitration.check_invariants();
+        self.check_bookkeeping();
+        self.batches.check_invariants(&self.state);
+        if let Some(history) = &self.history {
+            history.check_invariants(self.state.last());
+        }
+        self.images.iter().for_each(|images| images.check_invariants());
+        assert!(self.safe_time() <= self.state.last(), "the safe time is ahead of the log");
+        assert!(
+            self.two_phase.prepared().is_none() || self.batches.prepared().is_none(),
+            "a shard holds two prepared parts"
+        );
     }
 }

@@ -11,9 +11,9 @@
 //! Invariant: a listed origin's filters have everything that was forgotten and is later than its
 //! promise.
 
-use super::filter::{Filter, Name};
-use super::origins::Origins;
+use crate::filter::{Filter, Name};
 use crate::limits::IDEMPOTENT_REPLY_RETENTION_MS;
+use crate::origins::Origins;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log_entry::ClientRequestId;

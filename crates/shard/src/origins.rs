@@ -12,7 +12,7 @@
 //! This holds only at the replica's own safe time. It is not coverage that the replica may send to
 //! others.
 
-use super::arbitration::Arbitration;
+use crate::arbitration::Arbitration;
 use crate::rebuilds::Rebuilds;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;

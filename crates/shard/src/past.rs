@@ -1,8 +1,8 @@
 //! A shard's committed keys as of an earlier time, made from its `images`.
 
-use super::ShardMachine;
-use super::arbitration::Arbitration;
-use super::images::Image;
+use crate::ShardMachine;
+use crate::arbitration::Arbitration;
+use crate::images::Image;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::slots::slot_of;

@@ -3,8 +3,8 @@
 //! That is the time of the last entry, except for the keys of a part that waits for its outcome.
 //! The transaction may already be committed, at any time after the part's entry.
 
-use super::ShardMachine;
-use super::batch::locks::KeyLocks;
+use crate::ShardMachine;
+use crate::batch::locks::KeyLocks;
 use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;

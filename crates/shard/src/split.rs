@@ -1,7 +1,7 @@
 //! Executes a write on copies of keys from several shards, and expresses the result as writes of
 //! one key each. Each shard can apply its own writes if the keys have not changed since.
 
-use super::arbitration::keys_of;
+use crate::arbitration::keys_of;
 use bytes::Bytes;
 use datatypes::{apply, grows};
 use proto::batch::{BatchPart, Effect};

@@ -17,7 +17,7 @@
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
 //! `resolving` checks a write's order and request ID. `defeats` says what loses, `rules` applies
-//! the rest, and `expiry_rules` adds lifetimes. `strong` and `partial_writes` record strong writes.
+//! the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes.
 //! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
@@ -46,10 +46,8 @@ mod later_history;
 mod marks;
 pub mod overlay;
 mod pairs;
-mod partial_writes;
 mod resolving;
 mod rules;
-mod saved;
 mod slot_marks;
 mod strong;
 mod strong_marks;
@@ -63,7 +61,6 @@ pub use kept_value::KeptValue;
 pub use key_view::KeyView;
 pub use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_duplicate};
 pub(crate) use resolving::{is_first_attempt, resolve};
-pub(crate) use saved::SavedHistory;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
@@ -484,6 +481,53 @@ impl Arbitration {
             false => KeyHistory::new(version),
         }
     }
+
+    /// What it knows about a key now.
+    pub(crate) fn save(&self, key: &[u8]) -> SavedHistory {
+        let history = self.keys.get(key).map(|history| Box::new(history.clone()));
+        let commit_times = self.commit_times.clone();
+        SavedHistory { history, gc_floor: self.gc_floor, compacted: self.compacted, commit_times }
+    }
+
+    /// A copy of the part that concerns all keys.
+    pub(crate) fn without_keys(&self) -> Arbitration {
+        Arbitration {
+            gc_floor: self.gc_floor,
+            flushed: self.flushed,
+            compacted: self.compacted,
+            flushed_databases: self.flushed_databases.clone(),
+            watermarks: self.watermarks.clone(),
+            rules: self.rules,
+            mixed_since: self.mixed_since,
+            commit_times: self.commit_times.clone(),
+            earlier_commit_times: self.earlier_commit_times.clone(),
+            planted: self.planted,
+            ..Arbitration::default()
+        }
+    }
+
+    /// Adds to such a copy what `source` knows about a key, or knew when it was `saved`.
+    pub(crate) fn copy_key(&mut self, source: &Arbitration, key: &[u8], saved: Option<&SavedHistory>) {
+        if let Some(saved) = saved {
+            if saved.gc_floor < self.gc_floor {
+                (self.gc_floor, self.earlier_commit_times) = (saved.gc_floor, saved.commit_times.clone());
+            }
+            self.compacted = self.compacted.min(saved.compacted);
+        }
+        if let Some(history) = saved.map_or_else(|| source.keys.get(key), |saved| saved.history.as_deref()) {
+            self.keys.put(key, history.clone());
+        }
+        if let Some((dots, folded)) = source.slots.of(key) {
+            self.slots.keep(key, dots, folded);
+        }
+    }
+
+    /// A copy of the part that concerns this key, for speculative writes.
+    pub(super) fn excerpt(&self, key: &[u8]) -> Arbitration {
+        let mut excerpt = self.without_keys();
+        excerpt.copy_key(self, key, None);
+        excerpt
+    }
 }
 
 /// The newest recorded strong write of a key. The session of an assignment joins it.
@@ -496,6 +540,24 @@ pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp
 
 /// The bytes that protocol 13 counts for a history, or the mark of an element in it.
 const MARK_BYTES: usize = 256;
+
+/// A key's history at some time, with the bounds of what the shard had forgotten by then.
+#[derive(Debug)]
+pub(crate) struct SavedHistory {
+    history: Option<Box<KeyHistory>>,
+    gc_floor: Timestamp,
+    compacted: Timestamp,
+    commit_times: CommitTimes,
+}
+
+impl SavedHistory {
+    /// About how much memory it occupies. Most marks of elements are shared.
+    pub(crate) fn bytes(&self) -> usize {
+        self.history.as_ref().map_or(0, |history| {
+            2 * size_of::<KeyHistory>() + history.elements.strong.as_ref().map_or(0, |it| it.unshared_bytes())
+        })
+    }
+}
 
 #[cfg(debug_assertions)]
 impl Arbitration {

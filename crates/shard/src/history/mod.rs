@@ -1,6 +1,9 @@
 //! A shard's recent changes under the watched scopes. It is replicated state, except for its
 //! `backlog`; `recording` fills it.
 //!
+//! Snapshots and digests have the encoding of protocol 13. A shard with a quota stores the changes'
+//! accounts apart from it, at the end of its tables.
+//!
 //! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
 //! scope, the history has every change after its `complete_after`, and with the backlog every
 //! change after its `readable_after`. Changes up to the scope's safe time are final, except that
@@ -10,13 +13,11 @@ mod backlog;
 mod changes;
 mod recording;
 mod scopes;
-mod stored;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use changes::Account;
 pub(crate) use scopes::Recording;
-pub(crate) use stored::StoredHistory;
 
 use backlog::BacklogLimits;
 use changes::{Changes, Entry};
@@ -24,6 +25,7 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::watch::{Scope, StoredChange};
 use scopes::Scopes;
+use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
@@ -183,6 +185,67 @@ impl ChangeHistory {
             }
         });
         self.changes.take(ALL_TIMES, |entry| is_flushed(&entry.change.key));
+    }
+
+    /// The account of each kept change.
+    pub(crate) fn accounts(&self) -> Vec<Account> {
+        self.changes.kept().map(|(account, _)| account).collect()
+    }
+
+    /// Stands for the whole history in state digests, which are too frequent to encode all of it.
+    pub(crate) fn summary(&self) -> Vec<u8> {
+        let counts = (self.max_bytes, self.changes.bytes(), self.checksum);
+        let encoded = match self.rules {
+            Rules::OneQueue => postcard::to_stdvec(&(&self.scopes, counts)),
+            Rules::Accounts => postcard::to_stdvec(&(self.scopes.bytes(), counts)),
+        };
+        encoded.expect("encoding to memory cannot fail")
+    }
+}
+
+/// A decoded history.
+#[derive(Debug, Deserialize)]
+pub(crate) struct StoredHistory {
+    scopes: Scopes,
+    max_bytes: u64,
+    /// It is counted again.
+    _bytes: u64,
+    checksum: u64,
+    changes: Vec<StoredChange>,
+}
+
+impl Serialize for ChangeHistory {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let changes: Vec<&StoredChange> = self.changes.kept().map(|(_, change)| change).collect();
+        (&self.scopes, self.max_bytes, self.changes.bytes(), self.checksum, changes).serialize(serializer)
+    }
+}
+
+impl StoredHistory {
+    /// `accounts` is `None` in a shard without a quota. Returns `None` if they do not fit the
+    /// changes.
+    pub(crate) fn restore(self, accounts: Option<Vec<Account>>) -> Option<ChangeHistory> {
+        let StoredHistory { mut scopes, max_bytes, checksum, changes: stored, .. } = self;
+        let rules = if accounts.is_some() { Rules::Accounts } else { Rules::OneQueue };
+        let accounts = accounts.unwrap_or_else(|| vec![Account::default(); stored.len()]);
+        if accounts.len() != stored.len() {
+            return None;
+        }
+        let mut changes = Changes::default();
+        for (change, account) in stored.into_iter().zip(accounts) {
+            changes.push(Entry { change, account: Some(account) });
+        }
+        scopes.restore();
+        let lost_up_to = scopes.recordings().map(|it| it.complete_after).max().unwrap_or_default();
+        Some(ChangeHistory {
+            rules,
+            scopes,
+            changes,
+            max_bytes,
+            checksum,
+            lost_up_to,
+            backlog: Default::default(),
+        })
     }
 }
 

@@ -20,8 +20,7 @@
 //! counted. A retry of one of this origin's unresolved writes is marked as a repeat too.
 
 use super::at_cut::Scene;
-use super::drafts::Draft;
-use super::estimates::{Estimate, combine_replies};
+use super::drafts::{Draft, Estimate, combine_replies};
 use super::overlays::Viewer;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
 use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, protocol_14};

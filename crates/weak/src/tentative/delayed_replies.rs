@@ -9,7 +9,7 @@
 //!
 //! Invariant: a delay ends in time for the request's deadline.
 
-use super::{PendingReply, Tentative, TentativeContext, WeakRequest};
+use super::{PendingReply, TentativeContext, WeakRequest};
 use crate::limits::MAX_DELAYED_REPLIES;
 use proto::ids::GroupId;
 use proto::time::Mono;
@@ -45,11 +45,8 @@ impl DelayedReplies {
             outbox.answer(reply.coordinator, reply.answer);
         }
     }
-}
 
-impl Tentative {
-    /// The number of replies that are delayed.
-    pub fn delayed_replies(&self) -> usize {
-        self.delayed_replies.0.len()
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
     }
 }

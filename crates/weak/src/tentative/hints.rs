@@ -20,8 +20,7 @@
 
 use super::accept::reject;
 use super::at_cut::{Scene, Views};
-use super::drafts::Draft;
-use super::estimates::combine_replies;
+use super::drafts::{Draft, combine_replies};
 use super::journal::Journal;
 use super::kept_values::KeptValues;
 use super::overlays::{Overlays, Source};

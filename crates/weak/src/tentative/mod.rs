@@ -10,18 +10,17 @@
 //! (`weak_requests`), by the rules of `shard::arbitration`. A node that can reach no
 //! replica of a shard stores eventual writes as hints (`hints`).
 //!
-//! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
-//! * `at_cut` and `stable_views` show a request only the node's cut; `coverage` reports for it.
+//! * `drafts` tries a client's write on its key's view, which `overlays` caches.
+//! * `at_cut` and `stable_views` show a request only the node's cut.
 //! * `request_queue` retries waiting requests; `withheld` keeps those on busy keys from starving.
 //! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
-//!   `pending_watermarks` does so for origins that are absent or behind, and `prefixes` for the
-//!   parts of a backlog.
+//!   `pending_watermarks` does so for origins that are absent or behind.
 //! * `shared_origin` and `shares` let a node's workers number their writes as one origin.
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
 //! * `left_behind` handles writes of shards whose local replica is gone.
-//! * `gc_floor`, `hint_floors` and `hint_promises` collect the promises that let a shard forget
+//! * `gc_floor` and `hint_floors` collect the promises that let a shard forget
 //!   deletions and request IDs.
 //! * `protocol_14` has the waits of a cluster that is not yet upgraded.
 //! * `closed_origins` closes origins whose data directory is gone.
@@ -41,17 +40,12 @@ mod at_cut;
 mod closed_origins;
 mod context;
 mod copies;
-mod coverage;
 mod delayed_replies;
 mod drafts;
-mod estimates;
 mod gc_floor;
 mod hint_floors;
-mod hint_promises;
 mod hints;
 mod holder;
-#[cfg(debug_assertions)]
-mod invariants;
 mod journal;
 mod kept_values;
 mod left_behind;
@@ -60,7 +54,6 @@ mod lost_writes;
 mod overlays;
 mod own_watermark;
 mod pending_watermarks;
-mod prefixes;
 mod propose;
 mod protocol_14;
 mod renewals;
@@ -201,7 +194,7 @@ pub struct Shard {
     /// the earlier ones are resolved.
     turned_away: SmallMap<Origin, NodeId>,
     gc_floor: gc_floor::FloorCollection,
-    hint_promises: hint_promises::HintPromises,
+    hint_promises: hint_floors::HintPromises,
     informant: hint_floors::Informant,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
@@ -390,6 +383,11 @@ impl Tentative {
         self.hints.len()
     }
 
+    /// The number of replies that are delayed.
+    pub fn delayed_replies(&self) -> usize {
+        self.delayed_replies.len()
+    }
+
     /// The number of hints accepted up to this time.
     pub fn hints_taken_by(&self, at: Timestamp) -> usize {
         self.hints.taken_by(at)
@@ -408,6 +406,30 @@ impl Tentative {
             }
         }
         !dropped.is_empty()
+    }
+
+    /// The dots of other origins of which a shard lacks no write. An origin's messages cover only
+    /// the shards in which it writes; its watermarks cover the rest.
+    pub(crate) fn coverage(&self, id: GroupId, machine: &ShardMachine) -> Dots {
+        let marks = machine.arbitration.marks();
+        let mut covered =
+            self.shards.get(&id).map(|shard| shard.holdings.complete(marks)).unwrap_or_default();
+        covered.join(marks);
+        for watermark in self.watermarks.newest_by(machine.state.last()) {
+            covered.add(Dot { origin: watermark.origin, number: watermark.number });
+        }
+        covered.retain(|dot| dot.origin != self.origin && !dot.origin.is_hints());
+        covered
+    }
+
+    /// This origin's gc floor promise for a shard.
+    pub fn promised(&self, id: GroupId) -> Timestamp {
+        self.shards.get(&id).map_or(Timestamp::ZERO, |shard| shard.holdings.promised)
+    }
+
+    /// The shards at which requests wait.
+    pub(crate) fn shards_with_waiting_requests(&self) -> impl Iterator<Item = GroupId> {
+        self.shards.iter().filter(|(_, shard)| !shard.waiting.is_empty()).map(|(id, _)| *id)
     }
 }
 
@@ -435,5 +457,50 @@ impl UnresolvedWrites for Tentative {
         // replica may have, and its state cannot be trusted.
         let may_have_taken = self.shards.contains_key(&group) && !planted.is(Planted::BaseIsNewest);
         if may_have_taken { 0 } else { self.durable }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Tentative {
+    /// Checks everything except the unresolved writes themselves.
+    pub fn check_invariants(&self) {
+        assert!(self.durable <= self.newest, "a number is durable before it is used");
+        let mut previous = self.journal.durable();
+        for (at, _) in &self.pending {
+            assert!(self.journal.durable() < *at, "an effect waits for an entry that is already durable");
+            assert!(
+                previous <= *at && *at <= self.journal.newest(),
+                "effects are not in the journal's order"
+            );
+            previous = *at;
+        }
+        assert!(
+            self.pending_replies.iter().is_sorted_by_key(|it| it.at),
+            "replies are not in the journal's order"
+        );
+        self.check_shared_origin();
+        self.streams.check_invariants();
+        self.to_complete.check_invariants();
+    }
+
+    /// Each unresolved write is live in the journal, and holds back the watermark if it is this
+    /// origin's.
+    pub fn check_held_writes(&self) {
+        self.journal.check_invariants(self.held());
+        self.hints.check_invariants(&self.journal);
+        let mut own = Vec::new();
+        for (id, shard) in self.shards.iter() {
+            shard.holdings.check_invariants(*id, &self.journal);
+            shard.kept.check_invariants(&shard.holdings);
+            shard.overlays.check_invariants();
+            shard.stable_views.check_invariants();
+            let mut number = 0;
+            while let Some(held) = shard.holdings.next(self.origin, number) {
+                number = held.operation.dot.number;
+                assert!(number <= self.newest, "the number of a held write could be used again");
+                own.push(number);
+            }
+        }
+        self.own.check_invariants(&own);
     }
 }

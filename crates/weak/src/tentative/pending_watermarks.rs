@@ -1,7 +1,7 @@
 //! Completes the watermarks of origins that are absent or behind.
 //!
 //! A reader of a tentative write depends on all earlier writes of its origin, on all shards. Only
-//! the origin has that list, so with new writes, and with each batch of a backlog (`prefixes`), it
+//! the origin has that list, so with new writes, and with each batch of a backlog, it
 //! also sends which of its writes are still unresolved. If its own watermark does not follow in
 //! time, any node with this list queries the shards in it. That node broadcasts a watermark for the
 //! writes that they have resolved. Readers' sessions therefore need not wait for the origin to
@@ -13,23 +13,31 @@
 //! A write that reached no other node stays unresolved, and limits all watermarks that list it.
 //! Some earlier lists are therefore kept too.
 //!
+//! A batch of a backlog has the list of the writes sent so far, its *prefix*. Otherwise its readers
+//! would wait for the rest. Each worker sends its own backlog at its own pace, so that list passes
+//! through every worker, and the last one sends it to the peer.
+//!
 //! Invariant: a completed watermark is as reliable as one from the origin. It omits no shard.
 
+use super::streams::StreamId;
 use super::{Tentative, TentativeContext};
 use crate::limits::MAX_UNRESOLVED_SHARDS;
+use group::UnresolvedWrites;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
 use proto::peer::Message;
-use proto::tentative::{LAST_NUMBER, Origin, PendingWatermark, Watermark};
+use proto::tentative::{Dot, LAST_NUMBER, Origin, PendingWatermark, Watermark};
 use proto::time::Mono;
 use shard::ShardMachine;
 use std::collections::{BTreeMap, BTreeSet};
 use worker::limits::MAX_WATERMARKS_PER_ORIGIN;
 use worker::resend_timer::ResendTimer;
+use worker::siblings::messages::WorkerMessage;
+use worker::siblings::origin::Prefix;
 use worker::watermarks::Watermarks;
 
 /// This many pending watermarks that arrived last are kept, because the link may break after any.
@@ -233,6 +241,47 @@ impl Tentative {
         // A pending watermark may list a write that an earlier, complete one covers.
         if self.watermarks.newest_of(origin) < number || self.to_complete.pending.contains_key(&origin) {
             self.to_complete.resolved.insert((id, origin), (number, at));
+        }
+    }
+
+    /// Whether this write is sent so late that the peer may lack its own pending watermark.
+    pub(super) fn is_backlog(&self, ctx: &TentativeContext<'_>, stream: StreamId, write: Dot) -> bool {
+        write.origin == self.origin
+            && !ctx.config.planted.is(Planted::WatermarkOfWholeBacklog)
+            && self.shards[&stream.group].holdings.get(write).is_some_and(|held| {
+                held.since <= self.relinked_at
+                    || ctx.now.mono - held.since > ctx.outbox.round_trips().request_timeout(stream.peer)
+            })
+    }
+
+    /// Sends a peer the pending watermark of all writes before the first that still waits for it.
+    pub(super) fn send_prefix(&self, ctx: &mut TentativeContext<'_>, peer: NodeId) {
+        let unsent = self.shards.keys().filter_map(|id| self.first_unsent(peer, *id));
+        let number = unsent.map(|dot| dot.number - 1).fold(self.durable, u64::min);
+        let watermark = Watermark { origin: self.origin, number, at: Timestamp::ZERO };
+        let pending = PendingWatermark { watermark, unresolved: Vec::new() };
+        self.extend_prefix(ctx, Prefix { peer, sender: self.layout.me, pending });
+    }
+
+    /// Adds this worker's writes, and passes the result on.
+    pub fn extend_prefix(&self, ctx: &mut TentativeContext<'_>, mut prefix: Prefix) {
+        let PendingWatermark { watermark, unresolved } = &mut prefix.pending;
+        // The release of that number may not have waited for this worker (`shared_origin`).
+        watermark.number = watermark.number.min(self.newest);
+        watermark.at = watermark.at.max(self.own.latest());
+        for (id, shard) in self.shards.iter() {
+            let newest = shard.holdings.numbered(self.origin, ..=watermark.number).next_back();
+            unresolved.extend(newest.map(|write| (*id, write.dot.number)));
+        }
+        if !self.own.awaited().is_empty() || unresolved.len() > MAX_UNRESOLVED_SHARDS {
+            return;
+        }
+        let me = self.layout.me;
+        let next = if me == self.layout.last { CoreId::FIRST } else { CoreId(me.0 + 1) };
+        if next == prefix.sender {
+            ctx.outbox.send(prefix.peer, Message::PendingWatermark(prefix.pending));
+        } else {
+            ctx.outbox.post(next, WorkerMessage::Prefix(prefix));
         }
     }
 }
