@@ -24,9 +24,8 @@ use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
 use proto::tentative::{Operation, Origin};
 use proto::time::Mono;
-use shard::ShardMachine;
-use shard::batch::locks::KeyLocks;
 use shard::split::{counted_staged_bytes, counted_writes};
+use shard::{KeyLocks, ShardMachine};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use worker::deadline::Deadline;
@@ -195,7 +194,7 @@ impl Admitter<'_> {
             self.shard.renew_watches(&mut forward.action);
         }
         let is_first = entries == 0 && self.is_quiet;
-        let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
+        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
         let mut may_pass_limit = false;
         let (replacement, mut copy) = match &forward.action {
             EntryAction::Run(program) => {
@@ -218,7 +217,7 @@ impl Admitter<'_> {
                 may_pass_limit = self.memory.is_limited() && ran.may_pass_memory_limit(program);
                 (Some(ran.transaction), Some(copy))
             }
-            action => match work_limit::check_action(&self.shard.state, action, is_first, fresh) {
+            action => match work_limit::check_action(self.shard.state(), action, is_first, fresh) {
                 Verdict::Propose { work } => {
                     self.work += work;
                     (None, copy)
@@ -244,7 +243,7 @@ impl Admitter<'_> {
             Room::Exhausted if may_pass_limit => {}
             // The outcome of a batch is proposed, and may free memory. Its client may have the
             // reply.
-            Room::Exhausted if self.locks.held.is_none() && self.shard.batches.prepared().is_some() => {
+            Room::Exhausted if self.locks.held.is_none() && self.shard.batches().prepared().is_some() => {
                 return Admission::Wait;
             }
             Room::Exhausted => return Admission::OutOfMemory,
@@ -265,7 +264,7 @@ impl Admitter<'_> {
     /// Records the ID of a write in the sandbox. Returns `false` if the write may be a duplicate. A
     /// sandbox begins on the applied state, so its entries are the only unapplied ones.
     fn claim(&mut self, id: &ClientRequestId) -> bool {
-        self.shard.dedup.ids.stays_new(id, &self.sandbox_ids) && self.sandbox_ids.insert(id.clone())
+        self.shard.dedup().ids().stays_new(id, &self.sandbox_ids) && self.sandbox_ids.insert(id.clone())
     }
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
@@ -278,7 +277,7 @@ impl Admitter<'_> {
     }
 
     fn room_for<'w>(&mut self, writes: impl IntoIterator<Item = &'w Write>) -> Room {
-        self.growing.room_for(self.group, &self.shard.state, writes, self.memory)
+        self.growing.room_for(self.group, self.shard.state(), writes, self.memory)
     }
 
     /// A discarded write is proposed again by its holders, and so are the later ones of its origin.
@@ -312,14 +311,14 @@ impl Admitter<'_> {
             None if self.turn.is_running(self.now) => return Admission::Defer,
             None => KeyLocks::default(),
         };
-        let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
-        match work_limit::check_steps(&self.shard.state, &part.steps, entries == 0 && self.is_quiet, fresh) {
+        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
+        match work_limit::check_steps(self.shard.state(), &part.steps, entries == 0 && self.is_quiet, fresh) {
             Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
         }
         let (writes, staged_bytes) = (counted_writes(part), counted_staged_bytes(part));
-        match self.growing.room_with_staged(self.group, &self.shard.state, writes, staged_bytes, self.memory)
+        match self.growing.room_with_staged(self.group, self.shard.state(), writes, staged_bytes, self.memory)
         {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,

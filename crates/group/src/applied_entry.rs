@@ -9,8 +9,7 @@ use proto::tentative::Dot;
 use proto::watch::ItemSummary;
 use proto::wire::Wire;
 use shard::arbitration::Verdict;
-use shard::batch::BatchProgress;
-use shard::{Applied, StateMachine};
+use shard::{Applied, BatchProgress, StateMachine};
 use storage::state::Item;
 
 /// An entry that a replica applied.
@@ -69,7 +68,7 @@ impl KeyAfterEntry {
             _ => applied,
         };
         let read = |key: Bytes| {
-            let value = shard.state.get(&key).map(|item| item.to_item());
+            let value = shard.state().get(&key).map(|item| item.to_item());
             let item = value.as_ref().map(|item| (item.version, summary_of(item.view())));
             KeyAfterEntry { key, committed, applied, item, value }
         };

@@ -14,8 +14,7 @@ use proto::entry_run;
 use proto::ids::{LogIndex, Term};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind};
-use shard::batch::BatchProgress;
-use shard::{Applied, ShardMachine, StateMachine};
+use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
 use std::ops::Range;
 
 /// The work after which a group pauses (`datatypes::replay_cost`). That is long enough for the
@@ -41,7 +40,7 @@ impl Group {
             return;
         }
         let superseded =
-            |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration.superseded());
+            |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration().superseded());
         let superseded_before = superseded(self);
         self.machine.set_key_events(ctx.key_events);
         self.machine.follow(ctx.tentative.interest_in(self.id));
@@ -64,8 +63,8 @@ impl Group {
                 place.offset += 1;
             });
             if let StateMachine::Shard(shard) = &mut self.machine {
-                self.applied_work = self.applied_work.saturating_add(shard.state.take_work());
-                shard.state.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
+                self.applied_work = self.applied_work.saturating_add(shard.take_work());
+                shard.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
             }
             if let Some(change) = change {
                 self.replica.0.apply_configuration_change(&change);
@@ -157,7 +156,7 @@ impl Group {
                 compacted: self
                     .machine
                     .as_shard()
-                    .map(|shard| shard.arbitration.compacted())
+                    .map(|shard| shard.arbitration().compacted())
                     .unwrap_or_default(),
                 ..AppliedEntry::of((self.id, index, term), data, &applied)
             });

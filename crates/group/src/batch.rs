@@ -20,8 +20,7 @@ use proto::log_entry::ChannelPosition;
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, HOME};
 use proto::time::Mono;
-use shard::batch::locks::KeyLocks;
-use shard::batch::{BatchProgress, BatchStatus};
+use shard::{BatchProgress, BatchStatus, KeyLocks};
 use std::sync::Arc;
 use std::time::Duration;
 use worker::deadline::{Excused, Stopwatch};
@@ -105,7 +104,7 @@ impl Group {
     /// leader has applied all entries of its predecessors.
     pub(super) fn inherit_locks(&mut self, ctx: &GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
-        let held = shard.batches.prepared().map(|prepared| {
+        let held = shard.batches().prepared().map(|prepared| {
             let forgets = ctx.planted.is(Planted::NewLeaderForgetsLocks);
             let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
             HeldLocks {
@@ -119,11 +118,11 @@ impl Group {
                 )
             }
         });
-        let locks = ProposedLocks { held, decided: shard.batches.decided(), blocked_script: None };
+        let locks = ProposedLocks { held, decided: shard.batches().decided(), blocked_script: None };
         let closed = if ctx.planted.is(Planted::NewLeaderForgetsReturns) {
             ClosedSeries::default()
         } else {
-            ClosedSeries::of(&shard.dedup)
+            ClosedSeries::of(shard.dedup())
         };
         self.batch_leader = BatchLeader { is_ready: true, locks, closed, ..BatchLeader::default() };
     }
@@ -134,7 +133,7 @@ impl Group {
         let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
         match self.batch_leader.locks.held.as_ref().filter(|held| held.id == part.id) {
             Some(held) if held.attempt >= part.attempt => {
-                let applied = self.machine.as_shard().and_then(|shard| shard.batches.prepared());
+                let applied = self.machine.as_shard().and_then(|shard| shard.batches().prepared());
                 if applied.is_some_and(|known| (known.part.id, known.part.attempt) == (part.id, part.attempt))
                 {
                     self.send_vote(ctx);
@@ -234,7 +233,7 @@ impl Group {
     pub fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, id: BatchId, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
         let Some(home) = self.machine.as_shard() else { return };
-        let committed = match home.batches.status(id, shard) {
+        let committed = match home.batches().status(id, shard) {
             BatchStatus::Committed(at) => Some(at),
             BatchStatus::Aborted => None,
             BatchStatus::Open if ctx.planted.is(Planted::AbortNotLogged) => None,
@@ -292,7 +291,7 @@ impl Group {
 
     fn send_vote(&self, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
-        if let (Some(prepared), Some(vote)) = (shard.batches.prepared(), shard.vote()) {
+        if let (Some(prepared), Some(vote)) = (shard.batches().prepared(), shard.vote()) {
             let (to, message) = vote_message(self.id, &prepared.part, Ok(Box::new(vote)));
             ctx.outbox.send(to, message);
         }
@@ -318,7 +317,7 @@ impl Group {
             leader.is_ready && self.led == Some(view.term) && view.leads && view.last == self.applied.0;
         let Some(shard) = self.machine.as_shard().filter(|_| is_quiet) else { return };
         let proposed = leader.locks.held.as_ref().map(|held| (held.id, held.attempt, held.keys.named()));
-        let applied = shard.batches.prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
+        let applied = shard.batches().prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
         assert!(proposed == applied, "the leader of group {} has other locks than its state", self.id);
     }
 }

@@ -8,7 +8,7 @@
 use proto::ids::{CoordinatorId, Incarnation};
 use proto::log_entry::ChannelPosition;
 use proto::returned::Series;
-use shard::dedup::DedupTable;
+use shard::DedupTable;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

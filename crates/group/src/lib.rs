@@ -70,8 +70,7 @@ use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots};
 use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
-use shard::followed::Interest;
-use shard::{ShardMachine, StateMachine};
+use shard::{Interest, ShardMachine, StateMachine};
 use std::collections::VecDeque;
 use storage::log::HardState;
 use worker::batch_stats::BatchStats;
@@ -395,7 +394,7 @@ impl Group {
         if !self.waiting_pops.is_empty()
             && let StateMachine::Shard(shard) = &self.machine
         {
-            self.waiting_pops.wake(self.id, self.view().serves, &shard.state, ctx.now.mono, ctx.outbox);
+            self.waiting_pops.wake(self.id, self.view().serves, shard.state(), ctx.now.mono, ctx.outbox);
         }
         self.notice_poison(ctx);
         logged

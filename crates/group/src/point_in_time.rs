@@ -18,8 +18,7 @@ use proto::ids::LogIndex;
 use proto::log_entry::LogEntry;
 use proto::peer::SnapshotPoint;
 use shard::arbitration::{Verdict, keys_of};
-use shard::batch::BatchProgress;
-use shard::{Applied, Frozen};
+use shard::{Applied, BatchProgress, Frozen};
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -146,7 +145,7 @@ impl Group {
     }
 
     fn pending_part(&self) -> Option<PendingPart> {
-        let prepared = self.machine.as_shard()?.batches.prepared()?;
+        let prepared = self.machine.as_shard()?.batches().prepared()?;
         let keys = || prepared.part.writes().flat_map(keys_of).cloned().collect();
         Some(PendingPart { keys: (!prepared.locks.is_whole_shard()).then(keys), last: self.machine.last() })
     }
@@ -166,7 +165,7 @@ impl Group {
             let mut kept = kept.clone();
             match (&part.keys, self.machine.as_shard()) {
                 _ if committed.is_none_or(|committed| committed > kept.at) => {}
-                (Some(keys), Some(shard)) => kept.content.copy_keys(&shard.state, keys, part.last),
+                (Some(keys), Some(shard)) => kept.content.copy_keys(shard.state(), keys, part.last),
                 // No other write has passed the lock.
                 _ => (kept.point, kept.content) = (self.point(), self.machine.freeze_for_backup()),
             }

@@ -16,7 +16,7 @@ use proto::quota::Quota;
 use proto::tentative::{Origin, Watermark};
 use proto::watch::Scope;
 use proto::wire::{SharedOperation, Wire, put_tentative};
-use shard::rebuilds::Rebuild;
+use shard::Rebuild;
 use std::mem::take;
 use worker::deadline::Deadline;
 use worker::outcomes::GrowthRejection;

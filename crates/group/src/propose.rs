@@ -9,7 +9,6 @@ use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
 use proto::quota::first_quota;
 use proto::versions::Versions;
-use shard::ShardMachine;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -19,13 +18,14 @@ impl Group {
     /// other proposals for expiry notifications, watches and blocked clients, and when a hash field
     /// expires.
     fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
-        let Some(ShardMachine { state, history, .. }) = self.machine.as_shard() else { return };
+        let Some(shard) = self.machine.as_shard() else { return };
+        let state = shard.state();
         let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
         let is_told = ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED)
-            || history.is_some()
+            || shard.history().is_some()
             || !self.waiting_pops.is_empty();
         // A queued proposal removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
@@ -55,7 +55,7 @@ impl Group {
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
-        if self.machine.as_shard().is_some_and(|shard| shard.arbitration.rules() < ctx.protocol)
+        if self.machine.as_shard().is_some_and(|shard| shard.arbitration().rules() < ctx.protocol)
             && ctx.protocol >= Versions::MIXED_LEVELS
         {
             self.leader_state.propose_rules(ctx.protocol);
@@ -107,7 +107,7 @@ impl Group {
             discarded: Vec::new(),
         });
         if let Some(admitter) = &mut admitter {
-            admitter.closed.prune(&admitter.shard.dedup);
+            admitter.closed.prune(admitter.shard.dedup());
             self.leader_state.keep_step(ctx.step, self.machine.last(), admitter.at);
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(

@@ -37,7 +37,7 @@ pub(super) fn serve_at_entry(
     read: &[u8],
     me: NodeId,
 ) -> Option<Message> {
-    let at = shard.state.last();
+    let at = shard.last();
     let answered = shard::query::serve_within_limit(shard, at.wall_ms(), &EntryAction::decode_read(read)?);
     let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
     Some(Message::WriteReply {
@@ -62,7 +62,7 @@ impl Group {
 
     /// Whether a read may outlast a lease.
     pub fn is_slow(&self, read: &Read) -> bool {
-        self.machine.as_shard().is_some_and(|shard| effort(&shard.state, read) > SLOW_EFFORT)
+        self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
     }
 
     /// Proves the waiting reads by the lease, or begins a round for them.
@@ -93,17 +93,17 @@ impl Group {
         let StateMachine::Shard(shard) = &self.machine else { return false };
         let mut wants_entry = false;
         let ready = self.leader_state.reads.take_answerable(applied, |read| {
-            shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write
+            shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write
                 && ctx.tentative.is_settled(self.id, &read.dots, shard)
                 && (!shard.is_locked(&read.read) || ctx.planted.is(Planted::PreparedKeyRead))
         });
         for mut proven in ready {
-            let safe = shard.state.last();
+            let safe = shard.last();
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
             let is_first_attempt = proven.read.expiry_time_ms.is_none();
             let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
             if safe.wall_ms() < expiry_time_ms
-                && needs_empty_entry(&shard.state, expiry_time_ms, &proven.read.read)
+                && needs_empty_entry(shard.state(), expiry_time_ms, &proven.read.read)
             {
                 reached(Mark::ReadAwaitsExpiry);
                 wants_entry |= is_first_attempt;
@@ -114,7 +114,7 @@ impl Group {
             // That time was too far ahead to merge. The coordinator retries until it no longer is.
             let PendingRead { coordinator, incarnation, id, min_expiry_time_ms, .. } = proven.read;
             if expiry_time_ms < min_expiry_time_ms
-                && needs_empty_entry(&shard.state, min_expiry_time_ms, &proven.read.read)
+                && needs_empty_entry(shard.state(), min_expiry_time_ms, &proven.read.read)
             {
                 let (what, why) = (RejectedRequest::Read(id), RejectReason::Busy);
                 ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
@@ -183,7 +183,7 @@ impl Group {
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
             if waiting.expiry.is_none()
                 && safe.wall_ms() < wall_ms
-                && needs_empty_entry(&shard.state, wall_ms, &waiting.read.read)
+                && needs_empty_entry(shard.state(), wall_ms, &waiting.read.read)
             {
                 waiting.await_expiry(Timestamp::from_wall_ms(wall_ms), now);
                 self.safe_reads.put_back(waiting);
@@ -247,7 +247,7 @@ impl Group {
 /// Whether a read may be served in this flush. A small one always may, and a large one while the
 /// flush has effort left. So other work runs between two large reads.
 fn may_answer(shard: &ShardMachine, read: &Read, left: &mut usize) -> bool {
-    let effort = effort(&shard.state, read);
+    let effort = effort(shard.state(), read);
     if effort <= SMALL_EFFORT {
         return true;
     }

@@ -17,7 +17,7 @@ use proto::log_entry::LogEntry;
 use proto::peer::Message;
 use proto::time::Mono;
 use proto::two_phase::{TransactionId, TwoPhaseStep};
-use shard::legacy::two_phase::Fate;
+use shard::Fate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl Group {
     /// Whether nothing but an outcome may be proposed.
     pub(super) fn awaits_outcome(&self) -> bool {
         let is_prepared =
-            || self.machine.as_shard().is_some_and(|shard| shard.two_phase.prepared().is_some());
+            || self.machine.as_shard().is_some_and(|shard| shard.two_phase().prepared().is_some());
         self.leader_state.two_phase.preparing > self.applied.0 || is_prepared()
     }
 
@@ -82,12 +82,12 @@ impl Group {
             }
             TwoPhaseStep::OutcomeWanted { id, participant } => {
                 let shard = self.machine.as_shard()?;
-                let committed = match shard.two_phase.fate(&id) {
+                let committed = match shard.two_phase().fate(&id) {
                     Fate::Committed(at) => Some(at),
                     Fate::Refused => None,
                     // It would be rejected.
-                    Fate::Open if shard.state.last() > id.latest => None,
-                    Fate::Open if shard.arbitration.planted.is(Planted::AbortNotLogged) => None,
+                    Fate::Open if shard.last() > id.latest => None,
+                    Fate::Open if shard.arbitration().planted().is(Planted::AbortNotLogged) => None,
                     Fate::Open => {
                         leader.outcomes.entry(id).or_insert(None);
                         return None; // the participant asks again
@@ -103,9 +103,11 @@ impl Group {
 
     /// Looks for transactions that are not at their end. Called once per tick.
     pub fn check_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
-        let Some(shard) = self.machine.as_shard().filter(|shard| !shard.two_phase.is_empty()) else { return };
+        let Some(shard) = self.machine.as_shard().filter(|shard| !shard.two_phase().is_empty()) else {
+            return;
+        };
         let leader = &mut self.leader_state.two_phase;
-        leader.waits = shard.two_phase.prepared().map(|part| match leader.waits {
+        leader.waits = shard.two_phase().prepared().map(|part| match leader.waits {
             Some((id, since)) if id == part.id => (id, since),
             _ => (part.id, now),
         });
@@ -114,7 +116,7 @@ impl Group {
         {
             self.steps.push((id.decider, TwoPhaseStep::OutcomeWanted { id, participant: self.id }));
         }
-        let committed = shard.two_phase.committed();
+        let committed = shard.two_phase().committed();
         leader.finished.retain(|id, _| committed.contains_key(id));
         leader.forgets.retain(|id| committed.contains_key(id));
         let lacks = |leader: &TwoPhaseLeader, id: &TransactionId, participant: &GroupId| {

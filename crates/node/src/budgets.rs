@@ -15,7 +15,7 @@ use proto::quota::QuotaUse;
 use proto::time::Mono;
 use proto::versions::Versions;
 use std::time::Duration;
-use weak::tentative::Tentative;
+use weak::Tentative;
 use worker::ceiling::{Ceiling, Fill};
 use worker::event::Event;
 use worker::io::Output;
@@ -140,8 +140,8 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
     }
     for shard in env.groups.values().filter_map(|group| group.machine.as_shard()) {
         usage.shards += 1;
-        usage.keys += shard.state.len() as u64;
-        if let Some(history) = &shard.history {
+        usage.keys += shard.state().len() as u64;
+        if let Some(history) = shard.history() {
             usage.histories += 1;
             usage.backlogs += u64::from(history.backlog_bytes() > 0);
             usage.backlog_bytes += history.backlog_bytes();

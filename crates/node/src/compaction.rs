@@ -34,7 +34,7 @@ pub(crate) fn compact_memory(
         return Some(cursor);
     }
     let place = if cursor.group == Some(id) { cursor.place } else { Place::default() };
-    match shard.state.compact(place, bytes, &mut cursor.targets) {
+    match shard.compact_memory(place, bytes, &mut cursor.targets) {
         Some(place) => Some(CompactionCursor { group: Some(id), place, ..cursor }),
         None => shards.next().map(|(id, _)| CompactionCursor {
             group: Some(id),

@@ -46,8 +46,7 @@ use proto::session::Session;
 use proto::tentative::Dots;
 use shard::{ShardMachine, query};
 use std::collections::{BTreeMap, VecDeque};
-use weak::stable::StableReads;
-use weak::tentative::Tentative;
+use weak::{StableReads, Tentative};
 use worker::io::Output;
 use worker::siblings::direct_read::{DirectRead, DirectReadResult};
 use worker::siblings::messages::WorkerMessage;
@@ -342,7 +341,7 @@ fn read_for_peer(
         && !read.read.is_keyspace_read()
         && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
         && (read.after_write == 0
-            || shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write);
+            || shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write);
     let direct = DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
     is_plain.then(|| read_directly(env, tentative, stable, direct, &read.read))?
 }
@@ -366,15 +365,12 @@ fn read_directly(
     if !may_answer || !env.time.is_known_for_logs() || shard.is_locked(read) {
         return None;
     }
-    let now_ms = env.clock.peek(env.now.wall_ms).max(shard.state.last()).wall_ms();
-    let safe = if uses_cut {
-        time_at_cut(tentative, stable, (id, shard), session, read)?
-    } else {
-        shard.state.last()
-    };
+    let now_ms = env.clock.peek(env.now.wall_ms).max(shard.last()).wall_ms();
+    let safe =
+        if uses_cut { time_at_cut(tentative, stable, (id, shard), session, read)? } else { shard.last() };
     if matches!(level, Level::Sequential | Level::Causal) && safe < session
-        || query::needs_empty_entry(&shard.state, now_ms, read)
-        || effort(&shard.state, read) > SMALL_EFFORT
+        || query::needs_empty_entry(shard.state(), now_ms, read)
+        || effort(shard.state(), read) > SMALL_EFFORT
     {
         return None;
     }
@@ -414,7 +410,7 @@ fn time_at_cut(
         ReadScope::Keys(keys) => !keys.iter().any(has_changed),
         ReadScope::Pair(..) | ReadScope::KeySpace => false,
     };
-    (is_unchanged && time <= shard.state.last()).then_some(time)
+    (is_unchanged && time <= shard.last()).then_some(time)
 }
 
 fn answer_directly(

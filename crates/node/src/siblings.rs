@@ -14,7 +14,7 @@ use proto::ids::{CoreId, NodeId};
 use proto::tentative::Watermark;
 use proto::time::Mono;
 use std::sync::Arc;
-use weak::tentative::Tentative;
+use weak::Tentative;
 use worker::io::Output;
 use worker::siblings::Layout;
 use worker::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};

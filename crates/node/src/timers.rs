@@ -10,7 +10,7 @@ use maps::GroupSet;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex};
 use proto::time::Mono;
-use weak::tentative::Tentative;
+use weak::Tentative;
 use worker::config::Config;
 use worker::sleep::{Changes, Offers, SWEEP_TICKS, Sleep};
 

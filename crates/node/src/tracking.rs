@@ -80,7 +80,7 @@ impl Tracking {
     pub(crate) fn has_changed_since(&self, env: &Env, key: &[u8], since: Timestamp) -> bool {
         let id = env.routing.shard_of(slot_of(key)).group();
         match env.shard_machine(id) {
-            Some(shard) => shard.state.version_of(key) > since,
+            Some(shard) => shard.state().version_of(key) > since,
             None if !env.layout.has(id) => self.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
                 let is_later = |change: &Change| {
                     change.at > since && change.key.as_ref().is_none_or(|changed| changed == key)
@@ -146,7 +146,7 @@ impl Tracking {
             let Some(shard) = group.machine.as_shard().filter(|_| self.changed.are_wanted(*id)) else {
                 continue;
             };
-            let is_due = shard.state.next_expiry_ms().is_some_and(|at| at <= env.now.wall_ms);
+            let is_due = shard.state().next_expiry_ms().is_some_and(|at| at <= env.now.wall_ms);
             if let (true, Some((_, leader))) = (is_due, env.routing.group_leader(*id)) {
                 // An empty entry at this time removes the key from every replica.
                 let at = Timestamp::from_wall_ms(env.now.wall_ms);
@@ -187,7 +187,7 @@ impl Tracking {
                 };
                 // A reply may wait for the changes of a batch, so the report ends before its part.
                 // If the outcome is overdue, the changes of other keys must not wait for it.
-                let (safe, last) = (shard.safe_time(), shard.state.last());
+                let (safe, last) = (shard.safe_time(), shard.last());
                 let up_to = if last.wall_ms() - safe.wall_ms() < MAX_REPORT_LAG_MS { safe } else { last };
                 let step = self.changed.changes_after(id, after, up_to, last, env.now.mono);
                 env.outbox.send(from, Message::ChangedKeys { group: id, step });

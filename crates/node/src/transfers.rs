@@ -85,7 +85,7 @@ impl Transfers {
             refuse_offer(env, id, &offer);
             return self.end_claim(env, planner, id);
         };
-        let own = machine.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
+        let own = machine.as_shard().map(|shard| shard.state().freeze()).unwrap_or_default();
         self.streams.accept(id, offer, own, now, &mut env.outbox);
         env.dirty.insert(id);
     }

@@ -238,11 +238,11 @@ fn an_operation_whose_predecessor_is_unresolved_waits() {
     let second = Operation { predecessor: 3, ..operation(1, 7, 2, "INCR n") };
     assert_eq!(shard.commit(&second), Verdict::TooEarly);
     assert_eq!(shard.get("n"), None);
-    assert_eq!(shard.shard().arbitration.mark(origin(1)), 0);
+    assert_eq!(shard.shard().resolved().of(origin(1)), 0);
     assert_eq!(shard.commit(&first), Verdict::Applied);
     assert_eq!(shard.commit(&second), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("2"));
-    assert_eq!(shard.shard().arbitration.marks(), &dots([dot(1, 7)]));
+    assert_eq!(shard.shard().resolved(), &dots([dot(1, 7)]));
 }
 
 #[test]
@@ -314,7 +314,8 @@ fn fields_are_resolved_individually() {
     assert_eq!(shard.commit(&mixed), Verdict::Applied);
     assert_eq!(text(shard.answer(&field("h", "f")).reply).as_deref(), Some("newest"));
     assert_eq!(text(shard.answer(&field("h", "g")).reply).as_deref(), Some("strong"));
-    let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
+    let lost: Vec<&str> =
+        shard.shard().arbitration().conflicts().map(|conflict| &conflict.write[..]).collect();
     assert_eq!(lost, [r#"HSET "f" "old""#, r#"HSET "g" "lost""#]);
 }
 
@@ -361,9 +362,9 @@ fn a_strong_deletion_is_kept_until_the_gc_floor_replaces_it() {
     let deleted = shard.now();
     let late = Operation { seen, ..operation(1, 1, 100, "SET k late") };
     assert!(superseded_by_strong(shard.restored().commit(&late)));
-    assert!(shard.shard().arbitration.wants_floor());
+    assert!(shard.shard().arbitration().wants_floor());
     shard.floor(deleted, vec![]);
-    assert!(!shard.shard().arbitration.wants_floor());
+    assert!(!shard.shard().arbitration().wants_floor());
     assert_eq!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Floor(deleted)));
     assert_eq!(shard.get("k"), None);
     let effect = Operation { predecessor: 1, seen, ..operation(1, 2, 101, "INCR k") };
@@ -445,7 +446,8 @@ fn a_write_that_fails_on_the_current_value_is_superseded_and_logged() {
         assert!(!shard.shown(&[&operation], &get("k")).reply.is_error());
         assert_eq!(shard.commit(&operation), Verdict::Superseded(SupersedeReason::Rejected), "{text}");
     }
-    let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
+    let lost: Vec<&str> =
+        shard.shard().arbitration().conflicts().map(|conflict| &conflict.write[..]).collect();
     let words = [
         r#"HSET "f" "v""#,
         r#"SADD "a" "b""#,
@@ -471,12 +473,13 @@ fn the_gc_floor_drops_element_marks_and_blocks_older_removals() {
             shard.floor(seen, vec![]);
         }
     }
-    assert!(shard.shard().arbitration.bytes() < 400 * 256, "{}", shard.shard().arbitration.bytes());
+    assert!(shard.shard().arbitration().bytes() < 400 * 256, "{}", shard.shard().arbitration().bytes());
     let below = operation(2, 1, 5_000, "SREM s member1 member2000");
     // For one member, no record remains of the write that added it. For the other, the record shows
     // that the removal had not seen it.
     assert_eq!(shard.commit(&below), Verdict::Applied);
-    let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
+    let lost: Vec<&str> =
+        shard.shard().arbitration().conflicts().map(|conflict| &conflict.write[..]).collect();
     assert_eq!(lost, [r#"SREM "member1""#]);
     let read = Read::Set(SetRead::Card { key: key("s") });
     assert_eq!(shard.answer(&read).reply, Reply::Int(2_000));
@@ -530,7 +533,7 @@ fn a_strong_write_of_a_key_without_marks_leaves_none_and_a_blind_one_takes_them_
     {
         shard.strong(text);
     }
-    assert!(shard.shard().arbitration.is_empty());
+    assert!(shard.shard().arbitration().is_empty());
     let carried = Operation { dots: dots([dot(5, 9)]), ..operation(1, 1, 1, "APPEND k x") };
     shard.commit(&carried);
     assert_eq!(shard.answer(&get("k")).dots, dots([dot(1, 1), dot(5, 9)]));
@@ -539,7 +542,7 @@ fn a_strong_write_of_a_key_without_marks_leaves_none_and_a_blind_one_takes_them_
     assert_eq!(shard.answer(&get("k")).dots, joined, "a write that reads the key keeps its dots");
     assert_eq!(shard.strong_write(write("SET k v")).1, Dots::NONE);
     assert_eq!(shard.answer(&get("k")).dots, Dots::NONE);
-    assert!(shard.shard().arbitration.is_empty());
+    assert!(shard.shard().arbitration().is_empty());
 }
 
 #[test]
@@ -562,7 +565,7 @@ fn folded_dots_leave_the_keys_and_their_time_is_seen() {
     assert_eq!((answered.dots, answered.seen), (Dots::NONE, Timestamp(77)));
     shard.floor(shard.now(), vec![]);
     assert_eq!(shard.answer(&get("k")).seen, Timestamp(77), "after its mark was dropped, too");
-    assert_eq!(shard.shard().arbitration.all_dots(), Dots::NONE);
+    assert_eq!(shard.shard().arbitration().all_dots(), Dots::NONE);
 }
 
 #[test]
@@ -651,7 +654,7 @@ fn the_conflict_log_is_bounded_and_read() {
         assert!(superseded_by_strong(shard.commit(&late)));
         predecessor = number;
     }
-    let arbitration = &shard.shard().arbitration;
+    let arbitration = shard.shard().arbitration();
     assert_eq!(arbitration.conflicts().count(), MAX_CONFLICTS);
     assert_eq!(arbitration.conflicts().next().map(|conflict| conflict.dot.number), Some(6));
     assert_eq!(arbitration.superseded(), MAX_CONFLICTS as u64 + 5);
@@ -855,7 +858,7 @@ proptest! {
             }
             whole.run(&mut origins, step.clone());
             twin.run(&mut twin_origins, step);
-            prop_assert_eq!(&whole.shard().arbitration, &twin.shard().arbitration);
+            prop_assert_eq!(whole.shard().arbitration(), twin.shard().arbitration());
         }
         prop_assert_eq!(whole.machine.digest(), twin.machine.digest());
         prop_assert_eq!(whole.machine.bytes(), twin.machine.bytes());
@@ -945,8 +948,8 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
     let proposed = Timestamp::from_wall_ms(5_000);
     eager.enter(&LogEntry::Empty { proposed });
     spread.enter(&LogEntry::Expire { proposed, most: 9 });
-    assert_eq!(spread.shard().state.overdue_len(), KEYS as usize - 9);
-    assert_eq!(eager.shard().state.overdue_len(), 0);
+    assert_eq!(spread.shard().state().overdue_len(), KEYS as usize - 9);
+    assert_eq!(eager.shard().state().overdue_len(), 0);
     for n in 0..100 {
         let name = |number: u64| format!("k{}", KEYS - 1 - number);
         let (now, weak, strong) = (eager.now(), name(3 * n), name(3 * n + 1));
@@ -970,8 +973,8 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
             spread = spread.restored();
         }
     }
-    assert!(spread.shard().state.overdue_len() > 100, "too few overdue keys remain to test anything");
-    while spread.shard().state.overdue_len() > 0 {
+    assert!(spread.shard().state().overdue_len() > 100, "too few overdue keys remain to test anything");
+    while spread.shard().state().overdue_len() > 0 {
         let last = eager.now();
         eager.enter(&LogEntry::Empty { proposed: last });
         spread.enter(&LogEntry::Empty { proposed: last });

@@ -223,5 +223,5 @@ fn an_absurd_number_of_data_directories_lists_only_the_newest() {
     let mut shard = narrow_shard();
     let rebuilt = LogEntry::Rebuilt { proposed: ZERO, replica: ReplicaId(2), nonce: 7, data_dir: u32::MAX };
     apply(&mut shard, &[rebuilt]);
-    assert_eq!(shard.as_shard().expect("a shard").origins.iter().count(), 3 + 128);
+    assert_eq!(shard.as_shard().expect("a shard").origins().iter().count(), 3 + 128);
 }

@@ -34,7 +34,7 @@ fn filled(protocol: u8, shards: u32) -> Cluster {
 
 fn tombstones(cluster: &Cluster) -> usize {
     let core = cluster.cores[0].as_ref().expect("it runs");
-    core.views().filter_map(|(id, ..)| core.shard_machine(id)).map(|shard| shard.arbitration.len()).sum()
+    core.views().filter_map(|(id, ..)| core.shard_machine(id)).map(|shard| shard.arbitration().len()).sum()
 }
 
 #[test]

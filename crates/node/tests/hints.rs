@@ -403,7 +403,7 @@ impl Shard {
             });
         }
         assert!(
-            self.machine.as_shard().expect("it has the expected type").arbitration.is_empty(),
+            self.machine.as_shard().expect("it has the expected type").arbitration().is_empty(),
             "all is forgotten"
         );
     }

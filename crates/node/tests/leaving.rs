@@ -74,7 +74,7 @@ fn the_origin_of_a_lost_data_dir_is_closed_although_its_replica_has_moved_away()
     let (node, shard) = (NodeId(3), GroupId(1));
     let is_listed = |cluster: &Cluster| {
         let machine = cluster.cores[0].as_ref().and_then(|core| core.shard_machine(shard));
-        machine.expect("the first node has a replica").origins.iter().any(|origin| origin.node == node)
+        machine.expect("the first node has a replica").origins().iter().any(|origin| origin.node == node)
     };
     cluster.call(2, "SET@causal key value");
     cluster.pass(500);

@@ -37,7 +37,7 @@ fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMa
 }
 
 fn number(machine: &StateMachine, key: &str) -> i64 {
-    let item = machine.as_shard().and_then(|shard| shard.state.get(key.as_bytes()));
+    let item = machine.as_shard().and_then(|shard| shard.state().get(key.as_bytes()));
     match item.map(|item| item.value.to_value()) {
         Some(Value::String(text)) => {
             std::str::from_utf8(text.view().as_slice().unwrap()).expect("digits").parse().expect("a number")

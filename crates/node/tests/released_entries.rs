@@ -115,7 +115,7 @@ fn run(life: &mut Life, protocol: u8, lines: &str) {
 fn effect(protocol: u8, setup: &str, command: &str) -> String {
     let mut life = shard_of(protocol);
     run(&mut life, protocol, setup);
-    let version = life.0.as_shard().expect("it is a shard").state.get(b"k").map(|item| item.version);
+    let version = life.0.as_shard().expect("it is a shard").state().get(b"k").map(|item| item.version);
     let watches = vec![Watch { key: "k".into(), version, as_of: life.0.last() }];
     run(&mut life, protocol, command);
     let transaction = Transaction { watches, steps: vec![Step::Write(write("INCR n"))], script: None };
@@ -147,7 +147,7 @@ fn items_keep_their_encoding() {
         let protocol = protocol.parse().expect("it is a version");
         let mut life = shard_of(protocol);
         run(&mut life, protocol, commands);
-        let item = life.0.as_shard().expect("it is a shard").state.get(b"k").expect(commands);
+        let item = life.0.as_shard().expect("it is a shard").state().get(b"k").expect(commands);
         let encoded = hex(&encode_item(b"k", item)).replace('\n', "");
         let decoded = decode_item(&Bytes::from(unhex(&encoded))).expect(commands);
         assert!(decoded.view() == item && decoded.digest(b"k") == item.digest(b"k"), "{commands}");

@@ -181,7 +181,7 @@ fn tables_without_a_list_of_origins_get_the_one_that_their_log_makes() {
     assert!(after.restore(frozen.slots.into_iter().collect(), &earlier), "the tables decode");
     assert_eq!(after.digest(), before.0.digest());
     assert_eq!(after.freeze().tables, frozen.tables);
-    let listed = after.as_shard().expect("it has the expected type").origins.iter().collect::<Vec<_>>();
+    let listed = after.as_shard().expect("it has the expected type").origins().iter().collect::<Vec<_>>();
     let second = |number| Origin::of_data_dir(NodeId(2), number);
     assert_eq!(listed, [Origin::first_of(NodeId(1)), second(1), second(2)], "that of node 3 is closed");
 }
@@ -317,6 +317,6 @@ fn the_encoding_of_a_shard_with_a_quota_is_unchanged() {
         let uncertain = after.weak_with(id, dot(1, number), 2, "INCR n");
         assert!(matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_))), "{uncertain:?}");
     }
-    let version = |life: &Life| life.0.as_shard().expect("a shard").state.version_of(b"n");
+    let version = |life: &Life| life.0.as_shard().expect("a shard").state().version_of(b"n");
     assert_eq!(version(&after), version(&before), "no attempt has taken effect");
 }

@@ -227,7 +227,7 @@ pub(crate) fn screen(
     // Versions only grow, so even a lagging replica can prove a change.
     let has_changed = |watch: &Watch| {
         let item =
-            ctx.replica(group_of(ctx.routing, &watch.key)).and_then(|shard| shard.state.get(&watch.key));
+            ctx.replica(group_of(ctx.routing, &watch.key)).and_then(|shard| shard.state().get(&watch.key));
         item.is_some_and(|item| item.modified_at() > watch.version.unwrap_or(watch.as_of))
     };
     if watches.iter().any(|watch| contended.has_changed(watch) || has_changed(watch)) {

@@ -21,7 +21,10 @@ use worker::siblings::messages::ShardCopy;
 /// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
 /// metadata may be old. A shard that still differs finds the copy of an overdue key not current.
 pub(crate) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
-    groups.get(&HOME).and_then(|group| group.machine.as_shard()).is_some_and(|home| home.state.holds_expiry())
+    groups
+        .get(&HOME)
+        .and_then(|group| group.machine.as_shard())
+        .is_some_and(|home| home.state().holds_expiry())
 }
 
 /// Where a copy comes from.
@@ -94,7 +97,7 @@ impl LocalShard<'_> {
     /// A sandbox with all its keys, as they are at this time.
     pub(crate) fn sandbox(self, at: Timestamp, protocol: u8, groups: &GroupMap<Group>) -> Sandbox {
         let copy = match self {
-            LocalShard::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
+            LocalShard::Replica(shard) => return Sandbox::new(shard.state(), at, protocol),
             LocalShard::Copy(copy) => &copy.state,
         };
         // A shared copy has no index of expiries.
@@ -108,7 +111,7 @@ impl LocalShard<'_> {
 
     fn as_of(self) -> Timestamp {
         match self {
-            LocalShard::Replica(shard) => shard.state.last(),
+            LocalShard::Replica(shard) => shard.last(),
             LocalShard::Copy(copy) => copy.as_of,
         }
     }
@@ -126,7 +129,7 @@ impl LocalShard<'_> {
     fn has_reached(self, source: CopySource) -> bool {
         match (source, self) {
             (CopySource::Replica(at) | CopySource::Applied(at), _) => self.as_of() >= at,
-            (CopySource::LeftBy(id), LocalShard::Replica(shard)) => shard.batches.last_applied() >= id,
+            (CopySource::LeftBy(id), LocalShard::Replica(shard)) => shard.batches().last_applied() >= id,
             (CopySource::LeftBy(id), LocalShard::Copy(copy)) => copy.last_applied >= id,
         }
     }

@@ -27,7 +27,7 @@ use shard::ShardMachine;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::VecDeque;
 use std::time::Duration;
-use storage::state::{Cursor, Item, ItemRef, LazyFree, encode_chunk, encode_item};
+use storage::state::{Cursor, Item, ItemRef, LazyFree, ShardState, encode_chunk, encode_item};
 use worker::config::Config;
 use worker::outbox::Outbox;
 use worker::siblings::messages::{KeySourceMessage, ShardCopy, WorkerMessage};
@@ -85,10 +85,10 @@ impl KeySource {
         }
         let supplier = self.supplier(group, config.value_chunk_bytes, now);
         match request {
-            BatchMessage::ItemsWanted { since, keys } if shard.state.last() >= since => {
+            BatchMessage::ItemsWanted { since, keys } if shard.last() >= since => {
                 Some(supplier.items(shard, keys))
             }
-            BatchMessage::PageWanted { since, cursor, all_databases } if shard.state.last() >= since => {
+            BatchMessage::PageWanted { since, cursor, all_databases } if shard.last() >= since => {
                 supplier.page(shard, cursor, all_databases)
             }
             BatchMessage::ChunkWanted(chunk) => Some(supplier.chunk(chunk)),
@@ -132,11 +132,11 @@ impl KeySource {
             let leader = groups.get(&id).filter(|group| group.view().serves);
             let Some(shard) = leader.and_then(|group| group.machine.as_shard()) else { return false };
             // An earlier batch may have written the keys, and has its replies already.
-            let awaits_outcome = shard.batches.prepared().is_some_and(|prepared| {
+            let awaits_outcome = shard.batches().prepared().is_some_and(|prepared| {
                 let is_locked = |target: &Calls| prepared.locks.cover(target.key.as_ref().map(|key| [key]));
                 prepared.part.id < wanted.batch && wanted.targets.iter().any(is_locked)
             });
-            if awaits_outcome || shard.state.last() < wanted.since {
+            if awaits_outcome || shard.last() < wanted.since {
                 return true;
             }
             let message = BatchMessage::Answers(Box::new(answers(id, shard, wanted, config)));
@@ -148,7 +148,7 @@ impl KeySource {
     fn share_shards(&mut self, groups: &GroupMap<Group>, outbox: &mut Outbox) {
         self.waiting.retain(|&group, &mut (to, since)| {
             let shard = groups.get(&group).and_then(|group| group.machine.as_shard());
-            if shard.is_some_and(|shard| shard.state.last() < since) {
+            if shard.is_some_and(|shard| shard.last() < since) {
                 return true;
             }
             reached(Mark::ShardShared);
@@ -161,10 +161,10 @@ impl KeySource {
 
 fn copy_of(shard: &ShardMachine) -> ShardCopy {
     ShardCopy {
-        state: shard.state.overlay(),
-        saved: shard.batches.prepared().map(|prepared| prepared.saved.clone()).unwrap_or_default(),
-        as_of: shard.state.last(),
-        last_applied: shard.batches.last_applied(),
+        state: shard.state().overlay(),
+        saved: shard.batches().prepared().map(|prepared| prepared.saved.clone()).unwrap_or_default(),
+        as_of: shard.last(),
+        last_applied: shard.batches().last_applied(),
     }
 }
 
@@ -184,7 +184,7 @@ impl Supplier<'_> {
             bytes += key.len() + fetched.weight_bytes();
             items.push((key, excerpt, fetched));
         }
-        BatchMessage::Items { shard: self.group, as_of: shard.state.last(), items }
+        BatchMessage::Items { shard: self.group, as_of: shard.last(), items }
     }
 
     /// The reply to `PageWanted`; `None` if the cursor is invalid.
@@ -192,18 +192,18 @@ impl Supplier<'_> {
         let database = (!all_databases).then_some(Database::MAIN);
         let (mut items, mut bytes, mut next) = (Vec::new(), 0, Some(Cursor::from_number(cursor)?));
         while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4 && self.pinned < PINS_PER_REPLY) {
-            let (found, after) = shard.state.scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
+            let (found, after) = shard.state().scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
             for (key, item) in found {
                 let fetched = self.encode_or_pin(key, item);
                 bytes += key.len() + fetched.weight_bytes();
                 items.push((Bytes::copy_from_slice(key), fetched));
             }
-            next = after.filter(|after| shard.state.covers(after.slot()));
+            next = after.filter(|after| shard.state().covers(after.slot()));
         }
         Some(BatchMessage::Page {
             all_databases,
             shard: self.group,
-            as_of: shard.state.last(),
+            as_of: shard.last(),
             cursor,
             next: next.map(Cursor::number),
             items,
@@ -265,7 +265,7 @@ fn answers(id: GroupId, shard: &ShardMachine, wanted: &CallsWanted, config: &Con
             break;
         }
     }
-    let (as_of, previous, shard_bytes) = (shard.state.last(), shard.batches.previous(), shard.state.bytes());
+    let (as_of, previous, shard_bytes) = (shard.last(), shard.batches().previous(), shard.state().bytes());
     Answers { shard: id, batch: wanted.batch, number: wanted.number, as_of, previous, shard_bytes, answers }
 }
 
@@ -273,19 +273,19 @@ fn answers(id: GroupId, shard: &ShardMachine, wanted: &CallsWanted, config: &Con
 fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config, units: &mut u64) -> Answer {
     let (mut sandbox, version, bytes) = match &target.key {
         None => {
-            (Sandbox::new(&shard.state, time, Versions::OURS.oldest), Timestamp::ZERO, shard.state.bytes())
+            (Sandbox::new(shard.state(), time, Versions::OURS.oldest), Timestamp::ZERO, shard.state().bytes())
         }
         Some(key) => {
             match shard
                 .original(key)
-                .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > shard.state.expired_by_ms(time)))
+                .filter(|item| item.expires_at_ms().is_none_or(|ms| ms > shard.state().expired_by_ms(time)))
             {
                 None => return Answer::Copy(FetchedItem::Absent),
                 Some(item) if item.heap_bytes() < config.small_value_bytes => {
                     return Answer::Copy(FetchedItem::Encoded(encode_item(key, item)));
                 }
                 Some(item) => (
-                    Sandbox::with_item(key, item, time, shard.state.holds_expiry()),
+                    Sandbox::with_item(key, item, time, shard.state().holds_expiry()),
                     item.version,
                     item.heap_bytes() as u64,
                 ),
@@ -333,9 +333,12 @@ mod tests {
     }
 
     fn shard_with(keys: usize) -> Box<ShardMachine> {
-        let StateMachine::Shard(mut shard) = StateMachine::shard(Slot(0), 16_384) else { panic!("a shard") };
+        let (mut machine, mut state) =
+            (StateMachine::shard(Slot(0), 16_384), ShardState::new(Slot(0), 16_384));
         let item = large_list();
-        (0..keys).for_each(|number| shard.state.put(&key(number), item.clone()));
+        (0..keys).for_each(|number| state.put(&key(number), item.clone()));
+        assert!(machine.restore_loaded(Some(state), &machine.freeze().tables));
+        let StateMachine::Shard(shard) = machine else { panic!("a shard") };
         shard
     }
 
@@ -358,7 +361,7 @@ mod tests {
     fn a_copy_for_another_worker_shares_the_values() {
         let shard = shard_with(1);
         let copy = copy_of(&shard);
-        let values = [&shard.state, &copy.state]
+        let values = [shard.state(), &copy.state]
             .map(|state| state.get(&key(0)).unwrap().value.outside_page().unwrap());
         assert!(matches!(values, [Value::List(own), Value::List(shared)] if Arc::ptr_eq(own, shared)));
     }

@@ -63,8 +63,7 @@ use proto::shipped::Answer;
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use queue::Queue;
-use shard::ShardMachine;
-use shard::batch::BatchStatus;
+use shard::{BatchStatus, ShardMachine};
 use slow_batches::SlowBatches;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -235,8 +234,8 @@ impl Sequencer {
     fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
         let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
-        self.queue.follow_returns(&home.dedup, ctx.config.planted);
-        let after = self.newest.max(home.batches.decided()).time;
+        self.queue.follow_returns(home.dedup(), ctx.config.planted);
+        let after = self.newest.max(home.batches().decided()).time;
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
         self.availability.refresh(ctx);
@@ -252,7 +251,7 @@ impl Sequencer {
         let Some(batch) = self.batch.as_ref().filter(|batch| batch.stage == Stage::Committing) else {
             return false;
         };
-        match ctx.replica(HOME).map(|home| home.batches.status(batch.id, HOME)) {
+        match ctx.replica(HOME).map(|home| home.batches().status(batch.id, HOME)) {
             Some(BatchStatus::Committed(at)) => {
                 let batch = self.batch.take().expect("just seen");
                 let took = ctx.now.mono - batch.started;

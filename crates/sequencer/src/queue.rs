@@ -20,7 +20,7 @@ use proto::reply::Reply;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::sequencer::CrossShardRequest;
 use proto::time::Mono;
-use shard::dedup::DedupTable;
+use shard::DedupTable;
 use std::collections::VecDeque;
 use std::time::Duration;
 use worker::deadline::{Deadline, Excused, MAX_ALLOWANCE};

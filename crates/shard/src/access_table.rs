@@ -54,6 +54,7 @@ pub struct AccessTable {
 }
 
 impl AccessTable {
+    /// An empty table for this eviction order.
     pub fn new(order: Order, epoch: u8) -> AccessTable {
         AccessTable { order, sets: vec![Default::default()], epoch, accesses: 0 }
     }

@@ -15,7 +15,9 @@ use proto::tentative::{Dot, Operation};
 /// What the holder wants to learn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Interest {
+    /// The values that expire, and the writes that turn out to be duplicates.
     pub expiries: bool,
+    /// Every change of a key.
     pub writes: bool,
 }
 
@@ -36,7 +38,9 @@ pub struct Followed {
     interest: Interest,
     /// The time of the state after which `changes` is complete.
     pub since: Option<Timestamp>,
+    /// The changes, in the order of the log.
     pub changes: Vec<(Bytes, KeyChange)>,
+    /// The values that have expired.
     pub expired: Vec<(Bytes, KeptValue)>,
     /// The writes whose request ID another attempt had used. No kept value may get them.
     pub duplicates: Vec<Dot>,

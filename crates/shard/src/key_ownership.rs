@@ -15,6 +15,7 @@ use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write, WriteScope, 
 use proto::slots::slot_of;
 
 impl StateMachine {
+    /// Whether this is a shard that has the key's slot.
     pub fn owns_key(&self, key: &[u8]) -> bool {
         self.as_shard().is_some_and(|shard| shard.state.covers(slot_of(key)))
     }
@@ -23,6 +24,7 @@ impl StateMachine {
         keys.iter().all(|key| self.owns_key(key))
     }
 
+    /// The same for all keys of a read.
     pub fn owns_read(&self, read: &Read) -> bool {
         match read {
             Read::String(StringRead::Get { key }) => self.owns_key(key),
@@ -30,6 +32,7 @@ impl StateMachine {
         }
     }
 
+    /// The same for all keys of a write.
     pub fn owns_write(&self, write: &Write) -> bool {
         match write.scope() {
             WriteScope::Key(key) => self.owns_key(key),
@@ -38,6 +41,7 @@ impl StateMachine {
         }
     }
 
+    /// The same for all keys of a transaction.
     pub fn owns_steps(&self, watches: &[Watch], steps: &[Step]) -> bool {
         watches.iter().all(|watch| self.owns_key(&watch.key))
             && steps.iter().all(|step| match step {
@@ -51,6 +55,7 @@ impl StateMachine {
         self.owns_steps(&transaction.watches, &transaction.steps)
     }
 
+    /// The same for all keys of a batch's part.
     pub fn owns_part(&self, part: &BatchPart) -> bool {
         part.reads.iter().all(|key| self.owns_key(key))
             && part.effects.iter().all(|effect| self.owns_write(&effect.write))
@@ -71,10 +76,12 @@ impl StateMachine {
             && batches.prepared().is_none_or(owns_prepared)
     }
 
+    /// Whether it has all keys of an eviction.
     pub fn owns_victims(&self, victims: &Victims) -> bool {
         victims.keys.iter().all(|(key, _)| self.owns_key(key))
     }
 
+    /// Whether it has all keys of a forwarded request.
     pub fn owns_action(&self, action: &EntryAction) -> bool {
         match action {
             EntryAction::Apply(write) => self.owns_write(write),
@@ -95,6 +102,7 @@ impl StateMachine {
         }
     }
 
+    /// Whether it has all keys of a log entry.
     pub fn owns_entry(&self, entry: &LogEntry) -> bool {
         match entry {
             // A read that does not decode still uses its number.

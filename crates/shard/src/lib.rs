@@ -10,56 +10,68 @@
 //! replicas compare digests that cover it. Changing such a text needs a new protocol version, or
 //! replicas diverge during a rolling upgrade.
 //!
-//! The state machine has no notion of leadership, waiting clients or clocks.
+//! `entries` dispatches each entry, and `frozen` takes and restores snapshots. [`query`] serves
+//! reads, and [`arbitration`] also shows unresolved writes on top of them. [`split`], [`dump`] and
+//! [`restore`] work on values outside any shard.
+//!
+//! Invariants:
+//! * Only entries and snapshots change replicated state.
+//! * Local state, such as the earlier versions of keys, never affects the result of an entry.
+//! * The crate has no notion of leadership, waiting clients or clocks.
 
-pub mod access_table;
+mod access_table;
 pub mod arbitration;
-pub mod batch;
+mod batch;
 mod bookkeeping;
 mod client_writes;
-pub mod dedup;
+mod dedup;
 pub mod dump;
 mod earlier_deletions;
 mod entries;
 mod expiring;
 mod filter;
-pub mod followed;
+mod followed;
 mod frozen;
 mod history;
 mod images;
 mod imaging;
 mod key_events;
 mod key_ownership;
-pub mod legacy;
+mod legacy;
 pub mod limits;
-pub mod origin_filters;
-pub mod origins;
+mod origin_filters;
+mod origins;
 mod past;
 pub mod query;
-pub mod rebuilds;
+mod rebuilds;
 pub mod restore;
 mod safe_time;
 pub mod split;
 
+pub use access_table::{AccessTable, access_hash};
+pub use batch::locks::KeyLocks;
+pub use batch::{BatchProgress, BatchStatus};
+pub use dedup::{ChannelOrder, DedupTable};
+pub use followed::{Followed, Interest};
 pub use frozen::Frozen;
-pub use past::Committed;
-pub use past::PastState;
+pub use legacy::two_phase::Fate;
+pub use origin_filters::{OriginFilters, earliest_attempt, speaks_for};
+pub use origins::Origins;
+pub use past::{Committed, PastState};
+pub use rebuilds::{Rebuild, Rebuilds};
 
-use access_table::AccessTable;
 use arbitration::{Arbitration, Verdict};
-use batch::{BatchProgress, Batches};
+use batch::Batches;
 use bookkeeping::AppliedQuota;
 use bytes::Bytes;
-use dedup::{DedupTable, IndependentReplies};
-use followed::Followed;
+use dedup::IndependentReplies;
 use history::ChangeHistory;
 use instruments::Planted;
 use legacy::two_phase::TwoPhase;
 use metadata::state::MetadataState;
-use origin_filters::OriginFilters;
-use origins::Origins;
 use proto::changed_keys::Touched;
 use proto::conflict_record::ConflictRecord;
+use proto::eviction::Order;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
 use proto::key_events::KeyEvents;
@@ -69,9 +81,8 @@ use proto::outcome::Outcome;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
-use rebuilds::Rebuilds;
 use std::mem::take;
-use storage::state::ShardState;
+use storage::state::{LazyFree, Place, ShardState, Targets};
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -156,32 +167,24 @@ pub struct Tally {
 pub struct ShardMachine {
     first: Slot,
     count: u16,
-    /// Its keys.
-    pub state: ShardState,
-    /// Its dedup table.
-    pub dedup: DedupTable,
-    /// The part that resolves tentative writes.
-    pub arbitration: Arbitration,
-    /// The replicas that were ever rebuilt.
-    pub rebuilds: Rebuilds,
-    /// The origins that may have accepted tentative writes of this shard.
-    pub origins: Origins,
+    state: ShardState,
+    dedup: DedupTable,
+    arbitration: Arbitration,
+    rebuilds: Rebuilds,
+    origins: Origins,
     /// The memory for its bookkeeping, once its log has set one.
     quota: Option<AppliedQuota>,
     /// Its expiry is held while this is a migration.
     migration: Stage,
-    /// The origins' promises, and the hashes of what it has forgotten since.
-    pub filters: OriginFilters,
-    /// Cross-shard transactions without a sequencer.
-    pub two_phase: TwoPhase,
-    /// Batches of cross-shard requests.
-    pub batches: Batches,
+    filters: OriginFilters,
+    two_phase: TwoPhase,
+    batches: Batches,
     /// The recent changes, if any key is watched.
-    pub history: Option<Box<ChangeHistory>>,
+    history: Option<Box<ChangeHistory>>,
     /// Which replies of the dedup table had no dots. Not replicated.
-    pub independent_replies: IndependentReplies,
+    independent_replies: IndependentReplies,
     /// No client has written after this time. Not replicated.
-    pub written_at: Timestamp,
+    written_at: Timestamp,
     /// The tally since the last [`StateMachine::take_tally`]. Not replicated.
     tally: Tally,
     /// What the holder of its unresolved writes must learn. Not replicated.
@@ -191,7 +194,7 @@ pub struct ShardMachine {
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// The use of keys, unless the policy is `noeviction`. Not replicated.
-    pub accesses: Option<AccessTable>,
+    accesses: Option<AccessTable>,
     /// The keys that entries have changed, if tracking is enabled. Not replicated.
     touched: Option<Touched>,
     /// Pub/Sub messages of applied transactions, and keyspace notifications. Not replicated.
@@ -204,11 +207,11 @@ pub struct ShardMachine {
 #[derive(Clone, Debug)]
 pub struct MetadataMachine {
     /// Members, shard map, settings.
-    pub state: MetadataState,
+    state: MetadataState,
     /// The commit timestamp of the last entry.
-    pub last: Timestamp,
+    last: Timestamp,
     /// The replicas that were ever rebuilt.
-    pub rebuilds: Rebuilds,
+    rebuilds: Rebuilds,
 }
 
 impl StateMachine {
@@ -372,16 +375,126 @@ impl StateMachine {
         if let StateMachine::Shard(shard) = self { Some(shard) } else { None }
     }
 
-    /// The state machine of the metadata group, if it is one.
-    pub fn as_metadata(&self) -> Option<&MetadataMachine> {
-        match self {
-            StateMachine::Shard(_) => None,
-            StateMachine::Metadata(metadata) => Some(metadata),
-        }
+    /// The cluster metadata, if this is the metadata group.
+    pub fn as_metadata(&self) -> Option<&MetadataState> {
+        if let StateMachine::Metadata(metadata) = self { Some(&metadata.state) } else { None }
     }
 }
 
 impl ShardMachine {
+    /// Its keys.
+    pub fn state(&self) -> &ShardState {
+        &self.state
+    }
+
+    /// Its dedup table.
+    pub fn dedup(&self) -> &DedupTable {
+        &self.dedup
+    }
+
+    /// The part that resolves tentative writes.
+    pub fn arbitration(&self) -> &Arbitration {
+        &self.arbitration
+    }
+
+    /// The replicas that were ever rebuilt.
+    pub fn rebuilds(&self) -> &Rebuilds {
+        &self.rebuilds
+    }
+
+    /// The origins that may have accepted tentative writes of this shard.
+    pub fn origins(&self) -> &Origins {
+        &self.origins
+    }
+
+    /// The origins' promises, and the hashes of what it has forgotten since.
+    pub fn filters(&self) -> &OriginFilters {
+        &self.filters
+    }
+
+    /// Cross-shard transactions without a sequencer.
+    pub fn two_phase(&self) -> &TwoPhase {
+        &self.two_phase
+    }
+
+    /// Batches of cross-shard requests.
+    pub fn batches(&self) -> &Batches {
+        &self.batches
+    }
+
+    /// The commit timestamp of the last entry applied.
+    #[inline]
+    pub fn last(&self) -> Timestamp {
+        self.state.last()
+    }
+
+    /// The newest tentative write of each origin that is resolved here.
+    pub fn resolved(&self) -> &Dots {
+        self.arbitration.marks()
+    }
+
+    /// The recent changes, if any key is watched.
+    pub fn history(&self) -> Option<&ChangeHistory> {
+        self.history.as_deref()
+    }
+
+    /// No client has written after this time.
+    pub fn written_at(&self) -> Timestamp {
+        self.written_at
+    }
+
+    /// The number of spans of stored replies that are known to depend on no tentative write.
+    pub fn independent_spans(&self) -> usize {
+        self.independent_replies.len()
+    }
+
+    /// The use of keys, unless the policy is `noeviction`.
+    pub fn accesses(&self) -> Option<&AccessTable> {
+        self.accesses.as_ref()
+    }
+
+    /// Records uses of the keys with these hashes.
+    pub fn record_accesses(&mut self, hashes: &[u32], now_ms: u64) {
+        if let Some(table) = &mut self.accesses {
+            hashes.iter().for_each(|hash| table.record(*hash, now_ms, self.state.len()));
+        }
+    }
+
+    /// Follows the eviction policy and the epoch. Returns the number of uses since the last call.
+    pub fn age_accesses(&mut self, order: Option<Order>, epoch: u8) -> u64 {
+        let (Some(table), Some(order)) = (&mut self.accesses, order) else {
+            self.accesses = order.map(|order| AccessTable::new(order, epoch));
+            return 0;
+        };
+        table.set_order(order);
+        let accesses = table.age(epoch);
+        // Keys also expire and are evicted in a shard that no client uses.
+        table.fit(self.state.len());
+        accesses
+    }
+
+    /// Takes the work that a replay of the entries since the last call would cost.
+    #[inline]
+    pub fn take_work(&mut self) -> u64 {
+        self.state.take_work()
+    }
+
+    /// The removed values whose memory is still to be freed.
+    #[inline]
+    pub fn lazy_free(&mut self) -> &mut LazyFree {
+        self.state.lazy_free()
+    }
+
+    /// Gives up all keys, to be freed incrementally.
+    pub fn into_lazy_free(self) -> LazyFree {
+        self.state.into_lazy_free()
+    }
+
+    /// Moves about `bytes` of data to new allocations. Returns where the pass continues.
+    pub fn compact_memory(&mut self, place: Place, bytes: usize, targets: &mut Targets) -> Option<Place> {
+        self.state.compact(place, bytes, targets)
+    }
+
     /// The time by which this origin was listed. `None` if it is not listed and so accepts no
     /// writes of this shard.
     pub fn listed_by(&self, origin: Origin) -> Option<Timestamp> {

@@ -15,7 +15,9 @@ pub struct Committed<'a> {
     pub shard: &'a ShardMachine,
     /// The request's keys and their histories, as of `time`. Versions may be later.
     pub state: &'a ShardState,
+    /// See `state`.
     pub arbitration: &'a Arbitration,
+    /// The time at which the request reads.
     pub time: Timestamp,
 }
 

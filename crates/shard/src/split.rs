@@ -19,13 +19,16 @@ use storage::state::{Item, ItemRef, ShardState, Value, encode_item};
 /// One of the writes that store the result of a cross-shard command.
 #[derive(Debug)]
 pub struct SplitWrite {
+    /// The write.
     pub write: Write,
+    /// The client's command, if the write stands for another one.
     pub cause: Option<Cause>,
 }
 
 /// The origin of a write that stores data from another shard.
 #[derive(Debug)]
 pub struct Cause {
+    /// The command.
     pub command: Box<Write>,
     /// The item to store, if the write has only a placeholder for it.
     pub large_item: Option<Item>,
@@ -40,6 +43,7 @@ impl SplitWrite {
         SplitWrite { write, cause: Some(Cause { command: Box::new(command.clone()), large_item }) }
     }
 
+    /// The item that the write stores, if it is too large to be part of the write.
     pub fn large_item(&self) -> Option<&Item> {
         self.cause.as_ref()?.large_item.as_ref()
     }

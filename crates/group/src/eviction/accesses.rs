@@ -13,8 +13,7 @@ use proto::command::Command;
 use proto::ops::{KeyRead, Read, StringRead, keys_of_read};
 use proto::peer::Message;
 use proto::slots::slot_of;
-use shard::access_table::access_hash;
-use shard::{StateMachine, arbitration};
+use shard::{StateMachine, access_hash, arbitration};
 
 impl Eviction {
     /// Records the keys that a client's command uses.
@@ -48,10 +47,8 @@ impl Eviction {
 impl Group {
     /// Records accesses of the keys with these hashes.
     pub fn record_accesses(&mut self, hashes: &[u32], now_ms: u64) {
-        if let StateMachine::Shard(shard) = &mut self.machine
-            && let Some(table) = &mut shard.accesses
-        {
-            hashes.iter().for_each(|hash| table.record(*hash, now_ms, shard.state.len()));
+        if let StateMachine::Shard(shard) = &mut self.machine {
+            shard.record_accesses(hashes, now_ms);
         }
     }
 }

@@ -26,7 +26,6 @@ use proto::peer::Message;
 use proto::time::{Mono, Now};
 use sampling::Sampler;
 use shard::StateMachine;
-use shard::access_table::AccessTable;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::state::prefetch;
@@ -156,15 +155,7 @@ impl Eviction {
         let (epoch, mut accesses) = (ageing::epoch(&ctx.memory.workers), 0);
         for group in ctx.groups.values_mut() {
             let StateMachine::Shard(shard) = &mut group.machine else { continue };
-            match (&mut shard.accesses, order) {
-                (Some(table), Some(order)) => {
-                    table.set_order(order);
-                    accesses += table.age(epoch);
-                    // Keys also expire and are evicted in a shard that no client uses.
-                    table.fit(shard.state.len());
-                }
-                (table, order) => *table = order.map(|order| AccessTable::new(order, epoch)),
-            }
+            accesses += shard.age_accesses(order, epoch);
         }
         self.ageing.add(accesses, &ctx.memory.workers);
         self.report_accesses(ctx);
@@ -244,7 +235,7 @@ impl Eviction {
             let Some(group) = groups.get(id) else { return false };
             let Some(shard) = group.machine.as_shard() else { return false };
             let is_present = |(key, version): &(Bytes, Timestamp)| {
-                shard.state.get(key).is_some_and(|item| item.version == *version)
+                shard.state().get(key).is_some_and(|item| item.version == *version)
             };
             let has_applied = std::mem::replace(checked_at, group.applied()) != group.applied();
             if resend.is_due(now) || has_applied && !victims.keys.first().is_some_and(is_present) {
@@ -276,9 +267,9 @@ impl Eviction {
     pub fn propose(&self, group: &mut Group, mut victims: Victims) {
         let Some(shard) = group.machine.as_shard().filter(|_| group.view().serves) else { return };
         victims.keys.truncate(MAX_VICTIMS);
-        prefetch(victims.keys.iter().map(|(key, _)| (&shard.state, &key[..])));
+        prefetch(victims.keys.iter().map(|(key, _)| (shard.state(), &key[..])));
         victims.keys.retain(|(key, version)| {
-            let item = shard.state.get(key).filter(|item| item.version == *version);
+            let item = shard.state().get(key).filter(|item| item.version == *version);
             item.is_some_and(|item| self.settings.allows(key, item.expires_at_ms().is_some()))
         });
         if !victims.keys.is_empty() {

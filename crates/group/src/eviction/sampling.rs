@@ -95,19 +95,19 @@ impl Sampler {
         }
         candidates[..most].sort_unstable_by(by_rank);
 
-        let history_bytes: u64 = all.clone().map(|(_, shard)| shard.arbitration.bytes()).sum();
-        let data_bytes: u64 = all.map(|(_, shard)| shard.state.allocated_bytes()).sum();
+        let history_bytes: u64 = all.clone().map(|(_, shard)| shard.arbitration().bytes()).sum();
+        let data_bytes: u64 = all.map(|(_, shard)| shard.state().allocated_bytes()).sum();
         let has_many_histories = history_bytes > data_bytes / DATA_PER_HISTORY_BYTE;
         let mut found: SmallMap<GroupId, Chosen> = SmallMap::new();
         let (mut count, mut bytes, mut name_bytes) = (0, 0, 0);
         while count < most && bytes < wanted_bytes && name_bytes < MAX_VICTIM_NAME_BYTES {
             let Candidate { group, shard, key, item, .. } = candidates[count];
-            let item_bytes = shard.state.allocated_bytes_of(key).unwrap_or(0);
+            let item_bytes = shard.state().allocated_bytes_of(key).unwrap_or(0);
             let chosen =
                 found.entry(group).or_insert_with(|| Chosen { since: ctx.now.mono, ..Chosen::default() });
             chosen.victims.keys.push((Bytes::copy_from_slice(key), item.version));
             chosen.victims.max_history_bytes =
-                has_many_histories.then(|| shard.state.allocated_bytes() / DATA_PER_HISTORY_BYTE);
+                has_many_histories.then(|| shard.state().allocated_bytes() / DATA_PER_HISTORY_BYTE);
             chosen.bytes += item_bytes;
             (count, bytes, name_bytes) = (count + 1, bytes + item_bytes, name_bytes + key.len());
         }
@@ -130,19 +130,19 @@ impl Sampler {
         settings: &EvictionSettings,
         shards: &[(GroupId, &'a ShardMachine)],
     ) -> (Vec<Candidate<'a>>, u64) {
-        let total: usize = shards.iter().map(|(_, shard)| shard.state.len()).sum();
+        let total: usize = shards.iter().map(|(_, shard)| shard.state().len()).sum();
         let stride = total.div_ceil(self.keys).max(1);
         self.offset = if self.empty_samples == 0 { self.random.below(stride) } else { self.offset + 1 };
         let (mut skip, mut candidates) = (self.offset % stride, Vec::new());
         let mut bytes = 0;
         for &(group, shard) in shards {
             let before = candidates.len();
-            skip = shard.state.sample(skip, stride, |key, item| {
+            skip = shard.state().sample(skip, stride, |key, item| {
                 if !settings.allows(key, item.expires_at_ms().is_some()) {
                     return;
                 }
                 let unused = (0, item.version.wall_ms());
-                let usage = || shard.accesses.as_ref().map_or(unused, |table| table.usage(key, item));
+                let usage = || shard.accesses().map_or(unused, |table| table.usage(key, item));
                 let rank = match settings.policy.map(|policy| policy.order) {
                     Some(Order::Lfu) => usage(),
                     Some(Order::Lru) => (0, usage().1),
@@ -151,8 +151,8 @@ impl Sampler {
                 };
                 candidates.push(Candidate { rank, group, shard, key, item });
             });
-            let keys = ((candidates.len() - before) * stride).min(shard.state.len());
-            bytes += shard.state.bytes() / shard.state.len() as u64 * keys as u64;
+            let keys = ((candidates.len() - before) * stride).min(shard.state().len());
+            bytes += shard.state().bytes() / shard.state().len() as u64 * keys as u64;
         }
         let is_empty = candidates.is_empty() && self.keys == MAX_SAMPLE_KEYS;
         self.empty_samples = if is_empty { self.empty_samples + 1 } else { 0 };
@@ -162,9 +162,9 @@ impl Sampler {
 }
 
 fn may_have_victims(settings: &EvictionSettings, shard: &ShardMachine) -> bool {
-    let has_keys = |database: &Database| shard.state.len_in(*database) > 0;
-    let has_expiries = shard.state.expiries().0 > 0;
-    !shard.state.is_empty()
+    let has_keys = |database: &Database| shard.state().len_in(*database) > 0;
+    let has_expiries = shard.state().expiries().0 > 0;
+    !shard.state().is_empty()
         && settings.policy.is_some_and(|policy| has_expiries || !policy.is_volatile)
         && settings.only_databases().is_none_or(|databases| databases.iter().any(has_keys))
 }

@@ -205,7 +205,7 @@ impl HeldPull {
             PullKind::Changes { after, max_bytes, .. } => (after, None, max_bytes),
             PullKind::Page { after, skip, max_bytes, .. } => (after, Some(skip), max_bytes),
         };
-        let (scope, history) = (&self.pull.scope, shard.history.as_deref()?);
+        let (scope, history) = (&self.pull.scope, shard.history()?);
         let (recording, safe) = (history.recording(scope)?, shard.safe_time_for_watch(scope));
         if recording.readable_after > self.scanned {
             return Some(Pulled::TooOld { complete_after: recording.readable_after });
@@ -227,7 +227,7 @@ impl HeldPull {
     }
 
     fn present(&self, shard: &ShardMachine) -> Option<Pulled> {
-        let complete_after = shard.history.as_deref()?.recording(&self.pull.scope)?.complete_after;
+        let complete_after = shard.history()?.recording(&self.pull.scope)?.complete_after;
         let safe = shard.safe_time_for_watch(&self.pull.scope);
         let is_ready = self.unconfirmed.is_none() && safe >= self.present.max(complete_after);
         is_ready.then_some(Pulled::Present { complete_after, up_to: safe })

@@ -168,7 +168,7 @@ impl Core {
                 return false;
             };
             let has_left = |mate: &NodeId| {
-                !env.routing.replicas(id).contains(mate) && shard.origins.iter().any(|it| it.node == *mate)
+                !env.routing.replicas(id).contains(mate) && shard.origins().iter().any(|it| it.node == *mate)
             };
             cut.shards.contains(id) && shard.base() <= cut.time && !self.mates().iter().any(has_left)
         };
@@ -216,7 +216,7 @@ impl Core {
         let key = keys_of_read(read)?.pop()?;
         let shard = self.env.routing.shard_of(slot_of(key));
         let machine = self.env.groups.get(&shard.group())?.machine.as_shard()?;
-        Some(shard::query::read(&machine.state, machine.state.last().wall_ms(), read).reply)
+        Some(shard::query::read(machine.state(), machine.last().wall_ms(), read).reply)
     }
 
     /// A hash of a group's whole replicated state. `None` if the group is not here. Expensive: it
@@ -286,12 +286,12 @@ impl Core {
         let shard = self.env.routing.shard_of(slot);
         let local = self.env.groups.get(&shard.group()).and_then(|group| {
             let machine = group.machine.as_shard()?;
-            let item = machine.state.get(key);
+            let item = machine.state().get(key);
             Some(LocalKey {
                 applied: group.view().applied,
                 present: item.is_some(),
-                version: machine.state.version_of(key).0,
-                version_text: machine.state.version_of(key).0.to_string(),
+                version: machine.state().version_of(key).0,
+                version_text: machine.state().version_of(key).0.to_string(),
                 expires_at_ms: item.and_then(|item| item.expires_at_ms()),
                 value_bytes: item.and_then(|item| item.value.text()).map(|text| text.len()),
             })
@@ -398,7 +398,7 @@ impl Core {
     /// snapshot but are not in it.
     pub fn writes_missing_at(&self, shard: ShardId, at: Timestamp) -> u64 {
         let Some(PointInTimeSnapshot::Kept(kept)) = self.point_in_time_of(shard, at) else { return 0 };
-        let held = self.tentative.shard(shard.group()).map_or(0, |held| held.holdings.taken_by(kept.at));
+        let held = self.tentative.taken_by(shard.group(), kept.at);
         kept.resolved_later + held as u64
     }
 

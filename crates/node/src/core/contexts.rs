@@ -9,8 +9,7 @@ use group::rebuild::{RebuildContext, RebuildingReplicas};
 use group::{Group, GroupContext};
 use proto::ids::GroupId;
 use sequencer::{Sequencer, SequencerContext};
-use weak::stable::{StableContext, StableReads};
-use weak::tentative::{Groups, Tentative, TentativeContext};
+use weak::{Groups, StableContext, StableReads, Tentative, TentativeContext};
 
 impl Core {
     /// Runs `body` on a group with its context.

@@ -11,7 +11,7 @@ use instruments::{Planted, impossible};
 use metadata::state::MetadataState;
 use proto::eviction::EvictionSettings;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
-use shard::rebuilds::Rebuild;
+use shard::Rebuild;
 use storage::log::Record;
 use storage::metadata_copy;
 use worker::event::Event;
@@ -179,10 +179,10 @@ impl Core {
     pub(super) fn refresh_metadata(&mut self) {
         let Some(group) = self.env.groups.get(&GroupId::METADATA) else { return };
         let applied = group.view().applied;
-        if let Some(machine) = group.machine.as_metadata()
+        if let Some(state) = group.machine.as_metadata()
             && applied > self.env.metadata.index()
         {
-            let state = machine.state.clone();
+            let state = state.clone();
             self.adopt_metadata(applied, state);
         }
     }

@@ -86,8 +86,7 @@ use sequencer::Sequencer;
 use shard::StateMachine;
 use std::time::Duration;
 use storage::disk::Lane;
-use weak::stable::StableReads;
-use weak::tentative::Tentative;
+use weak::{StableReads, Tentative};
 use worker::io::{Input, Output};
 use worker::mesh::Mesh;
 use worker::siblings::messages::WorkerMessage;
@@ -406,7 +405,7 @@ impl Core {
         self.env.dirty.extend(self.env.memory.next_turn());
         let group = self.env.groups.get_mut(&id).expect("just pumped");
         if let StateMachine::Shard(shard) = &mut group.machine {
-            self.env.remains.absorb(shard.state.lazy_free());
+            self.env.remains.absorb(shard.lazy_free());
         }
         let view = group.view();
         let has_results = !(group.published.is_empty()

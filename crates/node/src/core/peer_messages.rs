@@ -27,9 +27,8 @@ use proto::peer::{Announce, ConsensusKind, ConsensusMessage, Message};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
-use shard::rebuilds::Rebuild;
+use shard::Rebuild;
 use std::time::Duration;
-use weak::tentative::{Tentative, WriteBatch};
 use worker::io::{Input, Output};
 use worker::siblings::messages::WorkerMessage;
 use worker::sleep::Offers;
@@ -157,20 +156,6 @@ impl Core {
             message @ (Message::ForwardTentative { .. } | Message::ForwardTentativeSteps { .. }) => {
                 self.forwarded_tentative(sender, message);
             }
-            Message::CopiesWanted { group, dots, as_of } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.copies_wanted(ctx, from, group, (dots, as_of))
-                });
-            }
-            Message::Copies { group, copies } => {
-                self.with_tentative(|tentative, ctx| tentative.copies_received(ctx, from, group, copies));
-            }
-            Message::HintPromiseWanted { group } => {
-                self.with_tentative(|tentative, ctx| tentative.hint_promise_wanted(ctx, from, group));
-            }
-            Message::HintPromise { group, promise } => {
-                self.with_tentative(|tentative, ctx| tentative.hint_promised(ctx, from, group, promise));
-            }
             Message::CausalUse { age_ms } => {
                 self.stable.note_use_elsewhere(now, Duration::from_millis(age_ms))
             }
@@ -196,30 +181,33 @@ impl Core {
                 }
                 self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
-            Message::ReplicateTentative { group, origin, after, operations, covered } => {
-                let stretch = WriteBatch { origin, after, operations, covered };
-                self.with_tentative(|tentative, ctx| tentative.replicated(ctx, from, group, stretch));
-            }
-            Message::TentativeWanted { group, covered } => {
-                self.with_tentative(|tentative, ctx| tentative.wanted(ctx, from, group, &covered));
-            }
-            Message::TentativeStored { group, origin, number } => {
-                self.with_tentative(|tentative, ctx| tentative.stored(ctx, from, group, origin, number));
-            }
-            Message::ProposeTentative { group, operations } => {
-                self.with_tentative(|tentative, ctx| tentative.submitted(ctx, from, group, operations));
-            }
-            Message::HandOffHints { group, operations } => {
-                self.with_tentative(|tentative, ctx| tentative.handle_hints(ctx, from, group, operations));
+            Message::CopiesWanted { .. }
+            | Message::Copies { .. }
+            | Message::HintPromiseWanted { .. }
+            | Message::HintPromise { .. }
+            | Message::ReplicateTentative { .. }
+            | Message::TentativeWanted { .. }
+            | Message::TentativeStored { .. }
+            | Message::ProposeTentative { .. }
+            | Message::HandOffHints { .. }
+            | Message::Heard { .. }
+            | Message::OriginLeaving { .. }
+            | Message::OriginState { .. }
+            | Message::SummariesWanted { .. }
+            | Message::Summaries { .. }
+            | Message::LeftoversWanted { .. }
+            | Message::NoLeftovers { .. }
+            | Message::Watermark { .. }
+            | Message::PendingWatermark(_)
+            | Message::ResolvedWanted { .. }
+            | Message::Resolved { .. }
+            | Message::GcFloorWanted { .. }
+            | Message::GcFloorPromise { .. } => {
+                self.with_tentative(|tentative, ctx| tentative.receive(ctx, sender, message))
             }
             Message::HintsTaken { group, origin, number } => {
                 self.with_tentative(|tentative, ctx| tentative.hints_taken(ctx, from, group, origin, number));
                 self.share_resolved_hints(group);
-            }
-            Message::Heard { group, at, clock, wants_promise } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.hear(ctx, from, group, (at, clock), wants_promise)
-                });
             }
             Message::StateDigests { digests } => {
                 if env.layout.is_first() {
@@ -237,51 +225,7 @@ impl Core {
             }
             Message::MayGo { group, replica } => removal_requested(env, from, group, replica),
             Message::Go { group, replica, at } => self.removal_permitted(group, replica, at),
-            Message::OriginLeaving { group, origin, since } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.origin_leaving(ctx, from, group, origin, since)
-                });
-            }
-            Message::OriginState { group, origin, resolved, at, since } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.left_behind(ctx, group, (origin, since), &resolved, at);
-                });
-            }
-            Message::SummariesWanted { group, keys } => {
-                self.with_tentative(|_, ctx| Tentative::summaries_wanted(ctx, from, group, keys));
-            }
-            Message::Summaries { group, report } => {
-                self.with_tentative(|tentative, ctx| tentative.values_reported(ctx, group, &report));
-            }
-            Message::LeftoversWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.handle_leftovers_query(ctx, from, group, origin)
-                });
-            }
-            Message::NoLeftovers { group, origin } => self.tentative.no_leftovers(from, group, origin),
-            Message::Watermark { watermarks } => {
-                self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, watermarks));
-            }
-            Message::PendingWatermark(pending) => {
-                self.with_tentative(|tentative, ctx| tentative.pending_watermark(ctx, from, pending));
-            }
-            Message::ResolvedWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.handle_resolved_query(ctx, sender, group, origin)
-                });
-            }
-            Message::Resolved { group, origin, number, at } => {
-                self.tentative.resolved_elsewhere(group, origin, number, at);
-            }
             Message::ChangedKeys { group, step } => self.tracking.step(env, from, group, step),
-            Message::GcFloorWanted { group } => {
-                self.with_tentative(|tentative, ctx| tentative.handle_promise_request(ctx, from, group));
-            }
-            Message::GcFloorPromise { group, origin, gc_floor } => {
-                self.with_tentative(|tentative, ctx| {
-                    tentative.handle_promise(ctx, from, group, origin, gc_floor);
-                });
-            }
             Message::Evict { group: id, victims } => {
                 if let Some(group) = env.groups.get_mut(&id) {
                     self.eviction.propose(group, victims);

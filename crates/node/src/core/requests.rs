@@ -27,11 +27,10 @@ use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::session::Session;
 use proto::time::Mono;
 use proto::two_phase::TwoPhaseStep;
-use shard::ShardMachine;
-use shard::dedup::ChannelOrder;
 use shard::split::counted_writes;
+use shard::{ChannelOrder, ShardMachine};
 use std::time::Duration;
-use weak::tentative::{Weak, WeakRequest};
+use weak::{Weak, WeakRequest};
 use worker::deadline::Deadline;
 use worker::disk_health::growth_rejection;
 use worker::weak_action::WeakAction;
@@ -75,11 +74,11 @@ impl Core {
             return Err(RejectReason::Busy);
         }
         let Some(shard) = group.machine.as_shard() else { return Ok(()) };
-        if shard.dedup.is_stale(position.coordinator, position.incarnation) {
+        if shard.dedup().is_stale(position.coordinator, position.incarnation) {
             reached(Mark::WriteOfEarlierStart);
             return Ok(());
         }
-        let mark = shard.dedup.mark(position.coordinator, position.incarnation);
+        let mark = shard.dedup().mark(position.coordinator, position.incarnation);
         if position.number <= mark {
             if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, self.env.me)
             {
@@ -310,7 +309,7 @@ impl Core {
             }
             _ => return impossible(),
         };
-        if self.tentative.once.is_first(from, incarnation, id) {
+        if self.tentative.is_first_forward(from, incarnation, id) {
             let what = Weak::Write { action, client, required_replicas: usize::from(acks) };
             let allowance = Duration::from_millis(allowance_ms.into());
             let deadline = Deadline::excusing(allowance, self.until(deadline_ms), self.env.outbox.excused());
@@ -386,11 +385,11 @@ fn answer_from_table(
     position: &ChannelPosition,
     me: NodeId,
 ) -> Option<Message> {
-    let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
+    let ChannelOrder::Repeat(kept) = shard.dedup().place(position) else { return None };
     reached(Mark::WriteAnsweredFromTable);
     let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
     let dots = if group == SEQUENCER_CHANNEL {
-        shard.arbitration.all_dots()
+        shard.arbitration().all_dots()
     } else {
         shard.dots_of_stored(&outcome)
     };

@@ -37,7 +37,7 @@ use shard::StateMachine;
 use storage::disk::Disk;
 use storage::log::LogError;
 use storage::state::LazyFree;
-use weak::stable::StableReads;
+use weak::StableReads;
 use worker::cluster_time::ClusterTime;
 use worker::config::Config;
 use worker::disk_health::DiskHealth;
@@ -64,7 +64,7 @@ impl Core {
         self.with_group(id, |group, ctx| group.replay(entries, ctx));
         if let Some(StateMachine::Shard(shard)) = self.env.groups.get_mut(&id).map(|group| &mut group.machine)
         {
-            self.env.remains.absorb(shard.state.lazy_free());
+            self.env.remains.absorb(shard.lazy_free());
         }
     }
 

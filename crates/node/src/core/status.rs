@@ -142,12 +142,12 @@ impl Core {
         let shards = || groups().filter_map(|group| group.machine.as_shard());
         let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
         for shard in shards() {
-            let (count, sum) = shard.state.expiries();
+            let (count, sum) = shard.state().expiries();
             expiring_keys += count as u64;
             sum_ms += sum;
             for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
-                *keys += shard.state.len_in(database);
-                *expiring += shard.state.expiring_in(database);
+                *keys += shard.state().len_in(database);
+                *expiring += shard.state().expiring_in(database);
             }
         }
         InfoStats {
@@ -163,7 +163,7 @@ impl Core {
             outgoing_snapshots: self.transfers.streams().outgoing_count() as u64,
             waiting_snapshots: self.transfers.waiting() as u64,
             independent_reply_spans: shards()
-                .map(|shard| shard.independent_replies.len() as u64)
+                .map(|shard| shard.independent_spans() as u64)
                 .max()
                 .unwrap_or(0),
             lookups: coordinator.stats().lookups,
@@ -365,7 +365,7 @@ impl Core {
 
     fn group_status(&self, group: &Group) -> GroupStatus {
         let view = group.view();
-        let ids = group.machine.as_shard().map(|shard| &shard.dedup.ids);
+        let ids = group.machine.as_shard().map(|shard| shard.dedup().ids());
         GroupStatus {
             group: group.id(),
             term: view.term,
@@ -384,7 +384,7 @@ impl Core {
             large_slot: group
                 .machine
                 .as_shard()
-                .and_then(|it| LargeSlot::of(&it.state, self.env.memory.limit_bytes())),
+                .and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
@@ -428,5 +428,5 @@ fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {
 }
 
 fn group_keys(group: &Group) -> u64 {
-    group.machine.as_shard().map_or(0, |shard| shard.state.len() as u64)
+    group.machine.as_shard().map_or(0, |shard| shard.state().len() as u64)
 }

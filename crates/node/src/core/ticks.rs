@@ -125,7 +125,7 @@ impl Core {
         share_usage(&mut self.env, &self.tentative, &self.eviction);
         limit_backlogs(&mut self.env);
         let has_some = |group: &Group| {
-            group.machine.as_shard().is_some_and(|shard| !shard.two_phase.is_empty()) && group.view().serves
+            group.machine.as_shard().is_some_and(|shard| !shard.two_phase().is_empty()) && group.view().serves
         };
         let with_transactions: Vec<GroupId> =
             self.env.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();

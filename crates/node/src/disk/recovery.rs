@@ -37,7 +37,7 @@ use storage::log::{
 };
 use storage::snapshot::{self, Partial, SnapshotError};
 use storage::state::SlotState;
-use weak::tentative::{Tentative, skip_released_numbers};
+use weak::{Tentative, skip_released_numbers};
 use worker::clock::Clock;
 use worker::config::Config;
 use worker::event::Event;
@@ -346,7 +346,7 @@ fn recover_tentative(
     let shards: Vec<GroupId> = intact.chain(damaged.shards()).collect();
     let committed = |id| {
         let machine = groups.get(&id).and_then(|group| group.machine.as_shard())?;
-        Some((machine.arbitration.marks().clone(), machine.state.last()))
+        Some((machine.resolved().clone(), machine.last()))
     };
     Tentative::recover(me, data_dir.number, journal, &shards, committed).map_err(StartError::Inconsistent)
 }

@@ -18,7 +18,7 @@ use proto::time::Mono;
 use std::collections::VecDeque;
 use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
-use weak::tentative::Tentative;
+use weak::Tentative;
 use worker::event::Event;
 use worker::siblings::messages::WorkerMessage;
 

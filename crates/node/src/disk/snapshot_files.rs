@@ -13,8 +13,7 @@ use instruments::marks::{Mark, reached};
 use proto::ids::GroupId;
 use proto::time::Mono;
 use storage::disk::Lane;
-use weak::stable::StableReads;
-use weak::tentative::Tentative;
+use weak::{StableReads, Tentative};
 use worker::event::Event;
 use worker::shared_log::journal_entry::JOURNAL;
 

@@ -12,7 +12,7 @@ use proto::tentative::Dot;
 use shard::ShardMachine;
 use shard::arbitration::overlay::{self, Held};
 use shard::arbitration::{KeyView, Supply, format_writes};
-use weak::tentative::{Shard, Tentative};
+use weak::{Shard, Tentative};
 
 /// One key in this node's replica.
 pub struct ReplicaKey<'a> {
@@ -61,10 +61,10 @@ pub(crate) fn replica_key<'a>(
     let group = env.groups.get(&id)?;
     let machine = group.machine.as_shard()?;
     let shard = tentative.shard(id);
-    let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
+    let held = shard.map(|shard| shard.writes_of(machine, key));
     let unresolved = held.unwrap_or_default();
-    let now_ms = env.clock.peek(env.now.wall_ms).max(machine.state.last()).wall_ms();
-    let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
+    let now_ms = env.clock.peek(env.now.wall_ms).max(machine.last()).wall_ms();
+    let (applied_at, version) = (machine.last(), machine.state().version_of(key));
     Some(ReplicaKey {
         applied: group.view().applied,
         applied_at,

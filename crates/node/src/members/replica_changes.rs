@@ -248,7 +248,7 @@ impl ReplicaChanges {
         self.earlier_superseded_writes += group.superseded_writes;
         let replica = group.replica_ref().id();
         if let StateMachine::Shard(shard) = group.machine {
-            env.remains.absorb(&mut shard.state.into_lazy_free());
+            env.remains.absorb(&mut shard.into_lazy_free());
         }
         Some(replica)
     }

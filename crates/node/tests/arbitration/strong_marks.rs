@@ -18,7 +18,7 @@ fn the_marks_of_strong_writes_begin_with_the_rules_and_travel_in_snapshots() {
     }
     shard.commit(&operation(1, 1, 1, "HSET indexed other weak"));
     let mut restored = shard.restored();
-    assert_eq!(restored.shard().arbitration, shard.shard().arbitration);
+    assert_eq!(restored.shard().arbitration(), shard.shard().arbitration());
     for (node, name) in (2..).zip(["earlier", "queued", "indexed"]) {
         restored.commit(&operation(node, 1, 2, &format!("HSET {name} 0 weak 99 weak own weak")));
         let won =

@@ -95,9 +95,9 @@ fn a_strong_write_of_elements_or_of_the_expiry_supersedes_no_other_element() {
                 run(cluster, HOME, &on(number, strong));
             }
             cluster.pass(100);
-            let written = shard_of(cluster, "a").state.last();
+            let written = shard_of(cluster, "a").last();
             assert!(!is_compacted || delete_many(cluster));
-            assert_eq!(shard_of(cluster, "a").arbitration.horizon() > written, is_compacted);
+            assert_eq!(shard_of(cluster, "a").arbitration().horizon() > written, is_compacted);
             heal(cluster);
             cases().all(|(number, (rival, strong, survives))| {
                 let is_right = (cluster.call(HOME, &on(number, rival[2])) == Reply::Int(1)) == *survives;
@@ -119,7 +119,7 @@ fn strong_writes_of_fields_stay_within_the_budget_while_a_node_is_away() {
             assert!(pipeline(cluster, HOME, lines).iter().all(|it| matches!(it, Outcome::Done { .. })));
             let shard = shard_of(cluster, "0");
             assert!(shard.bookkeeping().parts().iter().sum::<u64>() <= LIMIT_BYTES / 8);
-            assert!(keys > 1 || shard.arbitration.len() == 1, "a busy key has lost its newest marks");
+            assert!(keys > 1 || shard.arbitration().len() == 1, "a busy key has lost its newest marks");
         }
         assert!(shard_of(cluster, "0").origin_filter_bytes() > 0);
         heal(cluster);
@@ -137,7 +137,7 @@ fn a_compacted_write_supersedes_nothing_that_follows_it() {
     cluster.pass(50);
     cluster.part(&[AWAY]);
     cluster.pass(1_500);
-    assert_eq!(shard_of(cluster, "a").arbitration.len(), 2, "no promise has passed the writes");
+    assert_eq!(shard_of(cluster, "a").arbitration().len(), 2, "no promise has passed the writes");
     run(cluster, AWAY, "HSET@eventual {a}h f 2; SREM@eventual {a}s x");
     // This leaves the version as it is.
     cluster.call(HOME, "SADD {a}s x");
@@ -186,7 +186,7 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
             // These are more batches than the table has rows.
             (0..250).for_each(|_| run(cluster, HOME, "MSET {a}later 3 {b}later 3"));
             assert!(!is_compacted || delete_many(cluster));
-            assert!(!is_compacted || shard_of(cluster, "a").arbitration.horizon() > Timestamp::ZERO);
+            assert!(!is_compacted || shard_of(cluster, "a").arbitration().horizon() > Timestamp::ZERO);
             heal(cluster);
             cluster.call(HOME, "MGET a b {a}later") == Reply::Array(["2", "2", "3"].map(text).into())
                 && cluster.call(HOME, "HGET {a}h f") == text("2")

@@ -269,7 +269,7 @@ fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
     }
     entries.push(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: Some(proposed) });
     let value_after = |entries: &[LogEntry]| {
-        Some(after(Planted::Nothing, entries).as_shard()?.state.get(b"a")?.value.to_value())
+        Some(after(Planted::Nothing, entries).as_shard()?.state().get(b"a")?.value.to_value())
     };
     assert!(value_after(&entries) == Some(item.value));
     for lost in 1..=3 {

@@ -32,6 +32,7 @@ pub enum Supply {
     Missing,
     /// No holder has it.
     Nothing,
+    /// The copy.
     Value(ValueCopy<Item>),
 }
 
@@ -51,8 +52,11 @@ enum Plan {
 /// What the log would do with a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Forecast {
+    /// The write would change nothing.
     NoEffect,
+    /// It needs a copy of an expired value.
     NeedsCopy,
+    /// It can be resolved without a copy, and may take effect.
     Other,
 }
 

@@ -29,6 +29,7 @@ use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, enc
 /// The time of the state to which writes are added. No expiry is that early.
 const STANDSTILL: Timestamp = Timestamp(1);
 
+/// A key's value and history, with some unresolved writes added.
 #[derive(Clone, Debug)]
 pub struct KeptValue {
     item: Option<Item>,
@@ -137,14 +138,17 @@ impl KeptValue {
         begins_value.then(|| KeptValue::absent(first.seen, includes))
     }
 
+    /// The value, unless the key is absent.
     pub fn item(&self) -> Option<&Item> {
         self.item.as_ref()
     }
 
+    /// The time of the committed state on which it is based.
     pub fn as_of(&self) -> Timestamp {
         self.as_of
     }
 
+    /// The tentative writes that it has.
     pub fn includes(&self) -> &Dots {
         &self.includes
     }
@@ -310,6 +314,7 @@ impl KeptValue {
         encoded.expect("encoding to memory cannot fail").into()
     }
 
+    /// Decodes a value from the journal. `None` if the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Option<KeptValue> {
         let ((item, mut history, later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
             postcard::take_from_bytes::<Stored>(bytes).ok()?;

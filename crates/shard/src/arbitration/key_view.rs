@@ -36,6 +36,7 @@ pub(crate) type Supplier<'a> = &'a dyn Fn(&Operation) -> Supply;
 /// The memory of a view without its value and history.
 const VIEW_BYTES: u64 = 2_048;
 
+/// One key with its unresolved writes applied.
 #[derive(Debug)]
 pub struct KeyView {
     key: Bytes,
@@ -110,6 +111,7 @@ impl KeyView {
         view
     }
 
+    /// The key.
     pub fn key(&self) -> &Bytes {
         &self.key
     }

@@ -163,7 +163,7 @@ pub struct Arbitration {
     watched: Watched,
     /// A planted bug, to prove that a checker finds it.
     #[serde(skip)]
-    pub planted: Planted,
+    pub(crate) planted: Planted,
 }
 
 impl Arbitration {
@@ -185,6 +185,11 @@ impl Arbitration {
     /// The version in the shard's last `LogEntry::Rules`; 0 if it has had none.
     pub fn rules(&self) -> u8 {
         self.rules
+    }
+
+    /// The planted bug.
+    pub fn planted(&self) -> Planted {
+        self.planted
     }
 
     /// Whether the shard follows the rules of `Versions::MIXED_LEVELS`.

@@ -25,7 +25,9 @@ use storage::state::ShardState;
 /// A write that an overlay adds to its state, with the lifetime that it has now.
 #[derive(Clone, Copy, Debug)]
 pub struct Held<'a> {
+    /// The write.
     pub operation: &'a Operation,
+    /// Later changes of the expiry may have moved it. Writes of protocol 13 have none.
     pub lifetime: Option<Lifetime>,
     /// Whether the log has applied it after the time of that state.
     pub took_effect: bool,

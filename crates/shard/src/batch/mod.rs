@@ -11,7 +11,7 @@
 //! Invariants: a shard holds at most one part. It stores no part of a batch up to `decided`, and
 //! the home shard commits no such batch.
 
-pub mod locks;
+pub(crate) mod locks;
 mod saved_items;
 mod staged;
 pub(crate) mod trial;

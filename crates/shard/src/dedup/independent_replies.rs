@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 /// The recent spans of one shard.
 #[derive(Debug, Default)]
-pub struct IndependentReplies {
+pub(crate) struct IndependentReplies {
     /// The first and the last timestamp of each, in ascending order.
     spans: VecDeque<(Timestamp, Timestamp)>,
     /// Whether the last span may be extended.
@@ -39,7 +39,7 @@ impl IndependentReplies {
     }
 
     /// The number of spans.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.spans.len()
     }
 

@@ -23,7 +23,7 @@ mod request_ids;
 
 pub(crate) use independent_replies::IndependentReplies;
 pub(crate) use request_ids::StoredQuotaState;
-pub use request_ids::{IdState, RequestIds};
+pub(crate) use request_ids::{IdState, RequestIds};
 
 use crate::limits::MAX_DEDUP_REPLY_BYTES;
 use proto::ids::{CoordinatorId, Incarnation};
@@ -52,7 +52,7 @@ pub enum ChannelOrder {
 pub struct DedupTable {
     coordinators: BTreeMap<CoordinatorId, Coordinator>,
     /// The idempotent writes of clients.
-    pub ids: RequestIds,
+    pub(crate) ids: RequestIds,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -86,6 +86,11 @@ fn weight(outcome: &Outcome) -> usize {
 }
 
 impl DedupTable {
+    /// The clients' request IDs.
+    pub fn ids(&self) -> &RequestIds {
+        &self.ids
+    }
+
     /// Classifies a forwarded write by its position.
     pub fn place(&self, position: &ChannelPosition) -> ChannelOrder {
         let coordinator = match self.coordinators.get(&position.coordinator) {

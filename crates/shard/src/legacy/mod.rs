@@ -9,4 +9,4 @@
 //! without details (`arbitration`).
 
 pub(crate) mod changes;
-pub mod two_phase;
+pub(crate) mod two_phase;

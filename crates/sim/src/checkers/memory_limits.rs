@@ -20,7 +20,7 @@ impl World {
                 continue;
             };
             let shards = cores.views().filter_map(|(group, ..)| cores.of(group).shard_machine(group));
-            let bytes: u64 = shards.map(|shard| shard.state.allocated_bytes()).sum();
+            let bytes: u64 = shards.map(|shard| shard.state().allocated_bytes()).sum();
             if bytes > limit + limit / 4 + IN_FLIGHT_BYTES {
                 let explanation = format!("node {} has {bytes} bytes, and a limit of {limit}", id_of(node));
                 return Err(Failure::safety("data stays within the memory limit", explanation));

@@ -203,7 +203,7 @@ impl World {
         let read = |read: &Read| {
             let slot = proto::slots::slot_of(keys_of_read(read)?.first()?);
             let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
-            Some(query::read(&machine.as_shard()?.state, at.wall_ms(), read).reply)
+            Some(query::read(&machine.as_shard()?.state(), at.wall_ms(), read).reply)
         };
         if !self.backups.has_lost_shard
             && let Err(why) = State(&read).check_invariants()
@@ -221,16 +221,16 @@ impl World {
             // then, although that part was applied slightly later.
             let index = in_progress.backup.shards[&place.shard].1.point.index;
             let has_late_part = self.checkers.may_be_outcome(place.shard.group(), index);
-            let as_of = if has_late_part { at.max(shard.state.last()) } else { at };
+            let as_of = if has_late_part { at.max(shard.last()) } else { at };
             let read = Read::String(StringRead::Get { key: Bytes::from(name.clone()) });
-            let value = match query::read(&shard.state, at.wall_ms(), &read).reply {
+            let value = match query::read(shard.state(), at.wall_ms(), &read).reply {
                 Reply::Nil => None,
                 Reply::Bulk(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
                 _ => continue,
             };
             let mut record = Record::invoked(session.clone(), OpName::Get, name.clone(), in_progress.begun.0);
             (record.status, record.return_ns, record.value) = (Status::Ok, Some(now.0), value);
-            record.version = Some(shard.state.version_of(name.as_bytes()).0);
+            record.version = Some(shard.state().version_of(name.as_bytes()).0);
             record.as_of = Some(as_of.0);
             record.level = Some(Level::Sequential.as_str().to_owned());
             record.session = Some(session.clone());

@@ -116,7 +116,7 @@ fn has_all(new: &mut World, backup: &Backup) {
     for (_, machine) in backup.machines() {
         let Some(shard) = machine.as_shard() else { continue };
         for (key, item) in shard
-            .state
+            .state()
             .iter()
             .filter(|(_, item)| !Excuse::ExpiringBackup.applies(item.expires_at_ms().is_some()))
         {

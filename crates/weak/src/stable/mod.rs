@@ -57,16 +57,25 @@ const BUSY_CHANGES: u64 = 4;
 
 /// The parts of the node that stable reads can access.
 pub struct StableContext<'a> {
+    /// Both clocks.
     pub now: Now,
+    /// The replicas and leader of each shard.
     pub routing: &'a Routing,
+    /// The groups of this worker.
     pub groups: &'a mut GroupMap<Group>,
+    /// Groups that the core processes in the next round of its flush.
     pub dirty: &'a mut GroupSet,
+    /// The unresolved writes, and the journal that stores the cut.
     pub tentative: &'a mut Tentative,
+    /// The log that all groups share.
     pub log: &'a mut SharedLog,
+    /// Messages to send.
     pub outbox: &'a mut Outbox,
     /// Whether the log has room for more than votes.
     pub takes_entries: bool,
+    /// The node's memory limit, if it has one.
     pub memory_limit_bytes: Option<u64>,
+    /// The planted bug.
     pub planted: Planted,
 }
 
@@ -467,7 +476,7 @@ impl StableReads {
                     report.time = zero;
                 }
                 report.base = report.base.max(shard.base()).max(ctx.tentative.promised(id));
-                report.newest = report.newest.max(shard.state.last());
+                report.newest = report.newest.max(shard.last());
                 report.image_bytes += shard.images().map_or(0, |images| images.bytes());
             } else {
                 (report.time, report.base) = (zero, never);
@@ -505,6 +514,7 @@ impl StableReads {
 
 #[cfg(debug_assertions)]
 impl StableReads {
+    /// Checks that the cut only advances, and that images exist only while it needs them.
     pub fn check_invariants(&self, groups: &GroupMap<Group>) {
         let Publication { cut, announced, is_serving, .. } = &self.state;
         assert!(

@@ -81,8 +81,8 @@ impl Basis {
         let strong = || single_key(&draft.write).map_or(Timestamp::ZERO, |key| strong_time(committed, key));
         let hidden = if can_lose(draft) { strong() } else { Timestamp::ZERO };
         match lens {
-            Some(lens) if committed.arbitration.planted.is(Planted::SeenAheadOfCut) => {
-                Basis { seen: committed.shard.state.last(), hidden: lens.cap(hidden) }
+            Some(lens) if committed.arbitration.planted().is(Planted::SeenAheadOfCut) => {
+                Basis { seen: committed.shard.last(), hidden: lens.cap(hidden) }
             }
             // The part of a batch is applied after its commit time.
             Some(lens) => Basis { seen: lens.time().max(strong()), hidden: lens.cap(hidden) },
@@ -148,11 +148,11 @@ impl Tentative {
             not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Err(NotAccepted::Over);
         }
-        let bound = machine.arbitration.floor().max(shard.holdings.promised);
-        if machine.state.last() < bound {
+        let bound = machine.arbitration().floor().max(shard.holdings.promised);
+        if machine.last() < bound {
             return Err(MissingDependency::Time(bound).into());
         }
-        let stored = match client.as_ref().and_then(|client| machine.dedup.ids.repeated(client)) {
+        let stored = match client.as_ref().and_then(|client| machine.dedup().ids().repeated(client)) {
             Some(Outcome::Done { reply, certificate })
                 if !reply.is_error() && *required_replicas > ctx.routing.committed_copies(id).max(1) =>
             {
@@ -279,7 +279,7 @@ impl Tentative {
             return impossible();
         };
         let Weak::Write { client, required_replicas, .. } = &request.what else { return impossible() };
-        let (origin, marks) = (self.origin, machine.arbitration.marks());
+        let (origin, marks) = (self.origin, machine.resolved());
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
@@ -289,7 +289,7 @@ impl Tentative {
             session.see(listed);
         }
         let heard = (!protocol_14::is_used(ctx)).then(|| Heard {
-            time: ctx.heard.of(id).max(machine.state.last()),
+            time: ctx.heard.of(id).max(machine.last()),
             // A stamp that is far ahead would stay prompt throughout a partition.
             is_live: ctx.outbox.is_available(id, ctx.routing)
                 && ctx.clock.operation_lead_ms(ctx.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
@@ -329,7 +329,7 @@ impl Tentative {
             last = Some(dot);
         }
         shard.count(ctx.memory, ctx.config.planted);
-        let as_of = lens.map_or(machine.state.last(), Lens::time);
+        let as_of = lens.map_or(machine.last(), Lens::time);
         let outcome =
             Outcome::Done { reply, certificate: Certificate { version, as_of, served_by: ctx.outbox.me() } };
         let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));

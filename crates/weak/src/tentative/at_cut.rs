@@ -57,7 +57,7 @@ impl std::ops::Deref for TakenView {
 impl<'a> Scene<'a> {
     /// The committed state that the request reads.
     pub(super) fn committed(self, source: Source<'a>) -> Committed<'a> {
-        source.machine.committed_at(self.lens.map_or(source.machine.state.last(), Lens::time), self.past)
+        source.machine.committed_at(self.lens.map_or(source.machine.last(), Lens::time), self.past)
     }
 
     /// If the newest state serves the request although own writes have changed a key since the
@@ -121,7 +121,7 @@ impl Views<'_> {
     /// Whether the lens shows all unresolved writes of a key, and their view lacks no value.
     fn shows_all(&mut self, lens: &Lens, key: &Bytes, viewer: Viewer) -> Result<bool, MissingDependency> {
         let Source { machine, holdings, own, .. } = self.source;
-        let marks = machine.arbitration.marks();
+        let marks = machine.resolved();
         if holdings.is_empty() || !holdings.newest_after(key, marks).all(|write| lens.shows(write)) {
             return Ok(holdings.is_empty());
         }

@@ -51,15 +51,15 @@ impl Tentative {
     /// per tick.
     pub(super) fn close_lost_origins(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
-        let marks = machine.arbitration.marks();
-        let earlier = machine.rebuilds.iter().flat_map(|(replica, rebuild)| {
+        let marks = machine.resolved();
+        let earlier = machine.rebuilds().iter().flat_map(|(replica, rebuild)| {
             (1..rebuild.data_dir)
                 .map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
         });
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         let is_removed =
             |origin: &Origin| ctx.routing.is_former(origin.node) || shard.leftovers.is_replaced(*origin);
-        let removed = machine.origins.iter().filter(is_removed);
+        let removed = machine.origins().iter().filter(is_removed);
         let gone: BTreeSet<Origin> =
             earlier.chain(removed).filter(|origin| marks.of(*origin) < LAST_NUMBER).collect();
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
@@ -85,7 +85,7 @@ impl Tentative {
 
     /// Handles a leader's query for unresolved writes of a lost origin. Responds only if this node
     /// holds none.
-    pub fn handle_leftovers_query(
+    pub(super) fn handle_leftovers_query(
         &self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -99,7 +99,7 @@ impl Tentative {
     }
 
     /// Records that another replica holds no unresolved write of the origin.
-    pub fn no_leftovers(&mut self, from: NodeId, id: GroupId, origin: Origin) {
+    pub(super) fn no_leftovers(&mut self, from: NodeId, id: GroupId, origin: Origin) {
         if let Some(shard) = self.shards.get_mut(&id)
             && let Some(clear) = shard.leftovers.clear.get_mut(&origin)
         {
@@ -114,9 +114,9 @@ impl Tentative {
         if data_dir_number == 1 || !ctx.rebuilding.is_empty() {
             return Vec::new();
         }
-        let at = ctx.groups.shards().map(|shard| shard.state.last()).max().unwrap_or_default();
+        let at = ctx.groups.shards().map(|shard| shard.last()).max().unwrap_or_default();
         let is_closed =
-            |origin: &Origin| ctx.groups.shards().all(|shard| shard.arbitration.mark(*origin) >= LAST_NUMBER);
+            |origin: &Origin| ctx.groups.shards().all(|shard| shard.resolved().of(*origin) >= LAST_NUMBER);
         (1..data_dir_number)
             .map(|data_dir_number| Origin::of_data_dir(self.origin.node, data_dir_number))
             .filter(is_closed)
@@ -128,7 +128,7 @@ impl Tentative {
     /// unresolved ones from the other replicas.
     pub fn replica_rebuilt(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(machine) = ctx.groups.shard(id) else { return };
-        let (marks, last) = (machine.arbitration.marks(), machine.state.last());
+        let (marks, last) = (machine.resolved(), machine.last());
         let own = marks.of(self.origin);
         self.newest = self.newest.max(own);
         self.durable = self.durable.max(own);
@@ -137,7 +137,7 @@ impl Tentative {
         let shard = self.shards.get_or_insert_with(id, Default::default);
         marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
         if ctx.config.planted.is(Planted::CoverageInSnapshot) {
-            let known = machine.origins.iter().filter(|origin| *origin != self.origin);
+            let known = machine.origins().iter().filter(|origin| *origin != self.origin);
             known.for_each(|origin| shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64));
         }
         let peers: Vec<NodeId> = ctx.outbox.reachable().collect();

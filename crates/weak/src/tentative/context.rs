@@ -19,8 +19,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::tentative::Watermark;
 use proto::time::Now;
-use shard::ShardMachine;
-use shard::followed::Followed;
+use shard::{Followed, ShardMachine};
 use worker::clock::Clock;
 use worker::cluster_time::ClusterTime;
 use worker::config::Config;
@@ -97,7 +96,7 @@ impl TentativeContext<'_> {
 
     /// This node's clock in milliseconds, no earlier than the last entry of this state.
     pub(super) fn now_ms(&self, machine: &ShardMachine) -> u64 {
-        self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms()
+        self.clock.peek(self.now.wall_ms).max(machine.last()).wall_ms()
     }
 
     /// Makes the next write newer than the commits of which this node has heard. It could

@@ -122,7 +122,7 @@ fn will_need_copy(
         logged_lifetime(earlier).is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
     };
     let previous =
-        || holdings.first_attempts(key, origin, machine.arbitration.mark(origin), number - 1).next_back();
+        || holdings.first_attempts(key, origin, machine.resolved().of(origin), number - 1).next_back();
     forecast(machine, at, operation, lifetime) == Forecast::NeedsCopy
         && !previous().is_some_and(|held| has_effect(&held.operation))
 }
@@ -156,7 +156,7 @@ impl Shard {
         let is_late = operation.time.wall_ms() + LATE_MS < ctx.now.wall_ms;
         let arrival = is_late.then(|| Timestamp::from_wall_ms(now.wall_ms() + TRANSIT_MS));
         let needs_copy = |machine: &&ShardMachine| {
-            operation.dot.number > machine.arbitration.mark(operation.dot.origin)
+            operation.dot.number > machine.resolved().of(operation.dot.origin)
                 && std::iter::once(now)
                     .chain(arrival)
                     .any(|at| will_need_copy(machine, &self.holdings, at, &operation, logged_lifetime))
@@ -254,7 +254,7 @@ impl Copies {
 
     /// Sends a request if that is due, or gives it up.
     fn ask(&mut self, proposer: &mut Proposer<'_>, origin: Origin) {
-        let as_of = proposer.machine.state.last();
+        let as_of = proposer.machine.last();
         let (Proposer { group, holdings, outbox, now, .. }, Some(request)) =
             (&mut *proposer, self.requests.get_mut(&origin))
         else {
@@ -309,7 +309,7 @@ impl Copies {
 
 impl Tentative {
     /// Handles a leader's request for copies.
-    pub fn copies_wanted(
+    pub(super) fn copies_wanted(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -336,7 +336,7 @@ impl Tentative {
     pub(super) fn send_deferred_copies(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let is_due = |request: &mut DeferredRequest| {
             ctx.now.mono >= request.until
-                || ctx.groups.shard(id).is_none_or(|machine| machine.state.last() >= request.as_of)
+                || ctx.groups.shard(id).is_none_or(|machine| machine.last() >= request.as_of)
         };
         if let Some(request) = self.shards.get_mut(&id).and_then(|it| it.deferred_copies.take_if(is_due)) {
             self.send_copies(ctx, request.from, id, &request.dots);
@@ -374,7 +374,7 @@ impl Tentative {
     }
 
     /// Handles a holder's reply.
-    pub fn copies_received(
+    pub(super) fn copies_received(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,

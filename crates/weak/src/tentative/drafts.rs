@@ -306,7 +306,7 @@ impl Views<'_> {
                 let view = self.take(scene, key, Viewer::Writer)?;
                 estimate.is_tentative = beneath.is_some()
                     || view.shows_writes()
-                    || source.holdings.has_key_after(key, source.machine.arbitration.marks());
+                    || source.holdings.has_key_after(key, source.machine.resolved());
                 scene.join_hidden(source, key, &view, &mut estimate.hidden);
                 // Only one attempt of a write takes effect, so the reply must not count earlier
                 // ones.

@@ -23,8 +23,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
-use shard::ShardMachine;
-use shard::origin_filters::speaks_for;
+use shard::{ShardMachine, speaks_for};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use worker::resend_timer::ResendTimer;
@@ -56,14 +55,14 @@ impl Tentative {
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         let is_heard = |origin: Origin| ctx.outbox.may_hand_to(origin.node);
-        let wants_floor = machine.arbitration.wants_floor();
-        let lags = |(origin, promise)| promise < machine.written_at && is_heard(origin);
-        if !wants_floor && !machine.filters.promises().any(lags) {
+        let wants_floor = machine.arbitration().wants_floor();
+        let lags = |(origin, promise)| promise < machine.written_at() && is_heard(origin);
+        if !wants_floor && !machine.filters().promises().any(lags) {
             return;
         }
         let is_pressed = machine.has_many_histories();
-        let is_urgent = (is_pressed || machine.arbitration.wants_floor_soon())
-            && machine.filters.promises().all(|(origin, _)| is_heard(origin));
+        let is_urgent = (is_pressed || machine.arbitration().wants_floor_soon())
+            && machine.filters().promises().all(|(origin, _)| is_heard(origin));
         let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
         let interval = interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me()));
         if is_pressed {
@@ -83,16 +82,21 @@ impl Tentative {
             ctx.dirty.insert(id);
         }
         shard.gc_floor.awaited_members = hint_floors::request_promises(id, machine, ctx.outbox);
-        let nodes: BTreeSet<NodeId> = machine.origins.iter().map(|origin| origin.node).collect();
+        let nodes: BTreeSet<NodeId> = machine.origins().iter().map(|origin| origin.node).collect();
         for node in nodes {
             ctx.outbox.send(node, Message::GcFloorWanted { group: id });
         }
     }
 
     /// Handles a leader's request for a promise.
-    pub fn handle_promise_request(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
+    pub(super) fn handle_promise_request(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+    ) {
         let origin = self.origin;
-        let Some((last, base)) = ctx.groups.shard(id).map(|it| (it.state.last(), it.base())) else {
+        let Some((last, base)) = ctx.groups.shard(id).map(|it| (it.last(), it.base())) else {
             return self.resume_leaving(ctx, id);
         };
         let last = self.limit_by_hints(id, last);
@@ -132,7 +136,7 @@ impl Tentative {
     }
 
     /// Handles an origin's promise.
-    pub fn handle_promise(
+    pub(super) fn handle_promise(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -145,14 +149,14 @@ impl Tentative {
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let Some((machine, _)) = ctx.groups.led(id) else { return };
-        if !machine.filters.promises().any(|(recorded, _)| speaks_for(origin, recorded)) {
+        if !machine.filters().promises().any(|(recorded, _)| speaks_for(origin, recorded)) {
             return;
         }
         shard.gc_floor.promises.insert(origin, gc_floor);
         shard.gc_floor.awaited_members.retain(|node| *node != from);
         let has_replied =
             |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
-        if machine.origins.iter().all(has_replied) && shard.gc_floor.awaited_members.is_empty() {
+        if machine.origins().iter().all(has_replied) && shard.gc_floor.awaited_members.is_empty() {
             self.propose_promises(ctx, id);
         }
     }
@@ -172,10 +176,10 @@ impl Tentative {
         // The entry itself advances the shard's time, and with it the next promises. Without these
         // conditions, a shard would never become idle.
         if passes_write(machine, &promises)
-            || machine.arbitration.would_forget(gc_floor)
-            || machine.arbitration.wants_floor()
+            || machine.arbitration().would_forget(gc_floor)
+            || machine.arbitration().wants_floor()
                 && folded != shard.gc_floor.folded
-                && machine.arbitration.has_dots()
+                && machine.arbitration().has_dots()
         {
             shard.gc_floor.folded = folded;
             reached(Mark::FloorProposed);
@@ -195,7 +199,7 @@ fn watermarks_for(gc_floor: Timestamp, known: &Watermarks, planted: Planted) -> 
 
 /// Whether one of these promises advances a recorded one that is older than a client's write.
 fn passes_write(machine: &ShardMachine, promises: &[(Origin, Timestamp)]) -> bool {
-    let mut older = machine.filters.promises().filter(|(_, recorded)| *recorded < machine.written_at);
+    let mut older = machine.filters().promises().filter(|(_, recorded)| *recorded < machine.written_at());
     older.any(|(origin, recorded)| {
         promises.iter().any(|(of, promise)| speaks_for(*of, origin) && *promise > recorded)
     })

@@ -21,8 +21,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::Operation;
-use shard::ShardMachine;
-use shard::origin_filters::earliest_attempt;
+use shard::{ShardMachine, earliest_attempt};
 use std::time::Duration;
 use worker::outbox::Outbox;
 use worker::resend_timer::ResendTimer;
@@ -63,21 +62,21 @@ impl HintFloors {
 /// The members that may store hints for a shard.
 fn members<'a>(machine: &'a ShardMachine, routing: &'a Routing) -> impl Iterator<Item = NodeId> + 'a {
     let may_store = |node: &NodeId| {
-        machine.arbitration.mixes_levels() && machine.origins.iter().all(|it| it.node != *node)
+        machine.arbitration().mixes_levels() && machine.origins().iter().all(|it| it.node != *node)
     };
     routing.members().keys().copied().filter(may_store)
 }
 
 /// Those members, if the shard's state names others. Its gc floor must not rise until it has them.
 pub(super) fn unrecorded_members(machine: &ShardMachine, routing: &Routing) -> Option<Vec<NodeId>> {
-    let recorded = machine.filters.hint_origins().map(|(node, _)| node);
+    let recorded = machine.filters().hint_origins().map(|(node, _)| node);
     recorded.ne(members(machine, routing)).then(|| members(machine, routing).collect())
 }
 
 /// Asks the reachable members with the oldest promises for new ones, and returns them.
 pub(super) fn request_promises(id: GroupId, machine: &ShardMachine, outbox: &mut Outbox) -> Vec<NodeId> {
     let mut all: Vec<_> =
-        machine.filters.hint_origins().filter(|(node, _)| outbox.may_hand_to(*node)).collect();
+        machine.filters().hint_origins().filter(|(node, _)| outbox.may_hand_to(*node)).collect();
     all.sort_by_key(|(_, promise)| *promise);
     let asked: Vec<NodeId> = all.into_iter().take(ASKED_PER_ROUND).map(|(node, _)| node).collect();
     asked.iter().for_each(|node| outbox.send(*node, last_entry(id, machine, true)));
@@ -85,7 +84,7 @@ pub(super) fn request_promises(id: GroupId, machine: &ShardMachine, outbox: &mut
 }
 
 fn last_entry(group: GroupId, machine: &ShardMachine, wants_promise: bool) -> Message {
-    Message::Heard { group, at: machine.state.last(), clock: machine.state.last(), wants_promise }
+    Message::Heard { group, at: machine.last(), clock: machine.last(), wants_promise }
 }
 
 impl Tentative {
@@ -95,9 +94,9 @@ impl Tentative {
             return;
         };
         let (Informant { told, pause, repeat }, now) = (&mut shard.informant, ctx.now.mono);
-        let repeats = machine.arbitration.mixes_levels() && repeat.poll(now, REPEAT_INTERVAL);
-        if repeats || *told < machine.written_at && pause.poll(now, ctx.config.announce_interval) {
-            *told = machine.state.last();
+        let repeats = machine.arbitration().mixes_levels() && repeat.poll(now, REPEAT_INTERVAL);
+        if repeats || *told < machine.written_at() && pause.poll(now, ctx.config.announce_interval) {
+            *told = machine.last();
             for node in members(machine, ctx.routing) {
                 ctx.outbox.send(node, last_entry(id, machine, repeats));
             }
@@ -105,7 +104,7 @@ impl Tentative {
     }
 
     /// Handles `Message::Heard`.
-    pub fn hear(
+    pub(super) fn hear(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -150,7 +149,7 @@ impl Tentative {
             return;
         };
         let collected = &mut shard.hint_promises;
-        if machine.filters.waits_for_hints() && collected.query.poll(ctx.now.mono, ID_PROMISE_INTERVAL) {
+        if machine.filters().waits_for_hints() && collected.query.poll(ctx.now.mono, ID_PROMISE_INTERVAL) {
             collected.promises.retain(|node, _| ctx.routing.members().contains_key(node));
             for node in ctx.routing.members().keys() {
                 ctx.outbox.send(*node, Message::HintPromiseWanted { group: id });
@@ -159,7 +158,7 @@ impl Tentative {
     }
 
     /// Handles a leader's request.
-    pub fn hint_promise_wanted(&self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
+    pub(super) fn hint_promise_wanted(&self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let now = ctx.clock.peek(ctx.now.wall_ms);
         let future =
             if ctx.routing.replicas(id).contains(&ctx.outbox.me()) { now } else { earliest_attempt(now) };
@@ -170,7 +169,7 @@ impl Tentative {
     }
 
     /// Handles a member's promise.
-    pub fn hint_promised(
+    pub(super) fn hint_promised(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -184,7 +183,7 @@ impl Tentative {
         let before = shard.hint_promises.lowest(ctx.routing);
         shard.hint_promises.promises.insert(from, promise);
         let lowest = shard.hint_promises.lowest(ctx.routing);
-        if lowest > before && machine.filters.would_release_for_hints(lowest) {
+        if lowest > before && machine.filters().would_release_for_hints(lowest) {
             leader_state.propose_promises(Vec::new(), lowest, Vec::new());
             ctx.dirty.insert(id);
         }

@@ -356,7 +356,7 @@ impl Tentative {
     }
 
     /// Handles hints that another node sent to this replica.
-    pub fn handle_hints(
+    pub(super) fn handle_hints(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -374,7 +374,7 @@ impl Tentative {
         if !operations.iter().all(is_hint) {
             return ctx.reject(from, invalid_write_message(id));
         }
-        let mark = machine.arbitration.mark(origin);
+        let mark = machine.resolved().of(origin);
         if let Some(shard) = self.shards.get_mut(&id) {
             shard.hinters.insert(origin, mark);
         }

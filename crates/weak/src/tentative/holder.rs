@@ -6,14 +6,15 @@ use super::kept_values::{Keeper, KeptValues};
 use super::overlays::Source;
 use super::withheld::Withheld;
 use super::{Shard, Tentative, TentativeContext};
+use bytes::Bytes;
 use instruments::Planted;
 use proto::ids::GroupId;
 use proto::lifetime::ValuesReport;
 use proto::peer::Message;
 use proto::tentative::{Operation, Origin};
-use shard::ShardMachine;
 use shard::arbitration::Supply;
-use shard::followed::Followed;
+use shard::arbitration::overlay::Held;
+use shard::{Followed, ShardMachine};
 use worker::memory::Memory;
 
 impl Shard {
@@ -32,6 +33,11 @@ impl Shard {
     /// This node's copy of the value that a write needs.
     pub fn own_copy(&self, machine: &ShardMachine, operation: &Operation) -> Supply {
         self.kept.copy_for(Some(machine), &self.holdings, operation).map_or(Supply::Nothing, Supply::Value)
+    }
+
+    /// The durable unresolved writes of a key, in the order of their stamps.
+    pub fn writes_of(&self, machine: &ShardMachine, key: &Bytes) -> Vec<Held<'_>> {
+        self.holdings.visible(key, machine.resolved(), None)
     }
 
     /// The cache of views, and what they are made of.
@@ -79,7 +85,7 @@ impl Tentative {
         duplicates.sort_unstable();
         self.with_keeper(ctx, id, |kept, keeper, machine| {
             if let Some(machine) = machine {
-                kept.follow(keeper, Some(machine), expired, (machine.arbitration.marks(), &duplicates));
+                kept.follow(keeper, Some(machine), expired, (machine.resolved(), &duplicates));
             }
         });
     }
@@ -134,7 +140,7 @@ impl Tentative {
     pub fn keep_values(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         self.tentative_applied(ctx, id);
         if let Some(machine) = ctx.groups.shard(id) {
-            ctx.heard.share(id, machine.state.last());
+            ctx.heard.share(id, machine.last());
         }
         self.with_keeper(ctx, id, |kept, keeper, machine| {
             machine.into_iter().for_each(|it| kept.keep_all(keeper, it))

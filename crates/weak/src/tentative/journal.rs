@@ -57,7 +57,7 @@ enum Live {
 
 /// The bookkeeping of the journal.
 #[derive(Debug, Default)]
-pub struct Journal {
+pub(super) struct Journal {
     newest: LogIndex,
     durable: LogIndex,
     mark: LogIndex,
@@ -72,7 +72,7 @@ pub struct Journal {
 impl Journal {
     /// Decodes the entries found at startup. An undecodable entry is an error, because skipping it
     /// could lose a write.
-    pub fn recover(found: RecoveredGroup) -> Result<(Journal, Vec<(LogIndex, JournalEntry)>), String> {
+    pub(super) fn recover(found: RecoveredGroup) -> Result<(Journal, Vec<(LogIndex, JournalEntry)>), String> {
         let mark = found.mark.map_or(LogIndex(0), |(index, _)| index);
         let mut journal = Journal { newest: mark, durable: mark, mark, ..Journal::default() };
         let mut all = Vec::with_capacity(found.entries.len());
@@ -97,7 +97,7 @@ impl Journal {
     }
 
     /// Appends an entry, and returns its index.
-    pub fn push(&mut self, log: &mut SharedLog, kept: &JournalEntry) -> LogIndex {
+    pub(super) fn push(&mut self, log: &mut SharedLog, kept: &JournalEntry) -> LogIndex {
         self.append(log, postcard::to_stdvec(kept).expect("encoding to memory cannot fail").into());
         self.book(kept);
         self.newest
@@ -105,7 +105,7 @@ impl Journal {
 
     /// Like `push` of a `JournalEntry::Operation`. The write keeps the entry's bytes as its
     /// encoding.
-    pub fn push_operation(
+    pub(super) fn push_operation(
         &mut self,
         log: &mut SharedLog,
         group: GroupId,
@@ -154,36 +154,36 @@ impl Journal {
     }
 
     /// The index of the newest entry.
-    pub fn newest(&self) -> LogIndex {
+    pub(super) fn newest(&self) -> LogIndex {
         self.newest
     }
 
     /// Everything up to this index is durable.
-    pub fn durable(&self) -> LogIndex {
+    pub(super) fn durable(&self) -> LogIndex {
         self.durable
     }
 
     /// Records that everything up to `index` is durable.
-    pub fn completed(&mut self, index: LogIndex) {
+    pub(super) fn completed(&mut self, index: LogIndex) {
         self.durable = self.durable.max(index);
     }
 
     /// Records that a tentative write was resolved, at the latest by entry `by` of its shard.
-    pub fn mark_resolved(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
+    pub(super) fn mark_resolved(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
         if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.insert(index, Live::Resolved(group, by));
         }
     }
 
     /// Releases a resolved hint. A later entry records the resolution, so no snapshot is needed.
-    pub fn handed(&mut self, group: GroupId, dot: Dot) {
+    pub(super) fn handed(&mut self, group: GroupId, dot: Dot) {
         if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.remove(&index);
         }
     }
 
     /// Releases a key's value, if the journal has one.
-    pub fn release_value(&mut self, group: GroupId, key: &Bytes) {
+    pub(super) fn release_value(&mut self, group: GroupId, key: &Bytes) {
         if let Some(index) = self.replaceable.remove(&Live::Value(Box::new((group, key.clone())))) {
             self.live.remove(&index);
         }
@@ -192,7 +192,7 @@ impl Journal {
     /// Releases the entries of a shard whose local replica is gone, so that no crash can roll it
     /// back. Entries that waited for its snapshot are no longer needed. Neither is its promise,
     /// because a later replica starts from a newer state.
-    pub fn release(&mut self, group: GroupId) {
+    pub(super) fn release(&mut self, group: GroupId) {
         self.replaceable.remove(&Live::Promise(group));
         self.live.retain(|_, live| match live {
             Live::Resolved(of, _) | Live::Promise(of) => *of != group,
@@ -214,7 +214,12 @@ impl Journal {
 
     /// Writes a new mark just below the oldest live entry, if that releases many entries, or the
     /// journal has `outgrown` its bound or pins the log's oldest segment.
-    pub fn tidy(&mut self, log: &mut SharedLog, outgrown: bool, snapshot: &impl Fn(GroupId) -> LogIndex) {
+    pub(super) fn tidy(
+        &mut self,
+        log: &mut SharedLog,
+        outgrown: bool,
+        snapshot: &impl Fn(GroupId) -> LogIndex,
+    ) {
         let first = self.first_live(snapshot);
         let mark = LogIndex((first.0 - 1).min(self.durable.0));
         let step = if outgrown || log.pinned_by() == Some(JOURNAL) { 1 } else { MARK_STEP };

@@ -77,7 +77,7 @@ impl Tentative {
 
     /// At the leader, handles a query from a node without a replica: reports which writes are
     /// resolved, and unlists the origin if it requests that.
-    pub fn origin_leaving(
+    pub(super) fn origin_leaving(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -86,7 +86,7 @@ impl Tentative {
         since: Option<Timestamp>,
     ) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
-        let listed = machine.origins.get(origin).map(|listing| listing.since.unwrap_or_default());
+        let listed = machine.origins().get(origin).map(|listing| listing.since.unwrap_or_default());
         if origin.node != from {
             return;
         }
@@ -99,13 +99,13 @@ impl Tentative {
             leader_state.propose_left(origin, since.unwrap_or_default());
             ctx.dirty.insert(id);
         }
-        let (resolved, at) = (machine.arbitration.marks().clone(), machine.state.last());
+        let (resolved, at) = (machine.resolved().clone(), machine.last());
         ctx.outbox.send(from, Message::OriginState { group: id, origin, resolved, at, since: listed });
     }
 
     /// Handles the leader's report of which writes are resolved and since when it lists this
     /// origin.
-    pub fn left_behind(
+    pub(super) fn left_behind(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
@@ -129,24 +129,33 @@ impl Tentative {
     }
 
     /// At the leader, reports what has become of the values that such an origin has renewed.
-    pub fn summaries_wanted(ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, keys: Vec<Bytes>) {
+    pub(super) fn summaries_wanted(
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        keys: Vec<Bytes>,
+    ) {
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let with_summary = |key: Bytes| {
-            let summary = machine.state.get(&key).map(|item| ValueSummary {
+            let summary = machine.state().get(&key).map(|item| ValueSummary {
                 born_ms: item.past.born_ms(),
                 elements: item.value.elements() as u64,
             });
             (key, summary)
         };
         let values =
-            keys.into_iter().filter(|key| machine.state.covers(slot_of(key))).map(with_summary).collect();
-        let report =
-            ValuesReport { resolved: machine.arbitration.marks().clone(), at: machine.state.last(), values };
+            keys.into_iter().filter(|key| machine.state().covers(slot_of(key))).map(with_summary).collect();
+        let report = ValuesReport { resolved: machine.resolved().clone(), at: machine.last(), values };
         ctx.outbox.send(from, Message::Summaries { group: id, report: Box::new(report) });
     }
 
     /// Drops the writes that the leader reports as resolved, once their values are checked.
-    pub fn values_reported(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, report: &ValuesReport) {
+    pub(super) fn values_reported(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        report: &ValuesReport,
+    ) {
         if is_left_behind(ctx, id)
             && self.follow_report(ctx, id, report)
             && self.prune(id, &report.resolved, report.at, LogIndex(0))

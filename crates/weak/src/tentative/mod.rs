@@ -69,30 +69,29 @@ mod weak_reads;
 mod weak_requests;
 mod withheld;
 
-pub use journal::Journal;
-pub use request_queue::Waiting;
-pub use unresolved::Unresolved;
+use journal::Journal;
+use request_queue::Waiting;
+use unresolved::Unresolved;
 pub use weak_requests::{Weak, WeakRequest};
 
 pub use context::{Groups, TentativeContext};
 pub use lost_state::skip_released_numbers;
-pub use replicate::WriteBatch;
 
 use delayed_replies::DelayedReplies;
 use group::UnresolvedWrites;
 use hints::Hints;
-use instruments::Planted;
+use instruments::{Planted, impossible};
 use maps::{GroupMap, SmallMap};
 use own_watermark::OwnWatermark;
 use pending_watermarks::PendingWatermarks;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, CoreId, GroupId, LogIndex, NodeId};
+use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
-use shard::ShardMachine;
+use replicate::WriteBatch;
 use shard::arbitration::KeptValue;
-use shard::followed::Interest;
+use shard::{Interest, ShardMachine};
 use std::collections::VecDeque;
 use storage::log::RecoveredGroup;
 use streams::{StreamId, Streams};
@@ -153,10 +152,10 @@ pub struct Tentative {
     hints: Hints,
     hint_floors: hint_floors::HintFloors,
     /// The watermarks of all origins.
-    pub watermarks: Watermarks,
+    pub(crate) watermarks: Watermarks,
     to_complete: PendingWatermarks,
     /// Finds forwarded writes that arrive twice.
-    pub once: SeenForwards,
+    once: SeenForwards,
     pending: VecDeque<(LogIndex, Pending)>,
     /// The journal's newest entry in the last closed batch.
     sealed: LogIndex,
@@ -168,7 +167,7 @@ pub struct Tentative {
 #[derive(Debug, Default)]
 pub struct Shard {
     /// The unresolved writes.
-    pub holdings: Unresolved,
+    holdings: Unresolved,
     /// The values that they may need, their cached views, and the copies that this node needs as
     /// leader.
     kept: kept_values::KeptValues,
@@ -180,7 +179,7 @@ pub struct Shard {
     /// The memory of all these, as last added to the node's.
     counted_bytes: u64,
     /// Waiting causal and eventual requests.
-    pub waiting: Waiting,
+    waiting: Waiting,
     /// The progress of each origin that has unresolved writes here.
     oldest: SmallMap<Origin, retransmit::Oldest>,
     /// When to ask again for what requests wait for, or about writes that were left behind.
@@ -324,6 +323,66 @@ impl Tentative {
         }
     }
 
+    /// Handles a message between the holders of tentative writes and their leaders.
+    pub fn receive(&mut self, ctx: &mut TentativeContext<'_>, sender: CoordinatorId, message: Message) {
+        let from = sender.node();
+        match message {
+            Message::CopiesWanted { group, dots, as_of } => {
+                self.copies_wanted(ctx, from, group, (dots, as_of))
+            }
+            Message::Copies { group, copies } => self.copies_received(ctx, from, group, copies),
+            Message::HintPromiseWanted { group } => self.hint_promise_wanted(ctx, from, group),
+            Message::HintPromise { group, promise } => self.hint_promised(ctx, from, group, promise),
+            Message::ReplicateTentative { group, origin, after, operations, covered } => {
+                self.replicated(ctx, from, group, WriteBatch { origin, after, operations, covered })
+            }
+            Message::TentativeWanted { group, covered } => self.wanted(ctx, from, group, &covered),
+            Message::TentativeStored { group, origin, number } => {
+                self.stored(ctx, from, group, origin, number)
+            }
+            Message::ProposeTentative { group, operations } => self.submitted(ctx, from, group, operations),
+            Message::HandOffHints { group, operations } => self.handle_hints(ctx, from, group, operations),
+            Message::Heard { group, at, clock, wants_promise } => {
+                self.hear(ctx, from, group, (at, clock), wants_promise)
+            }
+            Message::OriginLeaving { group, origin, since } => {
+                self.origin_leaving(ctx, from, group, origin, since)
+            }
+            Message::OriginState { group, origin, resolved, at, since } => {
+                self.left_behind(ctx, group, (origin, since), &resolved, at)
+            }
+            Message::SummariesWanted { group, keys } => Tentative::summaries_wanted(ctx, from, group, keys),
+            Message::Summaries { group, report } => self.values_reported(ctx, group, &report),
+            Message::LeftoversWanted { group, origin } => {
+                self.handle_leftovers_query(ctx, from, group, origin)
+            }
+            Message::NoLeftovers { group, origin } => self.no_leftovers(from, group, origin),
+            Message::Watermark { watermarks } => self.folded(ctx, from, watermarks),
+            Message::PendingWatermark(pending) => self.pending_watermark(ctx, from, pending),
+            Message::ResolvedWanted { group, origin } => {
+                self.handle_resolved_query(ctx, sender, group, origin)
+            }
+            Message::Resolved { group, origin, number, at } => {
+                self.resolved_elsewhere(group, origin, number, at)
+            }
+            Message::GcFloorWanted { group } => self.handle_promise_request(ctx, from, group),
+            Message::GcFloorPromise { group, origin, gc_floor } => {
+                self.handle_promise(ctx, from, group, origin, gc_floor)
+            }
+            _ => impossible(),
+        }
+    }
+
+    /// Whether a forwarded write arrives for the first time.
+    pub fn is_first_forward(&mut self, from: CoordinatorId, incarnation: Incarnation, id: u64) -> bool {
+        self.once.is_first(from, incarnation, id)
+    }
+
+    /// The number of a shard's unresolved writes that were accepted up to this time.
+    pub fn taken_by(&self, group: GroupId, at: Timestamp) -> usize {
+        self.shard(group).map_or(0, |shard| shard.holdings.taken_by(at))
+    }
+
     /// All unresolved writes on this worker, hints included.
     pub fn writes(&self) -> impl Iterator<Item = (GroupId, &Operation)> {
         let all = self.shards.iter().map(|(id, shard)| (*id, &shard.holdings)).chain(self.hints.holdings());
@@ -411,11 +470,11 @@ impl Tentative {
     /// The dots of other origins of which a shard lacks no write. An origin's messages cover only
     /// the shards in which it writes; its watermarks cover the rest.
     pub(crate) fn coverage(&self, id: GroupId, machine: &ShardMachine) -> Dots {
-        let marks = machine.arbitration.marks();
+        let marks = machine.resolved();
         let mut covered =
             self.shards.get(&id).map(|shard| shard.holdings.complete(marks)).unwrap_or_default();
         covered.join(marks);
-        for watermark in self.watermarks.newest_by(machine.state.last()) {
+        for watermark in self.watermarks.newest_by(machine.last()) {
             covered.add(Dot { origin: watermark.origin, number: watermark.number });
         }
         covered.retain(|dot| dot.origin != self.origin && !dot.origin.is_hints());
@@ -435,7 +494,7 @@ impl Tentative {
 
 impl UnresolvedWrites for Tentative {
     fn is_settled(&self, group: GroupId, dots: &Dots, machine: &ShardMachine) -> bool {
-        let (marks, origins) = (machine.arbitration.marks(), &machine.origins);
+        let (marks, origins) = (machine.resolved(), machine.origins());
         let settles = |shard: &Shard| shard.holdings.is_settled(dots, marks, origins, self.own());
         dots.is_empty() || self.shards.get(&group).is_some_and(settles)
     }

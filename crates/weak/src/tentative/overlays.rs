@@ -20,10 +20,9 @@ use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Dots, Operation, Origin};
 use proto::time::Mono;
-use shard::ShardMachine;
 use shard::arbitration::overlay::Held;
 use shard::arbitration::{KeyView, Supply};
-use shard::followed::Followed;
+use shard::{Followed, ShardMachine};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -83,7 +82,7 @@ impl Source<'_> {
             return false;
         }
         let mut after = view.included().clone();
-        after.join(self.machine.arbitration.marks());
+        after.join(self.machine.resolved());
         self.visible(key, &after, viewer)
             .into_iter()
             .all(|held| view.extend(self.machine.into(), held, self.now_ms, &|it| self.supply(it)))
@@ -129,9 +128,9 @@ impl Overlays {
         key: &Bytes,
         viewer: Viewer,
     ) -> Result<Box<KeyView>, MissingDependency> {
-        if self.as_of != source.machine.state.last() {
+        if self.as_of != source.machine.last() {
             self.clear();
-            self.as_of = source.machine.state.last();
+            self.as_of = source.machine.last();
         }
         if let Some(mut view) = self.remove(&(key.clone(), viewer))
             && source.update(key, viewer, &mut view)
@@ -151,7 +150,7 @@ impl Overlays {
         except: Option<&ClientRequestId>,
     ) -> Result<Box<KeyView>, MissingDependency> {
         self.pace.check(source, key)?;
-        let mut writes = source.visible(key, source.machine.arbitration.marks(), viewer);
+        let mut writes = source.visible(key, source.machine.resolved(), viewer);
         writes.retain(|held| except.is_none() || held.operation.client.as_ref() != except);
         self.pace.built(source.now, writes.len());
         Ok(Box::new(KeyView::new(source.machine.into(), key, source.now_ms, &writes, &|it| {
@@ -188,7 +187,7 @@ impl Overlays {
 
     /// Moves the views to the machine's present state.
     pub(super) fn follow(&mut self, machine: &ShardMachine, followed: &Followed) {
-        let before = std::mem::replace(&mut self.as_of, machine.state.last());
+        let before = std::mem::replace(&mut self.as_of, machine.last());
         if before == self.as_of {
             return;
         }

@@ -120,7 +120,7 @@ impl PendingWatermarks {
             // Use only the marks of a local replica, not its list of origins: the replica may be
             // behind and not list the origin yet.
             let here = ctx.groups.shard(*id);
-            let here = here.map(|machine| (machine.arbitration.mark(origin), machine.state.last()));
+            let here = here.map(|machine| (machine.resolved().of(origin), machine.last()));
             let told = self.resolved.get(&(*id, origin)).copied();
             let (resolved, at) =
                 here.filter(|(mark, _)| mark >= number).or(here.max(told)).unwrap_or_default();
@@ -151,7 +151,7 @@ impl Tentative {
     }
 
     /// Handles an origin's pending watermark.
-    pub fn pending_watermark(
+    pub(super) fn pending_watermark(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -223,7 +223,7 @@ impl Tentative {
     }
 
     /// At a shard's leader, reports up to which number an origin's writes are resolved.
-    pub fn handle_resolved_query(
+    pub(super) fn handle_resolved_query(
         &self,
         ctx: &mut TentativeContext<'_>,
         from: CoordinatorId,
@@ -231,13 +231,13 @@ impl Tentative {
         origin: Origin,
     ) {
         if let Some((machine, _)) = ctx.groups.led(id) {
-            let (number, at) = (resolved(machine, ctx.routing, origin), machine.state.last());
+            let (number, at) = (resolved(machine, ctx.routing, origin), machine.last());
             ctx.outbox.answer(from, Message::Resolved { group: id, origin, number, at });
         }
     }
 
     /// Records such a report from a shard's leader.
-    pub fn resolved_elsewhere(&mut self, id: GroupId, origin: Origin, number: u64, at: Timestamp) {
+    pub(super) fn resolved_elsewhere(&mut self, id: GroupId, origin: Origin, number: u64, at: Timestamp) {
         // A pending watermark may list a write that an earlier, complete one covers.
         if self.watermarks.newest_of(origin) < number || self.to_complete.pending.contains_key(&origin) {
             self.to_complete.resolved.insert((id, origin), (number, at));
@@ -289,14 +289,14 @@ impl Tentative {
 /// The number up to which the writes of an origin are resolved, as the leader of the shard has it.
 /// Once the node is removed and the shard does not list the origin any more, nothing is left.
 fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
-    let is_over = routing.is_former(origin.node) && machine.origins.get(origin).is_none();
-    if is_over { LAST_NUMBER } else { machine.arbitration.mark(origin) }
+    let is_over = routing.is_former(origin.node) && machine.origins().get(origin).is_none();
+    if is_over { LAST_NUMBER } else { machine.resolved().of(origin) }
 }
 
 /// The final watermarks of removed nodes, for all numbers. Each is complete once every shard has
 /// closed the origin.
 fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<PendingWatermark> {
-    let marks = ctx.groups.shards().flat_map(|machine| machine.arbitration.marks().iter());
+    let marks = ctx.groups.shards().flat_map(|machine| machine.resolved().iter());
     let is_open = |origin: &Origin| {
         !origin.is_hints() && ctx.routing.is_former(origin.node) && known.newest_of(*origin) < LAST_NUMBER
     };

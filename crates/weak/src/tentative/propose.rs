@@ -31,7 +31,7 @@ impl Tentative {
             return;
         };
         let holdings = &*holdings;
-        let (marks, wall_ms, own) = (machine.arbitration.marks(), ctx.now.wall_ms, self.origin);
+        let (marks, wall_ms, own) = (machine.resolved(), ctx.now.wall_ms, self.origin);
         let (replicas, at) = (ctx.routing.replicas(id), ctx.clock.peek(wall_ms));
         let mut proposer = Proposer {
             group: id,
@@ -91,7 +91,7 @@ impl Tentative {
 
     /// Handles writes that another node sent for proposal. Proposes them if this node leads the
     /// shard.
-    pub fn submitted(
+    pub(super) fn submitted(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -103,8 +103,8 @@ impl Tentative {
         else {
             return;
         };
-        let marks = machine.arbitration.marks();
-        let mut too_early = machine.rebuilds.was_force_recovered().then_some(too_early);
+        let marks = machine.resolved();
+        let mut too_early = machine.rebuilds().was_force_recovered().then_some(too_early);
         let is_all_there =
             too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
         let (own, replicas, at) = (self.origin, ctx.routing.replicas(id), ctx.clock.peek(ctx.now.wall_ms));

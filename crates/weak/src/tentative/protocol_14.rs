@@ -50,7 +50,7 @@ impl LockWait {
         let (true, Weak::Write { action, .. }, None) = (is_used(ctx), &request.what, &request.session) else {
             return None;
         };
-        let prepared = ctx.groups.shard(id)?.batches.prepared()?;
+        let prepared = ctx.groups.shard(id)?.batches().prepared()?;
         let age = Duration::from_millis(ctx.now.wall_ms.saturating_sub(prepared.locked_at.wall_ms()));
         if age >= LOCK_TIMEOUT || !action.writes().any(|write| prepared.locks.block_write(write)) {
             return None;

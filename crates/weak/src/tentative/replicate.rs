@@ -28,15 +28,15 @@ use std::collections::BTreeSet;
 const BACKLOG_AGE_MS: u64 = 2_000;
 
 /// Consecutive writes of one origin, as carried by a message.
-pub struct WriteBatch {
+pub(super) struct WriteBatch {
     /// The origin.
-    pub origin: Origin,
+    pub(super) origin: Origin,
     /// The receiver must have everything up to this number.
-    pub after: u64,
+    pub(super) after: u64,
     /// The writes.
-    pub operations: Vec<SharedOperation>,
+    pub(super) operations: Vec<SharedOperation>,
     /// With these writes the receiver lacks nothing up to this number.
-    pub covered: u64,
+    pub(super) covered: u64,
 }
 
 impl Tentative {
@@ -209,7 +209,7 @@ impl Tentative {
     }
 
     /// Stores writes received from another node. If this node leads, also proposes them.
-    pub fn replicated(
+    pub(super) fn replicated(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -220,7 +220,7 @@ impl Tentative {
         if !ctx.takes_entries {
             return; // the sender repeats it
         }
-        let Some(mark) = ctx.groups.shard(id).map(|machine| machine.arbitration.mark(origin)) else { return };
+        let Some(mark) = ctx.groups.shard(id).map(|machine| machine.resolved().of(origin)) else { return };
         let is_anothers = origin != self.origin && !origin.is_hints();
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
@@ -307,7 +307,7 @@ impl Tentative {
     }
 
     /// Handles a replica's report of the numbers up to which it has the writes of a shard.
-    pub fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
+    pub(super) fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
         let (own, now) = (self.own(), ctx.now.mono);
         let Some(shard) = self.shards.get(&id) else { return };
         let mut known = shard.holdings.all_covered();
@@ -327,14 +327,13 @@ impl Tentative {
                 && shard.holdings.run(origin, has.of(origin)).next().is_none()
                 && let Some(machine) = ctx.groups.shard(id)
             {
-                ctx.outbox
-                    .send(from, held(id, dot, Vec::new(), &shard.holdings, machine.arbitration.marks()));
+                ctx.outbox.send(from, held(id, dot, Vec::new(), &shard.holdings, machine.resolved()));
             }
         }
     }
 
     /// Handles a replica's acknowledgement that writes of this origin are durable there.
-    pub fn stored(
+    pub(super) fn stored(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -355,11 +354,11 @@ impl Tentative {
         self.follow_log(ctx, id);
         self.send_deferred_copies(ctx, id);
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
-        let marks = machine.arbitration.marks();
+        let marks = machine.resolved();
         if let Some(shard) = self.shards.get_mut(&id) {
             hints::report_resolved(id, &mut shard.hinters, marks, ctx.outbox);
         }
-        if self.prune(id, marks, machine.state.last(), view.applied) {
+        if self.prune(id, marks, machine.last(), view.applied) {
             ctx.memory.note_resolved();
             self.send_ready_replies(ctx);
             if ctx.config.planted.is(Planted::WatermarkCoversUnresolved) {

@@ -55,7 +55,7 @@ struct WaitingRequest {
 
 /// The requests that wait at one shard.
 #[derive(Debug, Default)]
-pub struct Waiting {
+pub(super) struct Waiting {
     requests: Vec<WaitingRequest>,
     /// The safe time that the requests need.
     wanted: Timestamp,
@@ -96,7 +96,7 @@ impl WaitingRequest {
 
 impl Waiting {
     /// Whether no request waits.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 

@@ -140,7 +140,7 @@ impl Tentative {
         // Such a leader counts the arrivals of a write to find its predecessors lost
         // (`lost_writes`).
         let may_be_recovered =
-            ctx.groups.shard(id).is_none_or(|machine| machine.rebuilds.was_force_recovered());
+            ctx.groups.shard(id).is_none_or(|machine| machine.rebuilds().was_force_recovered());
         for (origin, number) in shard
             .holdings
             .oldest()
@@ -219,7 +219,7 @@ impl Tentative {
         let Some(shard) = self.shards.get(&id) else { return };
         let mut covered = shard.holdings.all_reached();
         if let Some(machine) = ctx.groups.shard(id) {
-            covered.join(machine.arbitration.marks());
+            covered.join(machine.resolved());
         }
         ctx.outbox.send(to, Message::TentativeWanted { group: id, covered });
     }

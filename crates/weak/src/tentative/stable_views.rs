@@ -57,7 +57,7 @@ impl StableView {
 impl<'a> StableSource<'a> {
     /// The writes of a key that were resolved after this time.
     fn resolved_after(self, key: &'a Bytes, time: Timestamp) -> impl Iterator<Item = (Held<'a>, Timestamp)> {
-        let is_omitted = self.committed.arbitration.planted.is(Planted::ResolvedWritesOmitted);
+        let is_omitted = self.committed.arbitration.planted().is(Planted::ResolvedWritesOmitted);
         let images = self.newest.machine.images().filter(|_| !is_omitted);
         images.into_iter().flat_map(move |images| images.writes_after(key, time))
     }
@@ -77,9 +77,9 @@ impl<'a> StableSource<'a> {
                 }
             }
         }
-        after.join(machine.arbitration.marks());
+        after.join(machine.resolved());
         progress.dots.join(&after);
-        progress.as_of = machine.state.last();
+        progress.as_of = machine.last();
         for held in
             holdings.visible_up_to(key, &after, self.newest.unsure(viewer), |origin| lens.last_of(origin))
         {
@@ -111,7 +111,7 @@ impl<'a> StableSource<'a> {
         let mut writes = self.examine(key, Viewer::Writer, &mut Progress::default());
         writes.retain(|it| it.operation.dot.number <= held.of(it.operation.dot.origin));
         writes.retain(|it| !is_duplicate(self.committed, it.operation));
-        let (mut includes, mut hides_resolved) = (machine.arbitration.marks().clone(), false);
+        let (mut includes, mut hides_resolved) = (machine.resolved().clone(), false);
         for (Held { operation: later, .. }, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);
             let Dot { origin, number } = later.dot;
@@ -130,8 +130,8 @@ impl<'a> StableSource<'a> {
         {
             value = kept.clone();
         }
-        value.add(key, &machine.filters, &writes, &held);
-        let is_resolved = operation.dot.number <= machine.arbitration.mark(operation.dot.origin);
+        value.add(key, machine.filters(), &writes, &held);
+        let is_resolved = operation.dot.number <= machine.resolved().of(operation.dot.origin);
         // The log's copy was made from all that its maker had, and may depend on hidden writes.
         // A spare copy may be from a later state than this replica's.
         let logged = if is_resolved { attached_copy(operation) } else { Supply::Missing };
@@ -161,7 +161,7 @@ impl<'a> StableSource<'a> {
         };
         born_ms >= time.wall_ms()
             || self.resolved_after(key, time).any(|(write, _)| creates(write.operation))
-            || holdings.visible(key, machine.arbitration.marks(), None).iter().any(|it| creates(it.operation))
+            || holdings.visible(key, machine.resolved(), None).iter().any(|it| creates(it.operation))
     }
 }
 

@@ -74,7 +74,7 @@ impl Tentative {
         };
         let safe = machine.safe_time_for_read(read);
         if request.session.is_some() && turn.lens.is_none() && machine.shows_later_version(read) {
-            return Err(MissingDependency::Time(machine.state.last()));
+            return Err(MissingDependency::Time(machine.last()));
         }
         let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
         let source = views.source;
@@ -85,7 +85,7 @@ impl Tentative {
         let beneath = keys.iter().find_map(|key| scene.version_beneath(source, key));
         let mut own_dots = Dots::NONE;
         keys.iter().for_each(|key| scene.join_own_writes(source, key, &mut own_dots));
-        keys.retain(|key| past.is_some() || source.holdings.has_key_after(key, machine.arbitration.marks()));
+        keys.retain(|key| past.is_some() || source.holdings.has_key_after(key, machine.resolved()));
         let mut taken = Vec::with_capacity(keys.len());
         let has_all =
             keys.iter().try_for_each(|key| views.take(scene, key, Viewer::Reader).map(|it| taken.push(it)));
@@ -134,7 +134,7 @@ impl Tentative {
         let (keys, now_ms) = (distinct_keys(read), ctx.now_ms(machine));
         let time = turn.lens.map_or_else(|| machine.safe_time_for_read(read), Lens::time);
         if turn.lens.is_none() && machine.shows_later_version(read) {
-            return Err(MissingDependency::Time(machine.state.last()));
+            return Err(MissingDependency::Time(machine.last()));
         }
         let skips_writes = ctx.config.planted.is(Planted::SequentialSkipsWrites);
         if !skips_writes && self.awaits_resolution((id, machine), keys.as_deref(), session) {
@@ -176,7 +176,7 @@ impl Tentative {
         keys: Option<&[&Bytes]>,
         session: &Session,
     ) -> bool {
-        let (Some(shard), marks) = (self.shards.get(&id), machine.arbitration.marks()) else { return false };
+        let (Some(shard), marks) = (self.shards.get(&id), machine.resolved()) else { return false };
         session.dots.iter().any(|dot| {
             let mark = marks.of(dot.origin);
             let has_write = |key: &&Bytes| {

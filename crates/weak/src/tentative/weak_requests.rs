@@ -262,8 +262,8 @@ pub(super) fn is_wait_query(what: &Weak) -> bool {
 /// very shard, which can come from an origin whose listing is not applied here yet, or be a hint,
 /// whose origin is never listed.
 fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
-    let marks = machine.arbitration.marks();
-    dots.iter().all(|dot| dot.number <= marks.of(dot.origin) || machine.origins.get(dot.origin).is_some())
+    let marks = machine.resolved();
+    dots.iter().all(|dot| dot.number <= marks.of(dot.origin) || machine.origins().get(dot.origin).is_some())
 }
 
 impl Tentative {
@@ -279,7 +279,7 @@ impl Tentative {
         if dots.is_empty() {
             return Ok(());
         }
-        let (marks, origins) = (machine.arbitration.marks(), &machine.origins);
+        let (marks, origins) = (machine.resolved(), machine.origins());
         let unstable = lens.map(|lens| lens.unstable(dots));
         let dots = unstable.as_ref().unwrap_or(dots);
         let has_all =
@@ -295,7 +295,7 @@ impl Tentative {
     /// keys only.
     pub fn has_overlay(&self, id: GroupId, read: &Read, machine: &ShardMachine) -> bool {
         self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()).is_some_and(|shard| {
-            let has_writes = |key| shard.holdings.has_key_after(key, machine.arbitration.marks());
+            let has_writes = |key| shard.holdings.has_key_after(key, machine.resolved());
             keys_of_read(read).unwrap_or_default().into_iter().any(has_writes)
         })
     }
@@ -312,7 +312,7 @@ impl Tentative {
         (seen, dots): (&mut Timestamp, &mut Dots),
     ) -> Result<(), MissingDependency> {
         // A compacted history leaves its dots to all keys of its slot, even if the lens hides it.
-        if let Some(lens) = lens.filter(|lens| lens.time() < shard.1.arbitration.compacted()) {
+        if let Some(lens) = lens.filter(|lens| lens.time() < shard.1.arbitration().compacted()) {
             *dots = lens.cap_dots(dots);
         }
         // A lagging replica holds writes that are resolved elsewhere. Their dots need no wait.

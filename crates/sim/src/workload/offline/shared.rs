@@ -203,7 +203,7 @@ impl SharedKeys {
         let is_resolved = |(group, Renewal { dot, lost_replica, .. }): &mut (GroupId, Renewal)| {
             number_of(dot.origin.node) == node
                 && match core.of(*group).shard_machine(*group) {
-                    Some(shard) => shard.arbitration.mark(dot.origin) >= dot.number,
+                    Some(shard) => shard.resolved().of(dot.origin) >= dot.number,
                     None => *lost_replica && core.unresolved_writes() == 0,
                 }
         };

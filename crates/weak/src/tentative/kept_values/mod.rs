@@ -30,10 +30,9 @@ use proto::ops::single_key;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Now;
 use proto::wire::SharedOperation;
-use shard::ShardMachine;
 use shard::arbitration::overlay::Held;
 use shard::arbitration::{KeptValue, is_duplicate};
-use shard::origin_filters::OriginFilters;
+use shard::{OriginFilters, ShardMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::state::{Item, ItemRef, encode_item};
@@ -88,7 +87,7 @@ impl Kept {
         complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
         let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
         self.value.exclude(machine.into_iter().flat_map(|machine| future_duplicates(machine, &writes)));
-        self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete)
+        self.value.add(key, machine.map_or(&none, |machine| machine.filters()), &writes, &complete)
     }
 
     /// Its item with the writes that are still unresolved, unless they end the value. A record with
@@ -112,7 +111,7 @@ impl Kept {
 /// Those of these writes that this state has not resolved, and whose request IDs it has used.
 fn future_duplicates(machine: &ShardMachine, writes: &[Held<'_>]) -> impl Iterator<Item = Dot> {
     let is_future_duplicate = move |it: &&Operation| {
-        it.dot.number > machine.arbitration.mark(it.dot.origin) && is_duplicate(machine, it)
+        it.dot.number > machine.resolved().of(it.dot.origin) && is_duplicate(machine, it)
     };
     writes.iter().map(|held| held.operation).filter(is_future_duplicate).map(|it| it.dot)
 }
@@ -171,7 +170,7 @@ impl Keeper<'_> {
     fn has_late_renewal(&self, machine: &ShardMachine, key: &Bytes) -> bool {
         let born_ms = committed_birth_ms(machine, key);
         let expiry_ms = self.lost_renewal_of(key, born_ms, u64::MAX).and_then(|it| it.found()?.expires_at_ms);
-        expiry_ms.is_some_and(|ms| ms <= born_ms.unwrap_or(machine.state.last().wall_ms()))
+        expiry_ms.is_some_and(|ms| ms <= born_ms.unwrap_or(machine.last().wall_ms()))
     }
 
     /// Whether this origin's first renewal of a key after these marks can restore this value.
@@ -194,19 +193,19 @@ impl Keeper<'_> {
         if let Some(renewal) = renewal.filter(|renewal| has_found(renewal, item)).cloned()
             && is_lost(machine, key, item, &renewal)
         {
-            self.record(machine.state.last(), key, item, &renewal);
+            self.record(machine.last(), key, item, &renewal);
         }
     }
 }
 
 /// Whether a key's committed value lacks a part of a renewed item, and no client has deleted it.
 fn is_lost(machine: &ShardMachine, key: &[u8], item: &Item, renewal: &Operation) -> bool {
-    !machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
+    !machine.state().get(key).is_some_and(|committed| KeptValue::is_contained_in(item, &committed.to_item()))
         && !KeptValue::was_deleted(machine, key, item, renewal)
 }
 
 fn committed_birth_ms(machine: &ShardMachine, key: &[u8]) -> Option<u64> {
-    machine.state.get(key).map(|item| item.past.born_ms())
+    machine.state().get(key).map(|item| item.past.born_ms())
 }
 
 /// Whether a renewal continues a value that another write found expired.
@@ -362,7 +361,7 @@ impl KeptValues {
     }
 
     fn await_expiry(&mut self, machine: &ShardMachine, key: &Bytes) {
-        if let Some(at_ms) = machine.state.get(key).and_then(ItemRef::expires_at_ms) {
+        if let Some(at_ms) = machine.state().get(key).and_then(ItemRef::expires_at_ms) {
             self.renewed.insert((at_ms, Bytes::copy_from_slice(key)));
         }
     }
@@ -422,7 +421,7 @@ impl KeptValues {
         let resolved: BTreeSet<&Bytes> =
             holdings.resolved_by(marks).filter_map(|it| single_key(&it.write)).collect();
         for key in resolved {
-            let is_replay = machine.is_some_and(|machine| self.is_later(key, machine.state.last()));
+            let is_replay = machine.is_some_and(|machine| self.is_later(key, machine.last()));
             if is_replay && holdings.has_key_after(key, marks) {
                 continue;
             }
@@ -443,7 +442,7 @@ impl KeptValues {
         (marks, duplicates): (&Dots, &[Dot]),
     ) -> bool {
         let holdings = keeper.holdings;
-        let committed = machine.and_then(|machine| machine.state.stored(key));
+        let committed = machine.and_then(|machine| machine.state().stored(key));
         // The resolved writes may have expired before a renewal reached the log. If a snapshot has
         // resolved them, this replica has never had their value. Only the elements of a collection
         // show whether a later value has their effects.
@@ -571,7 +570,7 @@ fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kep
     if is_lost(machine, key, item, &renewal)
         && let Some(newest) = kept.newest_item(key, Some(machine), keeper.holdings)
     {
-        keeper.record(machine.state.last(), key, &newest, &renewal);
+        keeper.record(machine.last(), key, &newest, &renewal);
     }
 }
 

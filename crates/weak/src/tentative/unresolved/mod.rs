@@ -26,8 +26,8 @@ use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use retries::Retries;
+use shard::Origins;
 use shard::arbitration::overlay::Held;
-use shard::origins::Origins;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -39,15 +39,15 @@ const OVERHEAD_BYTES: usize = 512;
 
 /// One tentative write.
 #[derive(Debug)]
-pub struct UnresolvedWrite {
+pub(super) struct UnresolvedWrite {
     /// The write as its origin accepted it.
-    pub operation: SharedOperation,
+    pub(super) operation: SharedOperation,
     /// Its index in the journal.
-    pub at: LogIndex,
+    pub(super) at: LogIndex,
     /// When it arrived.
-    pub since: Mono,
+    pub(super) since: Mono,
     /// Whether it is durable here.
-    pub is_durable: bool,
+    pub(super) is_durable: bool,
     /// The memory that its value will need beyond the size of the write. Only its origin counts
     /// that.
     reserved_bytes: u32,
@@ -75,7 +75,7 @@ struct OriginWrites {
 
 /// The unresolved writes of one shard.
 #[derive(Debug, Default)]
-pub struct Unresolved {
+pub(super) struct Unresolved {
     by_origin: SmallMap<Origin, OriginWrites>,
     /// By the hash of the key.
     by_key: BTreeSet<(u64, Dot)>,
@@ -89,32 +89,32 @@ pub struct Unresolved {
     /// For each other replica the number up to which it holds this origin's writes durably.
     acknowledged: SmallMap<NodeId, u64>,
     /// This origin's newest promise: it accepts no write with a lower `seen`.
-    pub promised: Timestamp,
+    pub(super) promised: Timestamp,
 }
 
 impl Unresolved {
     /// Whether no write is held.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
     /// The number of writes.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.count
     }
 
     /// The number of writes accepted up to this time.
-    pub fn taken_by(&self, at: Timestamp) -> usize {
+    pub(super) fn taken_by(&self, at: Timestamp) -> usize {
         self.iter().filter(|write| write.time <= at).count()
     }
 
     /// About how many bytes the writes take in the journal.
-    pub fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// About how much memory they occupy.
-    pub fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         self.bytes
             + self.reserved_bytes
             + OVERHEAD_BYTES * self.count
@@ -123,7 +123,7 @@ impl Unresolved {
     }
 
     /// Adds a write.
-    pub fn insert(&mut self, operation: SharedOperation, at: LogIndex, now: Mono, is_durable: bool) {
+    pub(super) fn insert(&mut self, operation: SharedOperation, at: LogIndex, now: Mono, is_durable: bool) {
         let dot = operation.dot;
         self.retries.add(&operation);
         self.count += 1;
@@ -154,7 +154,7 @@ impl Unresolved {
     }
 
     /// Restores a write from the journal at startup, for a state with these `marks`.
-    pub fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
+    pub(super) fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
         let dot = operation.dot;
         let writes = self.by_origin.entry(dot.origin).or_default();
         if operation.predecessor > writes.last.max(marks.of(dot.origin)) {
@@ -234,43 +234,43 @@ impl Unresolved {
     }
 
     /// Records that the recovered state has resolved everything up to this dot.
-    pub fn recover_mark(&mut self, mark: Dot) {
+    pub(super) fn recover_mark(&mut self, mark: Dot) {
         self.cover(mark.origin, mark.number);
         let writes = self.by_origin.entry(mark.origin).or_default();
         writes.last = writes.last.max(mark.number);
     }
 
     /// Whether a write of this origin is held.
-    pub fn holds(&self, origin: Origin) -> bool {
+    pub(super) fn holds(&self, origin: Origin) -> bool {
         self.by_origin.get(&origin).is_some_and(|writes| !writes.operations.is_empty())
     }
 
     /// The number up to which nothing of this origin is missing. Part of it may not be durable yet.
-    pub fn reached(&self, origin: Origin) -> u64 {
+    pub(super) fn reached(&self, origin: Origin) -> u64 {
         self.by_origin.get(&origin).map_or(0, |writes| writes.reached)
     }
 
     /// Records that no write of this origin up to `number` is missing, once the held writes are
     /// durable.
-    pub fn reach(&mut self, origin: Origin, number: u64) {
+    pub(super) fn reach(&mut self, origin: Origin, number: u64) {
         let writes = self.by_origin.entry(origin).or_default();
         writes.reached = writes.reached.max(number);
     }
 
     /// Records that no write of this origin up to `number` is missing, and all are durable.
-    pub fn cover(&mut self, origin: Origin, number: u64) {
+    pub(super) fn cover(&mut self, origin: Origin, number: u64) {
         let writes = self.by_origin.entry(origin).or_default();
         writes.covered = writes.covered.max(number);
         writes.reached = writes.reached.max(number);
     }
 
     /// The number up to which nothing of this origin is missing, and all of it is durable.
-    pub fn covered(&self, origin: Origin) -> u64 {
+    pub(super) fn covered(&self, origin: Origin) -> u64 {
         self.by_origin.get(&origin).map_or(0, |writes| writes.covered)
     }
 
     /// The same for all origins that have writes here, or had some.
-    pub fn all_covered(&self) -> Dots {
+    pub(super) fn all_covered(&self) -> Dots {
         self.origins().map(|origin| Dot { origin, number: self.covered(origin) }).collect()
     }
 
@@ -281,19 +281,19 @@ impl Unresolved {
     }
 
     /// The same as `all_covered`, including the writes that are not durable yet.
-    pub fn all_reached(&self) -> Dots {
+    pub(super) fn all_reached(&self) -> Dots {
         self.origins().map(|origin| Dot { origin, number: self.reached(origin) }).collect()
     }
 
     /// Marks the write with this dot as durable.
-    pub fn durable(&mut self, dot: Dot) {
+    pub(super) fn durable(&mut self, dot: Dot) {
         if let Some(held) = self.get_mut(dot) {
             held.is_durable = true;
         }
     }
 
     /// The write of this dot, if it is here.
-    pub fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
+    pub(super) fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&dot.origin)?.operations.get(&dot.number)
     }
 
@@ -302,12 +302,12 @@ impl Unresolved {
     }
 
     /// The origins that have writes here, or had some.
-    pub fn origins(&self) -> impl Iterator<Item = Origin> {
+    pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
         self.by_origin.keys().copied()
     }
 
     /// The first write of an origin after this number.
-    pub fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
+    pub(super) fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| held)
     }
 
@@ -328,7 +328,7 @@ impl Unresolved {
     }
 
     /// Records a write's new index in the journal.
-    pub fn moved(&mut self, dot: Dot, to: LogIndex) {
+    pub(super) fn moved(&mut self, dot: Dot, to: LogIndex) {
         if let Some(held) = self.get_mut(dot) {
             held.at = to;
         }
@@ -351,7 +351,7 @@ impl Unresolved {
     }
 
     /// The newest durable or resolved write of each origin except `but`.
-    pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
+    pub(super) fn newest(&self, but: Origin, marks: &Dots) -> Dots {
         let held = self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, writes)| {
             let newest = writes.operations.iter().rev().find(|(_, held)| held.is_durable);
             let number = newest.map_or(0, |(number, _)| *number);
@@ -366,7 +366,7 @@ impl Unresolved {
     /// Whether everything of this shard that these dots cover is resolved, and applied by a state
     /// with these `marks` that lists these `origins`. `own` is this node's origin with its newest
     /// durable number.
-    pub fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+    pub(super) fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
         dots.iter().all(|dot| {
             let mut unresolved = self.numbered(dot.origin, ..=dot.number);
             self.has(dot, marks, origins, own) && unresolved.all(|it| it.dot.number <= marks.of(dot.origin))
@@ -374,7 +374,7 @@ impl Unresolved {
     }
 
     /// Whether no write of this shard that these dots cover is missing here.
-    pub fn has_all(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+    pub(super) fn has_all(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
         dots.iter().all(|dot| self.has(dot, marks, origins, own))
     }
 
@@ -402,7 +402,7 @@ impl Unresolved {
 
     /// The durable writes of an origin after this number, in their order. They have no gap between
     /// them.
-    pub fn run(&self, origin: Origin, number: u64) -> impl Iterator<Item = &SharedOperation> {
+    pub(super) fn run(&self, origin: Origin, number: u64) -> impl Iterator<Item = &SharedOperation> {
         let later = self.by_origin.get(&origin).map(|writes| writes.operations.range(number + 1..));
         let mut before = None;
         later.unwrap_or_default().map_while(move |(number, held)| {
@@ -413,7 +413,7 @@ impl Unresolved {
     }
 
     /// The start of that run, up to about `bytes`.
-    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
+    pub(super) fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
         let mut left = bytes;
         let fits = |operation: &&SharedOperation| {
             let has_room = left > 0;
@@ -424,18 +424,18 @@ impl Unresolved {
     }
 
     /// The number of the newest write of an origin that is here, or was.
-    pub fn last_number(&self, origin: Origin) -> u64 {
+    pub(super) fn last_number(&self, origin: Origin) -> u64 {
         self.by_origin.get(&origin).map_or(0, |writes| writes.last)
     }
 
     /// The oldest held write of each origin, if it is durable.
-    pub fn oldest(&self) -> impl Iterator<Item = &UnresolvedWrite> {
+    pub(super) fn oldest(&self) -> impl Iterator<Item = &UnresolvedWrite> {
         let firsts = self.by_origin.values().filter_map(|writes| writes.operations.values().next());
         firsts.filter(|held| held.is_durable)
     }
 
     /// The lowest `seen` of this origin's writes that are held here.
-    pub fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
+    pub(super) fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
         self.by_origin.get(&origin)?.seen.keys().next().copied()
     }
 
@@ -445,13 +445,13 @@ impl Unresolved {
     }
 
     /// The predecessor of the next write of this origin.
-    pub fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
+    pub(super) fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
         let held = self.by_origin.get(&origin).and_then(|writes| writes.operations.keys().next_back());
         marks.of(origin).max(held.copied().unwrap_or(0))
     }
 
     /// Drops the resolved writes, and returns their dots.
-    pub fn prune(&mut self, marks: &Dots) -> Vec<Dot> {
+    pub(super) fn prune(&mut self, marks: &Dots) -> Vec<Dot> {
         let mut dropped = Vec::new();
         if self.count == 0 {
             return dropped;
@@ -484,7 +484,7 @@ impl Unresolved {
 
     /// Records that another replica holds this origin's writes durably up to `number`. Returns
     /// whether that number advanced.
-    pub fn acknowledge(&mut self, node: NodeId, number: u64) -> bool {
+    pub(super) fn acknowledge(&mut self, node: NodeId, number: u64) -> bool {
         let known = self.acknowledged.entry(node).or_default();
         let news = number > *known;
         *known = number.max(*known);
@@ -492,12 +492,12 @@ impl Unresolved {
     }
 
     /// The number up to which another replica holds this origin's writes durably.
-    pub fn acknowledged(&self, node: NodeId) -> u64 {
+    pub(super) fn acknowledged(&self, node: NodeId) -> u64 {
         self.acknowledged.get(&node).copied().unwrap_or(0)
     }
 
     /// The number of nodes, this one included, on which this origin's write is durable for certain.
-    pub fn replica_count(&self, number: u64) -> usize {
+    pub(super) fn replica_count(&self, number: u64) -> usize {
         1 + self.acknowledged.values().filter(|known| **known >= number).count()
     }
 
@@ -548,7 +548,7 @@ impl Unresolved {
 
     /// The durable writes of a key that these dots do not cover, in the order of their stamps.
     /// Those of the origin `unsure` count even if they are not durable yet.
-    pub fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
+    pub(super) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
         self.visible_up_to(key, after, unsure, |_| u64::MAX)
     }
 
