@@ -146,7 +146,7 @@ impl Coordinator {
         let gather = std::mem::replace(&mut record.plan.gather, Gather::Single);
         let (gather, mut operations) =
             cross_shard::of_operations(gather, operations).expect("reads are steps");
-        let Some((group, Operation::Together(action))) = operations.pop() else { return impossible() };
+        let Some((group, Operation::Atomic(action))) = operations.pop() else { return impossible() };
         record.plan.gather = gather;
         record.attempt.parts.push(Part::new(group, PartOperation::Write(0)));
         self.send_writes(id, vec![action]);

@@ -159,7 +159,7 @@ fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool 
     let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
         if record.body.orders_writes { group != last } else { is_announcement && has_record }
     });
-    let is_script = matches!(planned.operations[..], [(_, Operation::Together(EntryAction::Run(_)))]);
+    let is_script = matches!(planned.operations[..], [(_, Operation::Atomic(EntryAction::Run(_)))]);
     let kind = if is_script { SequencedKind::Program } else { SequencedKind::Steps };
     if !activity.admits(kind) || !would_wait && activity.optional >= MAX_OPTIONALLY_SEQUENCED || !join(record)
     {
@@ -179,11 +179,11 @@ fn join(Record { body, retry, plan: planned, .. }: &mut Record) -> bool {
         )) => false,
         Operation::Read(read) => has_keys(read),
         Operation::Write(write) => keys_of_write(write).is_some(),
-        Operation::Together(EntryAction::Together(several)) => {
+        Operation::Atomic(EntryAction::Atomic(several)) => {
             several.steps.iter().all(|step| keys_of_step(step).is_some())
         }
         // A script of a numbered database may list its keys, for which a batch locks all shards.
-        Operation::Together(_) => matches!(planned.scripts, Some(ScriptHash::Main(_))),
+        Operation::Atomic(_) => matches!(planned.scripts, Some(ScriptHash::Main(_))),
     };
     // A batch does not report the version of a key, and has no table of request IDs.
     let wants_version = body.wants_token && !body.ignores_version;
@@ -220,10 +220,10 @@ pub(super) fn keeps_waiting(connection: &Connection, requests: &Requests) -> boo
 pub(super) fn announces(operations: &[(GroupId, Operation)]) -> bool {
     operations.iter().any(|(_, operation)| match operation {
         Operation::Write(write) => write.announces(),
-        Operation::Together(EntryAction::Together(transaction)) => {
+        Operation::Atomic(EntryAction::Atomic(transaction)) => {
             transaction.writes().any(|write| write.announces())
         }
-        Operation::Read(_) | Operation::Together(_) => false,
+        Operation::Read(_) | Operation::Atomic(_) => false,
     })
 }
 

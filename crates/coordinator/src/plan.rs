@@ -32,7 +32,7 @@ pub enum Operation {
     /// May change the state.
     Write(Write),
     /// Several operations that are applied atomically, or a script.
-    Together(EntryAction),
+    Atomic(EntryAction),
 }
 
 /// How the replies of the parts are combined.
@@ -181,7 +181,7 @@ pub fn plan(
             let operation = match across.step.clone().seeded(seed) {
                 Step::Read(read) => Operation::Read(read),
                 Step::Write(write) => Operation::Write(write),
-                Step::Publish(_) => Operation::Together(EntryAction::Nothing),
+                Step::Publish(_) => Operation::Atomic(EntryAction::Nothing),
             };
             (Gather::Single, groups.into_iter().map(|group| (group, operation.clone())).collect())
         }
@@ -191,7 +191,7 @@ pub fn plan(
                 let operation = match step {
                     Step::Write(write) => Operation::Write(write.clone()),
                     Step::Read(read) => Operation::Read(read.clone()),
-                    Step::Publish(_) => Operation::Together(EntryAction::Nothing),
+                    Step::Publish(_) => Operation::Atomic(EntryAction::Nothing),
                 };
                 (group_of(*slot), operation)
             };
@@ -217,7 +217,7 @@ fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> G
     let steps: Vec<Step> = databases.map(flush).collect();
     if let Some((_, operation)) = parts.iter_mut().find(|(group, _)| Some(*group) == home) {
         let transaction = Transaction { watches: Vec::new(), steps, script: None };
-        *operation = Operation::Together(EntryAction::Together(Box::new(transaction)));
+        *operation = Operation::Atomic(EntryAction::Atomic(Box::new(transaction)));
     }
 }
 

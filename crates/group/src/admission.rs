@@ -232,7 +232,7 @@ impl Admitter<'_> {
         let room = match (&replacement, &forward.action) {
             (Some(transaction), _) => self.room_for(transaction.writes()),
             (None, EntryAction::Apply(write)) => self.room_for([write]),
-            (None, EntryAction::Together(transaction)) => self.room_for(transaction.writes()),
+            (None, EntryAction::Atomic(transaction)) => self.room_for(transaction.writes()),
             (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
             (None, _) => Room::Available,
@@ -256,7 +256,7 @@ impl Admitter<'_> {
         self.sandbox = copy.filter(|_| {
             !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
         });
-        let mut replacement = replacement.map(|done| Box::new(EntryAction::Together(Box::new(done))));
+        let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
         revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action), self.protocol);
         replacement.map_or(Admission::Propose, Admission::Replace)
     }
@@ -352,7 +352,7 @@ impl Admitter<'_> {
 fn revise_flushes(action: &mut EntryAction, protocol: u8) {
     if let EntryAction::Apply(write) = action {
         write.revise_flush(protocol);
-    } else if let EntryAction::Together(transaction) = action {
+    } else if let EntryAction::Atomic(transaction) = action {
         transaction.steps.iter_mut().for_each(|step| step.revise_flush(protocol));
     }
 }
@@ -362,7 +362,7 @@ fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
     match action {
         EntryAction::Apply(write) => locks.block_write(write),
         EntryAction::Read(read) => EntryAction::decode_read(read).is_some_and(|read| locks.block_read(&read)),
-        EntryAction::Together(transaction) => {
+        EntryAction::Atomic(transaction) => {
             locks.cover(Some(transaction.watches.iter().map(|watch| &watch.key)))
                 || transaction.steps.iter().any(|step| locks.cover(keys_of_step(step)))
         }

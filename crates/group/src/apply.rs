@@ -117,7 +117,7 @@ impl Group {
         if ctx.planted.is(Planted::ExpiryByReplicaClock) {
             self.machine.expire_by(ctx.now.wall_ms);
         }
-        let is_capture_late = ctx.planted.is(Planted::CutTooLate);
+        let is_capture_late = ctx.planted.is(Planted::CaptureTooLate);
         if !is_capture_late {
             self.capture_point_in_time(place.index, entry.as_deref(), ctx);
         }

@@ -26,7 +26,7 @@ impl Group {
             && self.point_in_time_snapshots.is_empty()
             && self.machine.as_shard().is_none_or(|shard| {
                 (newest <= shard.last() || !self.view().leads)
-                    && shard.history().is_none()
+                    && shard.change_history().is_none()
                     && shard.two_phase().is_empty()
                     && shard.batches().prepared().is_none()
                     && !shard.state().next_expiry_ms().is_some_and(is_near)

@@ -146,7 +146,7 @@ pub(super) fn push_entry(
                     None,
                     action @ (EntryAction::Apply(_)
                     | EntryAction::Read(_)
-                    | EntryAction::Together(_)
+                    | EntryAction::Atomic(_)
                     | EntryAction::Prepare(_)
                     | EntryAction::Commit(_)),
                 ) if !is_void => action,

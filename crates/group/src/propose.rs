@@ -25,7 +25,7 @@ impl Group {
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
         let is_told = ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED)
-            || shard.history().is_some()
+            || shard.change_history().is_some()
             || !self.waiting_pops.is_empty();
         // A queued proposal removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };

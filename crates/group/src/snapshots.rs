@@ -225,7 +225,7 @@ impl Snapshots {
     }
 
     /// The file is complete. Pauses if it has a shard's entries after the node's cut, because a
-    /// restart rebuilds the images from the log. Returns whether it does.
+    /// restart rebuilds the earlier versions from the log. Returns whether it does.
     pub fn await_cut(&mut self, cut: Timestamp) -> bool {
         self.in_progress.as_mut().is_some_and(|in_progress| {
             in_progress.is_paused = in_progress.group != GroupId::METADATA && in_progress.last > cut;

@@ -39,7 +39,7 @@ pub(super) fn check_action(
             let work = work::of_write(state, write);
             verdict(work, work::potential_of_write(write), is_first, || work)
         }
-        EntryAction::Together(transaction) => check_steps(state, &transaction.steps, is_first, copy),
+        EntryAction::Atomic(transaction) => check_steps(state, &transaction.steps, is_first, copy),
         EntryAction::Prepare(part) => check_steps(state, &part.transaction.steps, is_first, copy),
         EntryAction::Commit(part) => check_steps(state, &part.transaction.steps, is_first, copy),
         _ => Verdict::Propose { work: 0 },

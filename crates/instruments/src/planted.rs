@@ -165,11 +165,11 @@ planted! {
     /// Startup creates the replicas of the bootstrap set, including those that were removed since.
     GroupsFromBootstrapSet,
     /// A point-in-time snapshot includes the first entry after its time.
-    CutTooLate,
+    CaptureTooLate,
     /// A replica takes a point-in-time snapshot when its own clock reaches the time.
-    CutByOwnClock,
+    CaptureByOwnClock,
     /// A cluster restored from a backup keeps the marks of the old cluster's origins.
-    RestoredMarksStay,
+    RestoredDotsStay,
     /// A force-recovered group uses its last snapshot without the log entries after it.
     RecoveredWithoutLog,
     /// A transaction is committed although a shard has failed to prepare its part.
@@ -301,10 +301,11 @@ planted! {
     HeldWritesNotCounted,
     /// The writes of a weak transaction win or lose one by one.
     TransactionInParts,
-    /// A stable read uses a time before the oldest images of its shard.
+    /// A stable read uses a time before the oldest saved versions of its shard.
     ReadBelowBase,
-    /// The images of a batch carry the time of each shard's entry instead of the commit time.
-    ImageAtOutcome,
+    /// The earlier versions of a batch carry the time of each shard's entry instead of the commit
+    /// time.
+    VersionDatedAtOutcome,
     /// The cut passes a write whose dots are not stable.
     CutPassesDots,
     /// The cut passes the lock of a batch that waits for its outcome.

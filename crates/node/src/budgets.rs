@@ -141,7 +141,7 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
     for shard in env.groups.values().filter_map(|group| group.machine.as_shard()) {
         usage.shards += 1;
         usage.keys += shard.state().len() as u64;
-        if let Some(history) = shard.history() {
+        if let Some(history) = shard.change_history() {
             usage.histories += 1;
             usage.backlogs += u64::from(history.backlog_bytes() > 0);
             usage.backlog_bytes += history.backlog_bytes();

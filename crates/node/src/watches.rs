@@ -34,7 +34,7 @@ pub(crate) fn pull_arrived(
 fn history_bytes(env: &Env) -> u64 {
     let shards = env.routing.map().shards.len() as u64;
     let local = env.groups.values().filter(|group| group.machine.as_shard().is_some()).count() as u64;
-    let watched = env.groups.values().filter_map(|group| group.machine.history()).count() as u64;
+    let watched = env.groups.values().filter_map(|group| group.machine.change_history()).count() as u64;
     let local = local + env.memory.workers.elsewhere(|usage| usage.shards);
     let watched = watched + env.memory.workers.elsewhere(|usage| usage.histories);
     let share = |limit: u64| limit / MEMORY_DIVISOR / shards * local.max(1) / watched.max(1);
@@ -48,7 +48,8 @@ pub(crate) fn resize_histories(env: &mut Env, watch_sources: &mut Sources) {
     let wanted = history_bytes(env);
     watch_sources.history_bytes = Some(wanted);
     for (id, group) in env.groups.iter_mut() {
-        if group.machine.history().is_some_and(|history| history.max_bytes() != wanted) && group.view().serves
+        if group.machine.change_history().is_some_and(|history| history.max_bytes() != wanted)
+            && group.view().serves
         {
             group.leader_state.propose_history_size(wanted);
             env.dirty.insert(*id);
@@ -62,7 +63,7 @@ pub(crate) fn limit_backlogs(env: &mut Env) {
     let budget = env.memory.limit_bytes().map_or(u64::MAX, |limit| limit / MEMORY_DIVISOR);
     let (bytes, count) = (workers.total(|it| it.backlog_bytes), workers.total(|it| it.backlogs));
     let here = workers.own();
-    for history in env.groups.iter_mut().filter_map(|(_, group)| group.machine.history_mut()) {
+    for history in env.groups.iter_mut().filter_map(|(_, group)| group.machine.change_history_mut()) {
         let own = history.backlog_bytes();
         let of_worker = elastic_share(env.config.watch_backlog_bytes, own, here.backlog_bytes, here.backlogs);
         history.limit_backlog(of_worker.min(elastic_share(budget, own, bytes, count)), env.now.mono);
@@ -72,7 +73,10 @@ pub(crate) fn limit_backlogs(env: &mut Env) {
 /// Whether a local history is about to shrink.
 pub(crate) fn has_oversized_history(env: &Env) -> bool {
     let wanted = history_bytes(env);
-    env.groups.values().filter_map(|group| group.machine.history()).any(|history| history.bytes() > wanted)
+    env.groups
+        .values()
+        .filter_map(|group| group.machine.change_history())
+        .any(|history| history.bytes() > wanted)
 }
 
 /// Serves the pulls of a group that was just pumped.

@@ -230,8 +230,8 @@ fn the_number_of_snapshots_is_limited() {
 #[cfg(feature = "planted")]
 #[test]
 fn every_planted_bug_of_backups_is_noticed() {
-    for bug in [Planted::CutTooLate, Planted::CutByOwnClock] {
+    for bug in [Planted::CaptureTooLate, Planted::CaptureByOwnClock] {
         assert!(trouble(bug).is_some(), "{bug:?}");
     }
-    assert_eq!(first_write_after_a_restore(Planted::RestoredMarksStay), Verdict::Repeated);
+    assert_eq!(first_write_after_a_restore(Planted::RestoredDotsStay), Verdict::Repeated);
 }

@@ -103,7 +103,7 @@ fn run(life: &mut Life, protocol: u8, lines: &str) {
         let steps: Vec<Step> = line.split(" & ").map(step).collect();
         let action = match &steps[..] {
             [Step::Write(write)] => EntryAction::Apply(write.clone()),
-            _ => EntryAction::Together(Box::new(Transaction { steps, ..Transaction::default() })),
+            _ => EntryAction::Atomic(Box::new(Transaction { steps, ..Transaction::default() })),
         };
         let outcome = life.strong(None, action);
         assert!(matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error()), "{line}: {outcome:?}");
@@ -119,7 +119,7 @@ fn effect(protocol: u8, setup: &str, command: &str) -> String {
     let watches = vec![Watch { key: "k".into(), version, as_of: life.0.last() }];
     run(&mut life, protocol, command);
     let transaction = Transaction { watches, steps: vec![Step::Write(write("INCR n"))], script: None };
-    let verdict = match life.strong(None, EntryAction::Together(Box::new(transaction))) {
+    let verdict = match life.strong(None, EntryAction::Atomic(Box::new(transaction))) {
         Outcome::Done { reply: Reply::NilArray, .. } => "aborts",
         Outcome::Done { .. } => "commits",
         Outcome::Failed(failure) => panic!("{command}: {failure:?}"),

@@ -136,7 +136,7 @@ const GAUGES: [Reading; 35] = [
     (
         "stable_image_bytes",
         "Memory of the earlier versions of keys that reads at that cut need",
-        |status, _| status.stable_reads.image_bytes,
+        |status, _| status.stable_reads.version_bytes,
     ),
     ("watch_history_bytes", "Memory of the histories of changes in this node's replicas", |_, stats| {
         stats.watches.history_bytes

@@ -81,9 +81,9 @@ pub enum EntryAction {
     /// decodes, so reads can change between versions and old logs stay valid.
     Read(Bytes),
     /// Applies several operations atomically.
-    Together(Box<Transaction>),
+    Atomic(Box<Transaction>),
     /// Scripts that are forwarded to the leader, which runs them. The log records only their
-    /// effects (`Together`).
+    /// effects (`Atomic`).
     Run(Box<Program>),
     /// Before protocol 13: prepares this shard's part of a cross-shard transaction. Nothing
     /// else is applied until the entry with its outcome.
@@ -127,7 +127,7 @@ impl EntryAction {
     /// Whether the action can turn out to have no effect when it is applied.
     pub fn may_do_nothing(&self) -> bool {
         match self {
-            EntryAction::Together(transaction) => !transaction.watches.is_empty(),
+            EntryAction::Atomic(transaction) => !transaction.watches.is_empty(),
             EntryAction::Run(program) => !program.watches.is_empty(),
             EntryAction::Prepare(_) | EntryAction::Commit(_) | EntryAction::Sequence { .. } => true,
             _ => false,
@@ -139,7 +139,7 @@ impl EntryAction {
         match self {
             EntryAction::Apply(write) => write.weight_bytes(),
             EntryAction::Read(read) => 64 + read.len(),
-            EntryAction::Together(transaction) => transaction.weight_bytes(),
+            EntryAction::Atomic(transaction) => transaction.weight_bytes(),
             EntryAction::Run(program) => program.weight_bytes(),
             EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
             EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),

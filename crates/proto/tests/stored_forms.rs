@@ -361,7 +361,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     };
     let prepare = Prepare { id, transaction: transaction.clone() };
     let commit = Commit { id, participants: vec![GroupId(2), GroupId(4)], transaction: transaction.clone() };
-    all.push(("together".to_owned(), write(None, EntryAction::Together(Box::new(transaction)))));
+    all.push(("together".to_owned(), write(None, EntryAction::Atomic(Box::new(transaction)))));
     all.push(("prepared".to_owned(), write(None, EntryAction::Prepare(Box::new(prepare)))));
     all.push(("committed".to_owned(), write(None, EntryAction::Commit(Box::new(commit)))));
     all.push(("decided".to_owned(), LogEntry::Decided { proposed, id, committed: Some(at(5)) }));

@@ -27,7 +27,7 @@ use shard::ShardMachine;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::VecDeque;
 use std::time::Duration;
-use storage::state::{Cursor, Item, ItemRef, LazyFree, ShardState, encode_chunk, encode_item};
+use storage::state::{Cursor, Item, ItemRef, LazyFree, encode_chunk, encode_item};
 use worker::config::Config;
 use worker::outbox::Outbox;
 use worker::siblings::messages::{KeySourceMessage, ShardCopy, WorkerMessage};
@@ -320,6 +320,7 @@ mod tests {
     use proto::limits::VALUE_CHUNK_BYTES;
     use shard::StateMachine;
     use std::sync::Arc;
+    use storage::state::ShardState;
     use storage::state::{Blob, Collection, List, ListEnd, Value};
 
     fn large_list() -> Item {

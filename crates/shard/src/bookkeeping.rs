@@ -76,7 +76,7 @@ impl ShardMachine {
             None => {
                 self.state.record_births();
                 self.state.use_later_kinds();
-                self.history.iter_mut().for_each(|history| history.use_accounts());
+                self.change_history.iter_mut().for_each(|history| history.use_accounts());
                 self.filters = OriginFilters::new(seed);
                 self.follow_origins();
             }
@@ -165,7 +165,7 @@ impl ShardMachine {
     /// Runs after every entry.
     #[inline]
     pub(super) fn enforce_quota(&mut self) {
-        let Some(AppliedQuota { quota, .. }) = self.quota else { return self.arbitration.bound_marks() };
+        let Some(AppliedQuota { quota, .. }) = self.quota else { return self.arbitration.bound_histories() };
         self.keep_departed_ids();
         if self.arbitration.history_bytes() > quota.history_bytes || self.filter_bytes() > quota.filter_bytes
         {
@@ -197,7 +197,7 @@ impl ShardMachine {
         assert_eq!(self.quota.is_some(), self.state.records_births(), "births do not begin with the quota");
         let Some(AppliedQuota { quota, .. }) = self.quota else {
             return assert!(
-                self.arbitration.weight() <= crate::limits::MAX_MARKS,
+                self.arbitration.weight() <= crate::limits::MAX_KEY_HISTORIES,
                 "there are too many histories"
             );
         };

@@ -68,10 +68,7 @@ impl ShardMachine {
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(
             action,
-            EntryAction::Apply(_)
-                | EntryAction::Together(_)
-                | EntryAction::Prepare(_)
-                | EntryAction::Commit(_)
+            EntryAction::Apply(_) | EntryAction::Atomic(_) | EntryAction::Prepare(_) | EntryAction::Commit(_)
         );
         let fresh = repeated.is_none() && changes;
         let mut dots = Dots::NONE;
@@ -99,7 +96,7 @@ impl ShardMachine {
                 let applied = self.apply_write(at, write, &mut dots);
                 done(applied.reply, applied.version, at)
             }
-            (None, EntryAction::Together(transaction)) => self.apply_together(at, transaction, &mut dots),
+            (None, EntryAction::Atomic(transaction)) => self.apply_atomic(at, transaction, &mut dots),
             (None, EntryAction::Prepare(part)) => self.prepare(at, Prepare::clone(part), &mut dots),
             (None, EntryAction::Commit(part)) => self.commit(at, part, &mut dots),
         };
@@ -134,7 +131,7 @@ impl ShardMachine {
 
     /// Applies the operations at their commit timestamp. Returns the answer, with the version of
     /// the key if there is one operation, and the dots on which the client depends from now on.
-    pub(super) fn apply_together(
+    pub(super) fn apply_atomic(
         &mut self,
         at: Timestamp,
         transaction: &Transaction,

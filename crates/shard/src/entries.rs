@@ -108,11 +108,11 @@ impl ShardMachine {
             self.follow_origins();
         }
         let before = match entry.as_deref() {
-            Some(entry) if self.images.is_some() => self.images_before(entry, at),
+            Some(entry) if self.earlier_versions.is_some() => self.versions_before(entry, at),
             _ => None,
         };
         self.expire(at, entry.as_deref());
-        if self.history.is_some()
+        if self.change_history.is_some()
             || matches!(entry, Some(LogEntry::RecordChanges { .. } | LogEntry::RecordScopes { .. }))
         {
             self.update_recordings(at, entry.as_deref());
@@ -150,7 +150,7 @@ impl ShardMachine {
             self.follow_result(entry, &applied);
         }
         if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
-            self.keep_images(before, entry, &applied);
+            self.keep_versions(before, entry, &applied);
         }
         self.enforce_quota();
         if self.arbitration.planted.is(Planted::TombstonesDropped) {
@@ -237,7 +237,7 @@ fn writes_of<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase, batches: &'a Batc
     };
     match entry {
         LogEntry::Write { action: EntryAction::Apply(write), .. } => smallvec![write],
-        LogEntry::Write { action: EntryAction::Together(transaction), .. } => transaction.writes().collect(),
+        LogEntry::Write { action: EntryAction::Atomic(transaction), .. } => transaction.writes().collect(),
         LogEntry::Tentative { operation, .. } => smallvec![&operation.write],
         LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
         LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),

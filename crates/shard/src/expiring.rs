@@ -49,7 +49,7 @@ impl ShardMachine {
     fn expire_due(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         let before_ms = self.state.last().wall_ms();
         self.batches.before_expiry(&self.state, at);
-        if self.images.is_some() {
+        if self.earlier_versions.is_some() {
             self.keep_deletions(at);
         }
         self.expire_keys(at, entry);
@@ -62,7 +62,7 @@ impl ShardMachine {
     }
 
     fn expire_fields(&mut self, most: usize) {
-        if self.takes_images() {
+        if self.saves_versions() {
             for key in self.state.keys_with_due_fields(most) {
                 // A hash without fields is deleted.
                 self.keep_deletion_of(key.as_slice());
@@ -119,7 +119,7 @@ impl ShardMachine {
             };
             self.followed.expired.extend(expired.iter().filter_map(kept));
         }
-        if self.takes_images() {
+        if self.saves_versions() {
             expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
         }
         arbitration::note_expired(&mut self.arbitration, expired);
@@ -148,7 +148,7 @@ impl ShardMachine {
         self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
         if let Some(bytes) = victims.max_history_bytes.filter(|_| self.quota().is_none()) {
-            self.arbitration.shrink_marks(bytes);
+            self.arbitration.shrink_histories(bytes);
         }
     }
 }

@@ -9,9 +9,9 @@
 use crate::arbitration::{Arbitration, LaterParts, MixedParts};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
+use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
 use crate::dedup::{DedupTable, StoredQuotaState};
 use crate::filter::Filter;
-use crate::history::{Account, ChangeHistory, StoredHistory};
 use crate::legacy::two_phase::TwoPhase;
 use crate::origin_filters::{OriginFilters, Rows};
 use crate::origins::Origins;
@@ -152,7 +152,10 @@ impl StateMachine {
     /// A copy of the state as it is now, for a snapshot.
     pub fn freeze(&self) -> Frozen {
         let prepared = self.as_shard().and_then(|shard| shard.batches.prepared());
-        self.freeze_with(self.history(), &prepared.map_or_else(Vec::new, |prepared| prepared.staged.encode()))
+        self.freeze_with(
+            self.change_history(),
+            &prepared.map_or_else(Vec::new, |prepared| prepared.staged.encode()),
+        )
     }
 
     /// The same for a backup. A restored cluster has no use for the history or staged values.
@@ -166,13 +169,13 @@ impl StateMachine {
     }
 
     /// The history of changes, if any key is watched.
-    pub fn history(&self) -> Option<&ChangeHistory> {
-        self.as_shard()?.history.as_deref()
+    pub fn change_history(&self) -> Option<&ChangeHistory> {
+        self.as_shard()?.change_history.as_deref()
     }
 
     /// The same, to manage its backlog.
-    pub fn history_mut(&mut self) -> Option<&mut ChangeHistory> {
-        self.as_shard_mut()?.history.as_deref_mut()
+    pub fn change_history_mut(&mut self) -> Option<&mut ChangeHistory> {
+        self.as_shard_mut()?.change_history.as_deref_mut()
     }
 
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
@@ -246,7 +249,7 @@ impl StateMachine {
         };
         let (two_phase, rest) = optional::<TwoPhase>(rest)?;
         let (mut batches, rest) = optional::<Batches>(rest)?;
-        let (history, rest) = optional::<Option<StoredHistory>>(rest)?;
+        let (history, rest) = optional::<Option<StoredChangeHistory>>(rest)?;
         let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
         let (quota, filters, accounts, migration) = decoded.restore_later_parts(rest)?;
         let history = match history {
@@ -275,7 +278,7 @@ impl StateMachine {
         shard.followed.since = None;
         shard.two_phase = two_phase;
         shard.batches = batches;
-        shard.history = history;
+        shard.change_history = history;
         let planted = shard.arbitration.planted;
         shard.arbitration = decoded.arbitration;
         shard.arbitration.planted = planted;
@@ -307,7 +310,7 @@ impl StateMachine {
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         hash.update(&self.tables(None, &[], false));
-        if let Some(history) = self.history() {
+        if let Some(history) = self.change_history() {
             hash.update(&history.summary());
         }
         if let StateMachine::Shard(shard) = self {

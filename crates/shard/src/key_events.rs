@@ -23,7 +23,7 @@ impl ShardMachine {
         cause: Option<&Write>,
         apply: impl FnOnce(&mut ShardMachine, &mut Report) -> R,
     ) -> R {
-        let is_observed = self.history.is_some() || self.notifications.is_enabled();
+        let is_observed = self.change_history.is_some() || self.notifications.is_enabled();
         let mut report = Report::new(false);
         let before = is_observed.then(|| self.prepare_report(write, &mut report));
         let result = apply(self, &mut report);
@@ -34,14 +34,14 @@ impl ShardMachine {
     }
 
     fn prepare_report(&self, write: &Write, report: &mut Report) -> Vec<Before> {
-        let is_watched = self.history.as_ref().is_some_and(|history| history.records_write(write));
+        let is_watched = self.change_history.as_ref().is_some_and(|history| history.records_write(write));
         *report = Report::new(is_watched || self.notifications.is_enabled());
-        self.history.as_ref().map_or_else(Vec::new, |history| history.before(&self.state, write))
+        self.change_history.as_ref().map_or_else(Vec::new, |history| history.before(&self.state, write))
     }
 
     fn pass_on(&mut self, before: &[Before], report: &mut Report, write: &Write, cause: Option<&Write>) {
         cause.into_iter().for_each(|command| report.attribute_to(command));
-        if let Some(history) = &mut self.history {
+        if let Some(history) = &mut self.change_history {
             history.record_write(&self.state, (before, report), cause.unwrap_or(write), None);
         }
         if self.notifications.is_enabled() {

@@ -88,7 +88,7 @@ impl StateMachine {
             EntryAction::Read(read) => {
                 EntryAction::decode_read(read).is_some_and(|read| self.owns_read(&read))
             }
-            EntryAction::Together(transaction) => self.owns_transaction(transaction),
+            EntryAction::Atomic(transaction) => self.owns_transaction(transaction),
             EntryAction::Prepare(part) => self.owns_transaction(&part.transaction),
             EntryAction::Commit(part) => self.owns_transaction(&part.transaction),
             // A script's keys are checked when it runs, and the sequencer has those of all shards.

@@ -23,25 +23,22 @@ mod access_table;
 pub mod arbitration;
 mod batch;
 mod bookkeeping;
+mod change_history;
 mod client_writes;
 mod dedup;
 pub mod dump;
-mod earlier_deletions;
+mod earlier_versions;
 mod entries;
 mod expiring;
 mod filter;
 mod followed;
 mod frozen;
-mod history;
-mod images;
-mod imaging;
 mod key_events;
 mod key_ownership;
 mod legacy;
 pub mod limits;
 mod origin_filters;
 mod origins;
-mod past;
 pub mod query;
 mod rebuilds;
 pub mod restore;
@@ -52,20 +49,20 @@ pub use access_table::{AccessTable, access_hash};
 pub use batch::locks::KeyLocks;
 pub use batch::{BatchProgress, BatchStatus};
 pub use dedup::{ChannelOrder, DedupTable};
+pub use earlier_versions::{Committed, PastState};
 pub use followed::{Followed, Interest};
 pub use frozen::Frozen;
 pub use legacy::two_phase::Fate;
 pub use origin_filters::{OriginFilters, earliest_attempt, speaks_for};
 pub use origins::Origins;
-pub use past::{Committed, PastState};
 pub use rebuilds::{Rebuild, Rebuilds};
 
 use arbitration::{Arbitration, Verdict};
 use batch::Batches;
 use bookkeeping::AppliedQuota;
 use bytes::Bytes;
+use change_history::ChangeHistory;
 use dedup::IndependentReplies;
-use history::ChangeHistory;
 use instruments::Planted;
 use legacy::two_phase::TwoPhase;
 use metadata::state::MetadataState;
@@ -180,7 +177,7 @@ pub struct ShardMachine {
     two_phase: TwoPhase,
     batches: Batches,
     /// The recent changes, if any key is watched.
-    history: Option<Box<ChangeHistory>>,
+    change_history: Option<Box<ChangeHistory>>,
     /// Which replies of the dedup table had no dots. Not replicated.
     independent_replies: IndependentReplies,
     /// No client has written after this time. Not replicated.
@@ -190,7 +187,7 @@ pub struct ShardMachine {
     /// What the holder of its unresolved writes must learn. Not replicated.
     followed: Followed,
     /// The earlier versions of its keys, while stable reads are on. Not replicated.
-    images: Option<Box<images::Images>>,
+    earlier_versions: Option<Box<earlier_versions::EarlierVersions>>,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// The use of keys, unless the policy is `noeviction`. Not replicated.
@@ -232,10 +229,10 @@ impl StateMachine {
             written_at: Timestamp::ZERO,
             tally: Tally::default(),
             followed: Followed::default(),
-            images: None,
+            earlier_versions: None,
             two_phase: TwoPhase::default(),
             batches: Batches::default(),
-            history: None,
+            change_history: None,
             initial_members: Vec::new(),
             independent_replies: IndependentReplies::default(),
             accesses: None,
@@ -358,7 +355,7 @@ impl StateMachine {
             + shard.filters.bytes()
             + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
             + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
-            + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
+            + shard.change_history.as_deref().map_or(0, ChangeHistory::bytes)
     }
 
     /// The state machine of the shard, if it is one.
@@ -430,12 +427,12 @@ impl ShardMachine {
 
     /// The newest tentative write of each origin that is resolved here.
     pub fn resolved(&self) -> &Dots {
-        self.arbitration.marks()
+        self.arbitration.resolved()
     }
 
     /// The recent changes, if any key is watched.
-    pub fn history(&self) -> Option<&ChangeHistory> {
-        self.history.as_deref()
+    pub fn change_history(&self) -> Option<&ChangeHistory> {
+        self.change_history.as_deref()
     }
 
     /// No client has written after this time.
@@ -512,10 +509,10 @@ impl ShardMachine {
         self.arbitration.check_invariants();
         self.check_bookkeeping();
         self.batches.check_invariants(&self.state);
-        if let Some(history) = &self.history {
+        if let Some(history) = &self.change_history {
             history.check_invariants(self.state.last());
         }
-        self.images.iter().for_each(|images| images.check_invariants());
+        self.earlier_versions.iter().for_each(|versions| versions.check_invariants());
         assert!(self.safe_time() <= self.state.last(), "the safe time is ahead of the log");
         assert!(
             self.two_phase.prepared().is_none() || self.batches.prepared().is_none(),

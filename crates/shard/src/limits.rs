@@ -32,7 +32,7 @@ pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
 
 /// Keys and fields whose history a shard keeps until its log has a quota. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
-pub const MAX_MARKS: usize = 262_144;
+pub const MAX_KEY_HISTORIES: usize = 262_144;
 /// Bytes of the absent keys that a shard's leader tracks for `WATCH`. Beyond that it drops the
 /// older half, and deletions of other keys in their slots can abort their transactions.
 pub const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;

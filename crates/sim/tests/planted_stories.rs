@@ -66,9 +66,9 @@ macro_rules! caught {
                 // `own_replicas.rs`:
                 Planted::LateCopyMakesReplica,
                 // `point_in_time.rs`:
-                Planted::CutTooLate,
-                Planted::CutByOwnClock,
-                Planted::RestoredMarksStay,
+                Planted::CaptureTooLate,
+                Planted::CaptureByOwnClock,
+                Planted::RestoredDotsStay,
                 // `forced_recovery.rs`:
                 Planted::RecoveredWithoutLog,
                 // `leaving.rs`:

@@ -24,4 +24,4 @@ pub const MAX_EXAMINED_WRITES: usize = 16_384;
 
 /// The earlier versions of keys that a node keeps for stable reads, and at most a tenth of its
 /// memory limit. Beyond that, it serves causal requests from its newest state for a minute.
-pub const MAX_IMAGE_BYTES: u64 = 256 * 1024 * 1024;
+pub const MAX_EARLIER_VERSION_BYTES: u64 = 256 * 1024 * 1024;

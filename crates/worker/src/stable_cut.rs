@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 /// What all shards of a node or a region have reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
-    /// The *stable time*, at which requests read. No mate's horizon is earlier.
+    /// The *stable time*, at which requests read. No region peer's horizon is earlier.
     pub time: Timestamp,
     /// The *stable dots*: no shard lacks a write that they cover. They need not have the node's own
-    /// origin, and have all numbers of its mates: their writes are never far away.
+    /// origin, and have all numbers of its region peers: their writes are never far away.
     pub dots: Dots,
     /// Every shard's state is final up to here, and depends only on `dots`. It is `time` if the
-    /// node has no mates.
+    /// node has no region peers.
     pub horizon: Timestamp,
     /// The node's own shards, and the dots of which none of them lacks a write.
     pub shards: GroupBits,
@@ -31,12 +31,12 @@ impl Cut {
         session.hlc <= self.time && are_within(&session.dots, &self.dots, own)
     }
 
-    /// Whether a session can have come from this cut, or from a mate's.
+    /// Whether a session can have come from this cut, or from a region peer's.
     pub fn admits(&self, session: &Session, own: Origin) -> bool {
         session.hlc <= self.horizon && self.admits_dots(&session.dots, own)
     }
 
-    /// The same for its dots alone. A mate's stable dots are within this node's coverage.
+    /// The same for its dots alone. A region peer's stable dots are within this node's coverage.
     pub fn admits_dots(&self, dots: &Dots, own: Origin) -> bool {
         dots.iter().all(|it| {
             it.origin == own || it.number <= self.dots.of(it.origin).max(self.covered.of(it.origin))
@@ -59,7 +59,7 @@ pub fn meet(one: &Dots, other: &Dots) -> Dots {
 pub enum StableStatus {
     /// It does.
     On,
-    /// It keeps images, but its cut has not reached the oldest ones of every shard.
+    /// It keeps earlier versions, but its cut has not reached the oldest ones of every shard.
     Starting,
     /// No client has made a causal request lately.
     #[default]
@@ -96,7 +96,7 @@ impl Serialize for StableStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RestartCause {
-    /// Its images grew too large.
+    /// Its earlier versions grew too large.
     Memory,
     /// Its cut stood still while its logs advanced.
     Stall,
@@ -113,8 +113,9 @@ pub struct StableReport {
     pub lag_ms: u64,
     /// The age of the cut by the node's clock. It also grows while nothing is written.
     pub age_ms: u64,
-    /// The memory of the images.
-    pub image_bytes: u64,
+    /// The memory of the earlier versions.
+    #[serde(rename = "image_bytes")]
+    pub version_bytes: u64,
     /// How often it has dropped its cut and started again.
     pub restarts: u64,
     /// Why it last did, until it has a cut again.
@@ -150,7 +151,7 @@ pub struct Publication {
 }
 
 impl Publication {
-    pub fn keeps_images(&self) -> bool {
+    pub fn keeps_versions(&self) -> bool {
         matches!(self.status, StableStatus::On | StableStatus::Starting)
     }
 }
@@ -168,5 +169,5 @@ pub struct ShardsReport {
     pub base: Timestamp,
     /// The time of their newest entry.
     pub newest: Timestamp,
-    pub image_bytes: u64,
+    pub version_bytes: u64,
 }

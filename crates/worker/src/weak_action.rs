@@ -21,7 +21,7 @@ impl TryFrom<EntryAction> for WeakAction {
     fn try_from(action: EntryAction) -> Result<WeakAction, EntryAction> {
         match action {
             EntryAction::Apply(write) => Ok(WeakAction::Command(write)),
-            EntryAction::Together(transaction) if transaction.watches.is_empty() => {
+            EntryAction::Atomic(transaction) if transaction.watches.is_empty() => {
                 Ok(WeakAction::Transaction(transaction.steps))
             }
             other => Err(other),
@@ -34,7 +34,7 @@ impl From<WeakAction> for EntryAction {
         match action {
             WeakAction::Command(write) => EntryAction::Apply(write),
             WeakAction::Transaction(steps) => {
-                EntryAction::Together(Box::new(Transaction { steps, ..Transaction::default() }))
+                EntryAction::Atomic(Box::new(Transaction { steps, ..Transaction::default() }))
             }
         }
     }

@@ -144,7 +144,7 @@ impl Coordinator {
                     attempt.returns_old_value |= write.returns_old_value();
                     writes.push(EntryAction::Apply(write));
                 }
-                Operation::Together(action) => writes.push(action),
+                Operation::Atomic(action) => writes.push(action),
                 Operation::Read(read) => {
                     what = PartOperation::Read { read, after_write: connection.write_before(group), id: 0 }
                 }

@@ -24,12 +24,12 @@ pub(super) fn visit(group: GroupId, operation: &Operation, visitor: &mut dyn FnM
     match operation {
         Operation::Read(read) => visit_keys(keys_of_read(read), shard, visitor),
         Operation::Write(write) => visit_keys(keys_of_write(write), shard, visitor),
-        Operation::Together(EntryAction::Together(transaction)) => {
+        Operation::Atomic(EntryAction::Atomic(transaction)) => {
             transaction.watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
             transaction.steps.iter().for_each(|step| visit_keys(keys_of_step(step), shard, visitor));
         }
-        Operation::Together(EntryAction::Run(program)) => visit_program(program, visitor),
-        Operation::Together(EntryAction::Sequence { request, .. }) => match &**request {
+        Operation::Atomic(EntryAction::Run(program)) => visit_program(program, visitor),
+        Operation::Atomic(EntryAction::Sequence { request, .. }) => match &**request {
             CrossShardRequest::Program(program) => visit_program(program, visitor),
             CrossShardRequest::Steps { watches, steps } => {
                 watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
@@ -38,7 +38,7 @@ pub(super) fn visit(group: GroupId, operation: &Operation, visitor: &mut dyn FnM
                     .for_each(|(of, step)| visit_keys(keys_of_step(step), Access::Shard(*of), visitor));
             }
         },
-        Operation::Together(_) => visitor(shard),
+        Operation::Atomic(_) => visitor(shard),
     }
 }
 

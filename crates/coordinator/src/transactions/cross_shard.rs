@@ -36,13 +36,13 @@ pub(crate) type Plan = (Gather, Vec<(GroupId, Operation)>);
 
 fn plan_of(gather: Gather, request: CrossShardRequest) -> Plan {
     let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
-    (gather, vec![(SEQUENCER_CHANNEL, Operation::Together(action))])
+    (gather, vec![(SEQUENCER_CHANNEL, Operation::Atomic(action))])
 }
 
 /// The request of a plan, if it is for the sequencer.
 pub(crate) fn request_in(operations: &[(GroupId, Operation)]) -> Option<&CrossShardRequest> {
     match operations {
-        [(_, Operation::Together(EntryAction::Sequence { request, .. }))] => Some(request),
+        [(_, Operation::Atomic(EntryAction::Sequence { request, .. }))] => Some(request),
         _ => None,
     }
 }
@@ -119,10 +119,10 @@ fn append(operations: Vec<(GroupId, Operation)>, steps: &mut Vec<(GroupId, Step)
             Operation::Read(read) => steps.push((group, Step::Read(read))),
             Operation::Write(write) => steps.push((group, Step::Write(write))),
             // FLUSHALL, in the shard of the stored scripts.
-            Operation::Together(EntryAction::Together(several)) => {
+            Operation::Atomic(EntryAction::Atomic(several)) => {
                 steps.extend(several.steps.into_iter().map(|step| (group, step)));
             }
-            Operation::Together(_) => return Err(invalid(ONLY_KEY_COMMANDS)),
+            Operation::Atomic(_) => return Err(invalid(ONLY_KEY_COMMANDS)),
         }
     }
     Ok(())
@@ -142,8 +142,8 @@ pub(crate) fn of_plan(command: &Command, (gather, mut operations): Plan) -> Resu
     Ok(match last {
         Some((_, Operation::Read(read))) => of_program(program(Step::Read(read))),
         Some((_, Operation::Write(write))) => of_program(program(Step::Write(write))),
-        Some((_, Operation::Together(EntryAction::Run(program)))) => of_program(*program),
-        Some((group, Operation::Together(EntryAction::Together(transaction)))) => {
+        Some((_, Operation::Atomic(EntryAction::Run(program)))) => of_program(*program),
+        Some((group, Operation::Atomic(EntryAction::Atomic(transaction)))) => {
             let steps = transaction.steps.into_iter().map(|step| (group, step)).collect();
             plan_of(gather, CrossShardRequest::Steps { watches: transaction.watches, steps })
         }

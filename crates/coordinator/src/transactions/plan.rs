@@ -54,7 +54,7 @@ pub(crate) fn plan(
     }
     let group = group_of(slots.first().copied().unwrap_or(Slot(0)));
     if is_one_group(&slots) {
-        return Ok((Gather::Single, vec![(group, Operation::Together(action(program(command, seed)?)))]));
+        return Ok((Gather::Single, vec![(group, Operation::Atomic(action(program(command, seed)?)))]));
     }
     cross_shard::of_transaction(command, needs_copies, routing, seed)
 }
@@ -104,5 +104,5 @@ fn action(program: Program) -> EntryAction {
         .into_iter()
         .filter_map(|part| if let Part::Step(step) = part { Some(step) } else { None })
         .collect();
-    EntryAction::Together(Box::new(Transaction { watches: program.watches, steps, script: None }))
+    EntryAction::Atomic(Box::new(Transaction { watches: program.watches, steps, script: None }))
 }

@@ -17,8 +17,8 @@ use proto::sequencer::CrossShardRequest;
 /// it lists its reads.
 pub(crate) fn ask(body: &Request, operations: &mut [(GroupId, Operation)]) -> bool {
     let program = match operations {
-        [(_, Operation::Together(EntryAction::Run(program)))] => &mut **program,
-        [(_, Operation::Together(EntryAction::Sequence { request, .. }))] => match &mut **request {
+        [(_, Operation::Atomic(EntryAction::Run(program)))] => &mut **program,
+        [(_, Operation::Atomic(EntryAction::Sequence { request, .. }))] => match &mut **request {
             CrossShardRequest::Program(program) => program,
             CrossShardRequest::Steps { .. } => return false,
         },

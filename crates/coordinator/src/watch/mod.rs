@@ -2,7 +2,7 @@
 //!
 //! A request is a `watcher`, with one *reader* for each stream. A reader first waits for a `probe`
 //! if it needs the present time, and then reads a `feed`. Both get their data through an `exchange`
-//! with the shards' leaders, where `source` serves it from `shard::history`. Idle `feeds`
+//! with the shards' leaders, where `source` serves it from `shard::change_history`. Idle `feeds`
 //! leave that to the `lookouts`.
 //!
 //! This file attaches readers to probes and feeds. `coordinator::tasks` connects it to

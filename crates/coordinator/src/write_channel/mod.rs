@@ -464,8 +464,7 @@ impl WriteChannel {
     pub(crate) fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            let may_be_weak =
-                is_command(&pending.action) || matches!(pending.action, EntryAction::Together(_));
+            let may_be_weak = is_command(&pending.action) || matches!(pending.action, EntryAction::Atomic(_));
             pending.waiter.is_some() && may_be_weak && pending.sent_to.is_empty()
         })
     }

@@ -190,7 +190,7 @@ impl Sandbox {
         self.entries += 1;
         match action {
             EntryAction::Apply(write) => drop(self.write(write)),
-            EntryAction::Together(transaction) => {
+            EntryAction::Atomic(transaction) => {
                 transaction.writes().for_each(|write| drop(self.write(write)))
             }
             _ => {}

@@ -116,7 +116,7 @@ impl Sources {
             return false;
         }
         source.idle_until = (last, now + PROPOSAL_INTERVAL);
-        let (mut has_proposed, mut has_cut, mut unrecorded) = (false, false, Vec::new());
+        let (mut has_proposed, mut is_truncated, mut unrecorded) = (false, false, Vec::new());
         let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         source.pulls.retain(|(sender, pull_id), held| {
             if !view.leads || now - held.arrived >= LIFETIME {
@@ -132,14 +132,14 @@ impl Sources {
             else {
                 return true;
             };
-            has_cut |= matches!(&pulled, Pulled::Page(page) if page.up_to < held.scanned);
+            is_truncated |= matches!(&pulled, Pulled::Page(page) if page.up_to < held.scanned);
             ctx.outbox.answer(*sender, Message::Pulled { group: id, id: *pull_id, pulled });
             false
         });
         if source.pulls.is_empty() {
             self.all.remove(&id);
         }
-        if has_cut && let Some(history) = group.machine.history_mut() {
+        if is_truncated && let Some(history) = group.machine.change_history_mut() {
             history.extend_backlog(now);
         }
         has_proposed |= !unrecorded.is_empty();
@@ -165,7 +165,7 @@ impl HeldPull {
     /// whether there are any.
     fn propose(&self, group: &mut Group, unrecorded: &mut Vec<Scope>, ctx: &mut SourceContext<'_>) -> bool {
         let has_scope = !matches!(self.pull.kind, PullKind::Keys { .. } | PullKind::Time);
-        let recording = || group.machine.history()?.recording(&self.pull.scope);
+        let recording = || group.machine.change_history()?.recording(&self.pull.scope);
         if has_scope && recording().is_none_or(|it| it.is_due(ctx.clock.peek(ctx.now.wall_ms).wall_ms())) {
             unrecorded.push(self.pull.scope.clone());
         } else if self.unconfirmed == Some(group.view().last) && !group.leader_state.proposals_wait() {
@@ -205,19 +205,19 @@ impl HeldPull {
             PullKind::Changes { after, max_bytes, .. } => (after, None, max_bytes),
             PullKind::Page { after, skip, max_bytes, .. } => (after, Some(skip), max_bytes),
         };
-        let (scope, history) = (&self.pull.scope, shard.history()?);
+        let (scope, history) = (&self.pull.scope, shard.change_history()?);
         let (recording, safe) = (history.recording(scope)?, shard.safe_time_for_watch(scope));
         if recording.readable_after > self.scanned {
             return Some(Pulled::TooOld { complete_after: recording.readable_after });
         }
         let settled = history.after(self.scanned).take_while(|change| change.at <= safe);
         let unread = settled.filter(|change| scope.contains(&change.key)).skip(skip.unwrap_or(0) as usize);
-        let (changes, cut_at) =
+        let (changes, truncated_at) =
             reply::page(unread, max_bytes as usize, skip.map_or(usize::MAX, |_| page_bytes));
         self.scanned = self.scanned.max(safe);
         // A feed sleeps after an empty page, so that waits for a renewal that is due.
         let is_ready = wanted.map_or(is_overdue(safe), |wanted| safe >= wanted) && !recording.is_due(wall_ms);
-        let up_to = cut_at.unwrap_or(safe);
+        let up_to = truncated_at.unwrap_or(safe);
         (is_ready || !changes.is_empty()).then(|| match skip {
             Some(skip) => {
                 Pulled::Page(Page { after, skip, up_to, changes, renewed_ms: Some(recording.renewed_ms) })
@@ -227,7 +227,7 @@ impl HeldPull {
     }
 
     fn present(&self, shard: &ShardMachine) -> Option<Pulled> {
-        let complete_after = shard.history()?.recording(&self.pull.scope)?.complete_after;
+        let complete_after = shard.change_history()?.recording(&self.pull.scope)?.complete_after;
         let safe = shard.safe_time_for_watch(&self.pull.scope);
         let is_ready = self.unconfirmed.is_none() && safe >= self.present.max(complete_after);
         is_ready.then_some(Pulled::Present { complete_after, up_to: safe })

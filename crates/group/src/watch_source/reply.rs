@@ -40,7 +40,7 @@ pub(super) fn page<'a>(
 /// unknown.
 pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp, Option<Vec<Bytes>>) {
     let mut up_to = shard.safe_time_for_unnamed();
-    let Some(history) = shard.history().filter(|history| history.has_all_after(after)) else {
+    let Some(history) = shard.change_history().filter(|history| history.has_all_after(after)) else {
         return (up_to, None);
     };
     let (mut keys, mut bytes, mut last) = (Vec::new(), 0, after);
@@ -58,7 +58,7 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
 /// The changes of the keys from [`changed_keys`], which save a sleeping feed a round trip. There
 /// are none if they are large, or if a lock may add another.
 pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp) -> Vec<StoredChange> {
-    let Some(history) = shard.history().filter(|_| shard.batches().prepared().is_none()) else {
+    let Some(history) = shard.change_history().filter(|_| shard.batches().prepared().is_none()) else {
         return Vec::new();
     };
     let changes = || history.after(after).take_while(|change| change.at <= up_to);
@@ -77,7 +77,7 @@ pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Op
         .batches()
         .prepared()
         .filter(|_| !shard.arbitration().planted().is(Planted::LookoutIgnoresLocks));
-    let is_recorded = |key: &&Bytes| shard.history().is_some_and(|history| history.records(key));
+    let is_recorded = |key: &&Bytes| shard.change_history().is_some_and(|history| history.records(key));
     keys.extend(prepared.into_iter().flat_map(|part| part.locks.named()).filter(is_recorded).cloned());
     keys.dedup();
     let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();

@@ -159,18 +159,18 @@ impl Core {
     }
 
     /// Whether this worker serves causal requests from a cut that has reached the bases of all its
-    /// shards, and none of those has just moved away from a mate.
+    /// shards, and none of those has just moved away from a region peer.
     pub fn keeps_sessions_available(&self) -> bool {
         let env = &self.env;
-        let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_mate()) else { return false };
+        let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_peer()) else { return false };
         let is_ready = |id: GroupId| {
             let Some(shard) = env.shard_machine(id) else {
                 return false;
             };
-            let has_left = |mate: &NodeId| {
-                !env.routing.replicas(id).contains(mate) && shard.origins().iter().any(|it| it.node == *mate)
+            let has_left = |peer: &NodeId| {
+                !env.routing.replicas(id).contains(peer) && shard.origins().iter().any(|it| it.node == *peer)
             };
-            cut.shards.contains(id) && shard.base() <= cut.time && !self.mates().iter().any(has_left)
+            cut.shards.contains(id) && shard.base() <= cut.time && !self.region_peers().iter().any(has_left)
         };
         let own = env.routing.map().shards.iter().filter(|placement| placement.replicas.contains(&env.me));
         own.map(|placement| placement.shard.group()).filter(|id| env.layout.has(*id)).all(is_ready)
@@ -187,11 +187,12 @@ impl Core {
     }
 
     /// The other nodes that share this node's cut.
-    pub fn mates(&self) -> &[NodeId] {
-        self.stable.mates()
+    pub fn region_peers(&self) -> &[NodeId] {
+        self.stable.region_peers()
     }
 
-    /// Whether a session has seen nothing beyond the cuts of this worker and its node's mates.
+    /// Whether a session has seen nothing beyond the cuts of this worker and its node's region
+    /// peers.
     pub fn cut_admits(&self, session: &proto::session::Session) -> bool {
         self.stable.admits(session)
     }
@@ -615,7 +616,7 @@ impl Core {
     #[cfg(debug_assertions)]
     fn check_data(&self) {
         self.env.log.check_invariants();
-        self.tentative.check_held_writes();
+        self.tentative.check_unresolved_writes();
         for group in self.env.groups.values() {
             group.replica_ref().check_log();
             if let Some(shard) = group.machine.as_shard() {

@@ -159,7 +159,9 @@ impl Core {
             Message::CausalUse { age_ms } => {
                 self.stable.note_use_elsewhere(now, Duration::from_millis(age_ms))
             }
-            Message::Region(message) => self.with_stable(|stable, ctx| stable.mate_said(ctx, from, *message)),
+            Message::Region(message) => {
+                self.with_stable(|stable, ctx| stable.handle_region_message(ctx, from, *message))
+            }
             Message::QuotaReport { budget_bytes, shards } => {
                 self.budgets.quotas_reported(env, from, budget_bytes, &shards)
             }

@@ -98,7 +98,7 @@ impl Core {
         // the write (`memory`).
         let grows = match &forward.action {
             EntryAction::Apply(write) => grows(write),
-            EntryAction::Together(transaction) => transaction.writes().any(grows),
+            EntryAction::Atomic(transaction) => transaction.writes().any(grows),
             EntryAction::Run(program) => program.may_write(),
             EntryAction::Prepare(part) => part.transaction.writes().any(grows),
             EntryAction::Commit(part) => part.transaction.writes().any(grows),

@@ -405,7 +405,7 @@ impl Core {
     }
 
     fn watch_stats(&self) -> WatchStats {
-        let histories = || self.env.groups.values().filter_map(|group| group.machine.history());
+        let histories = || self.env.groups.values().filter_map(|group| group.machine.change_history());
         let usage = self.coordinator.watch_usage();
         WatchStats {
             history_bytes: histories().map(|history| history.bytes()).sum(),

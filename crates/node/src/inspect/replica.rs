@@ -10,7 +10,7 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dot;
 use shard::ShardMachine;
-use shard::arbitration::overlay::{self, Held};
+use shard::arbitration::overlay::{self, OverlayWrite};
 use shard::arbitration::{KeyView, Supply, format_writes};
 use weak::{Shard, Tentative};
 
@@ -24,7 +24,7 @@ pub struct ReplicaKey<'a> {
     pub version: Timestamp,
     machine: &'a ShardMachine,
     key: &'a Bytes,
-    unresolved: Vec<Held<'a>>,
+    unresolved: Vec<OverlayWrite<'a>>,
     now_ms: u64,
     shard: Option<&'a Shard>,
 }
@@ -45,9 +45,9 @@ impl ReplicaKey<'_> {
 
     /// The key's unresolved writes, the oldest first: the ID, the time, and the command.
     pub fn unresolved(&self) -> impl ExactSizeIterator<Item = (Dot, Timestamp, String)> {
-        self.unresolved
-            .iter()
-            .map(|Held { operation, .. }| (operation.dot, operation.time, format_writes(operation.writes())))
+        self.unresolved.iter().map(|OverlayWrite { operation, .. }| {
+            (operation.dot, operation.time, format_writes(operation.writes()))
+        })
     }
 }
 

@@ -390,7 +390,7 @@ fn a_key_keeps_a_dependency_that_was_resolved_after_the_cut() {
 }
 
 #[test]
-fn a_restart_keeps_the_cut_and_rebuilds_the_images() {
+fn a_restart_keeps_the_cut_and_rebuilds_the_earlier_versions() {
     story(Planted::CutNotDurable, |cluster| {
         stop_b(cluster);
         write_elsewhere(cluster, "SET a 2");
@@ -438,7 +438,7 @@ fn a_batch_is_visible_from_its_commit_time_on() {
         cut_off(cluster);
         writer.reads(cluster, &[("a", "2"), ("b", "2")])
     };
-    story(Planted::ImageAtOutcome, reads_both);
+    story(Planted::VersionDatedAtOutcome, reads_both);
     story(Planted::VersionNotCapped, reads_both);
 }
 
@@ -671,7 +671,7 @@ fn status_of(cluster: &Cluster, node: usize) -> StableStatus {
 
 #[test]
 fn the_nodes_of_a_region_share_a_cut_also_across_a_restart() {
-    for (region, has_cut) in [("shop", true), ("", false)] {
+    for (region, is_truncated) in [("shop", true), ("", false)] {
         let (mut cluster, site @ [first, second]) = divided_site(region);
         let cluster = &mut cluster;
         let is_for_second = move |it: &Message| matches!(it, Message::Consensus { to, .. } if to.node().0 == second as u64 + 1);
@@ -682,8 +682,8 @@ fn the_nodes_of_a_region_share_a_cut_also_across_a_restart() {
         cluster.lost = None;
         cluster.pass(5_000);
         let client = Client::new(cluster, first);
-        assert_eq!(client.reads(cluster, &[("b", "1"), ("a", "1")]), has_cut, "region {region:?}");
-        if has_cut {
+        assert_eq!(client.reads(cluster, &[("b", "1"), ("a", "1")]), is_truncated, "region {region:?}");
+        if is_truncated {
             assert_eq!(client.ask(cluster, "INCR@causal a"), Some(Reply::Int(2)));
             assert_eq!(client.ask(cluster, "INCR@causal b"), Some(Reply::Int(2)));
             cluster.kill(second);
@@ -710,7 +710,7 @@ fn a_cut_follows_a_write_of_which_the_other_leaders_have_no_replica() {
 }
 
 #[test]
-fn a_cut_starts_again_only_once_when_a_mate_leaves() {
+fn a_cut_starts_again_only_once_when_a_region_peer_leaves() {
     let (mut cluster, site) = divided_site("shop");
     let node = (1..)
         .map(proto::ids::NodeId)
@@ -755,11 +755,11 @@ fn one_causal_request_switches_all_nodes_on_and_an_idle_cluster_writes_nothing()
     let written = |cluster: &Cluster| away(cluster).status(cluster.now).log.written_bytes;
     let before = written(cluster);
     cluster.pass(6_000);
-    assert_eq!((written(cluster), away(cluster).stable_reads().image_bytes), (before, 0));
+    assert_eq!((written(cluster), away(cluster).stable_reads().version_bytes), (before, 0));
 }
 
 #[test]
-fn large_images_and_a_cut_that_stands_still_restart_stable_reads_and_fail_no_request() {
+fn large_earlier_versions_and_a_cut_that_stands_still_restart_stable_reads_and_fail_no_request() {
     for (value_bytes, cause) in [(100_000, RestartCause::Memory), (1, RestartCause::Stall)] {
         let cluster = &mut Cluster::with_memory(3, 3, Some(8_000_000)).upgraded();
         set_mode(cluster, "on", StableStatus::On);
@@ -776,7 +776,7 @@ fn large_images_and_a_cut_that_stands_still_restart_stable_reads_and_fail_no_req
         }
         let report = away(cluster).stable_reads();
         assert_eq!((report.status, report.restart_cause), (StableStatus::Starting, Some(cause)));
-        assert_eq!(report.image_bytes, 0);
+        assert_eq!(report.version_bytes, 0);
         cluster.lost = None;
         cluster.pass(1_000);
         let report = away(cluster).stable_reads();

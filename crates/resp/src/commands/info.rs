@@ -219,7 +219,7 @@ fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("stable_reads", status.stable_reads.status.name()),
         field("stable_cut_age_ms", status.stable_reads.age_ms),
         field("stable_cut_lag_ms", status.stable_reads.lag_ms),
-        field("stable_image_bytes", status.stable_reads.image_bytes),
+        field("stable_image_bytes", status.stable_reads.version_bytes),
         field("stable_restarts", status.stable_reads.restarts),
         field("conflict_file_bytes", file.file_bytes.get()),
         field("conflict_file_status", if file.failing.get() > 0 { "err" } else { "ok" }),

@@ -21,11 +21,11 @@ impl Driver {
             asked.chain(self.runtime.calls.fault_commands()).collect();
         let links = &mut self.runtime.links;
         for (client, command) in asked {
-            let has_cut = self.worker.core.stable_reads().status == StableStatus::On;
+            let is_truncated = self.worker.core.stable_reads().status == StableStatus::On;
             self.held_faults.push(
                 client,
                 command,
-                has_cut.then(|| self.worker.core.longest_round_trip()),
+                is_truncated.then(|| self.worker.core.longest_round_trip()),
                 now,
             );
         }

@@ -13,7 +13,7 @@
 //! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the encoding is a
 //! sequence of pairs, sorted by name.
 
-use super::marks::ElementMark;
+use super::key_histories::ElementMark;
 use super::pairs;
 use super::strong_marks::StrongMarks;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ const MARK_BYTES: usize = 288;
 pub(super) struct ElementMarks {
     marks: OrdMap<Bytes, ElementMark>,
     name_bytes: usize,
-    /// They count for the elements that `marks` lacks. They are encoded separately.
+    /// They count for the elements that `key_histories` lacks. They are encoded separately.
     pub(super) strong: Option<Box<StrongMarks>>,
 }
 

@@ -11,8 +11,8 @@
 //!    copy undoes a strong write or a removal.
 //! 6. A write that creates the key or assigns its expiry sets the expiry to its lifetime.
 
-use super::defeats::{Contest, Known};
-use super::marks::{Winner, newest};
+use super::conflict_rules::{Contest, Known};
+use super::key_histories::{Winner, newest};
 use super::rules::{Context, Resolution, Resolver};
 use super::{Arbitration, Verdict};
 use crate::origin_filters::{OriginFilters, Trace};
@@ -136,17 +136,17 @@ impl Contest<'_> {
         let is_transaction = operation.writes().nth(1).is_some();
         let is_atomic = is_transaction && !self.arbitration.planted.is(Planted::TransactionInParts);
         let is_open = item.map_or_else(|| body.clone().any(can_create), |item| item.past.is_open());
-        let defeat = |write: &Write| match write.changes_only_expiry() {
+        let loses = |write: &Write| match write.changes_only_expiry() {
             true => self.expiry_loses(lifetime, is_open),
-            false => self.defeat_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why),
+            false => self.supersession_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why),
         };
         // A single write on an existing value is checked when it is applied.
         if (is_atomic || !is_transaction && item.is_none() && operation.found().is_some())
-            && let Some(why) = body.clone().find_map(defeat)
+            && let Some(why) = body.clone().find_map(loses)
         {
             return Plan::Superseded(why);
         }
-        let expiry_loses = expiry.and_then(defeat);
+        let expiry_loses = expiry.and_then(loses);
         match expiry_loses {
             Some(why) if !is_transaction => Plan::Superseded(why),
             _ if item.is_some() => Plan::Apply { wants_copy: false, expiry_loses },
@@ -238,13 +238,13 @@ impl Resolver<'_> {
                 if copy.is_none() {
                     // Otherwise each of the origin's later writes would wait for the same answer.
                     self.place.reached(Mark::CopyNotUsable);
-                    self.change_history(|history, _| history.note_supplied(operation));
+                    self.update_history(|history, _| history.note_supplied(operation));
                 }
                 self.apply_all(lifetime, copy, expiry_loses)
             }
         };
         if lifetime.until_ms.is_some() && !operation.writes().all(Write::replaces_value) {
-            self.change_history(|history, at| history.later.timed = at);
+            self.update_history(|history, at| history.later.timed = at);
         }
         resolution
     }
@@ -255,7 +255,7 @@ impl Resolver<'_> {
         self.place.reached(Mark::WriteExpired);
         let operation = self.operation;
         if self.removes {
-            self.change_history(|history, at| history.weak_writes().note(operation.dot, at, true));
+            self.update_history(|history, at| history.weak_writes().note(operation.dot, at, true));
         }
         Resolution::without_effect(Verdict::Expired, Loss::Expired(operation.writes().cloned().collect()))
     }
@@ -308,11 +308,11 @@ impl Resolver<'_> {
             .extend(expiry.zip(expiry_loses).map(|(lost, why)| Loss::Superseded(vec![lost.clone()], why)));
         if is_renewed && (newer_expiry.is_none() || self.state.get(key).is_none()) {
             // The newer expiry has gone with its value, so the next value has its own.
-            self.change_history(|history, _| history.weak_writes().expiry_winner = None);
+            self.update_history(|history, _| history.weak_writes().expiry_winner = None);
         }
         if result.replaces && lifetime.renewed_by.is_some() {
             let stamp = self.contest().expiry_stamp(lifetime);
-            self.change_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
+            self.update_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
         }
         let Some(item) = self.state.get(key) else { return result };
         let expires_at_ms = if sets_expiry { lifetime.until_ms } else { item.expires_at_ms() };
@@ -349,7 +349,7 @@ impl Resolver<'_> {
         let folded = self.arbitration.strip(&mut dots).max(folded);
         self.arbitration.kept.join(&dots);
         let dot = self.operation.dot;
-        self.change_history(|history, at| {
+        self.update_history(|history, at| {
             history.weak_writes().note(dot, at, false);
             history.dots.join(&dots);
             history.folded = history.folded.max(folded);

@@ -11,9 +11,9 @@
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
-use super::marks::{KeyHistory, Name};
+use super::key_histories::{KeyHistory, Name};
 use super::{Arbitration, MARK_BYTES};
-use crate::limits::MAX_MARKS;
+use crate::limits::MAX_KEY_HISTORIES;
 use crate::origin_filters::{OriginFilters, Trace};
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
@@ -22,7 +22,7 @@ use proto::tentative::Watermark;
 use storage::state::ShardState;
 
 /// The maximum number of histories that one gc floor entry drops, or removes dots from.
-const MARKS_PER_ENTRY: usize = 4_096;
+const HISTORIES_PER_ENTRY: usize = 4_096;
 
 impl Arbitration {
     /// Applies an entry that raises the gc floor.
@@ -42,10 +42,10 @@ impl Arbitration {
         self.strip(&mut kept);
         self.kept = kept;
         self.fold_slots();
-        self.fold_marks();
-        self.drop_marks(self.gc_floor);
+        self.fold_histories();
+        self.drop_histories(self.gc_floor);
         self.commit_times.drop_up_to(self.gc_floor);
-        for _ in 0..MARKS_PER_ENTRY {
+        for _ in 0..HISTORIES_PER_ENTRY {
             if !self.drop_queued() {
                 break;
             }
@@ -66,37 +66,37 @@ impl Arbitration {
         }
     }
 
-    fn fold_marks(&mut self) {
-        let looked_at = self.keys.dotted(self.fold_from.take(), MARKS_PER_ENTRY);
-        if looked_at.len() == MARKS_PER_ENTRY {
+    fn fold_histories(&mut self) {
+        let looked_at = self.keys.dotted(self.fold_from.take(), HISTORIES_PER_ENTRY);
+        if looked_at.len() == HISTORIES_PER_ENTRY {
             self.fold_from = looked_at.last().map(|(at, key)| (*at, key.as_slice().to_vec().into()));
         }
-        // In this case `drop_marks` reaches every history, so those that it would drop need not be
-        // reinserted.
-        let are_few = self.keys.len() <= MARKS_PER_ENTRY;
+        // In this case `drop_histories` reaches every history, so those that it would drop need not
+        // be reinserted.
+        let are_few = self.keys.len() <= HISTORIES_PER_ENTRY;
         for (_, key) in looked_at {
             let dots = &self.keys.get(&key).expect("it was just listed").dots;
             if dots.iter().all(|dot| self.fold_of(&dot).is_none()) {
                 continue;
             }
-            let mut mark = self.keys.take(&key).expect("it was just listed");
-            mark.folded = self.strip(&mut mark.dots).max(mark.folded);
-            if are_few && mark.dots.is_empty() && mark.resolved_at <= self.gc_floor {
-                reached(Mark::MarkForgotten);
-                self.slots.keep(&key, &mark.dots, mark.folded);
-                self.watched.note_dropped(&key, mark.modified_at());
+            let mut history = self.keys.take(&key).expect("it was just listed");
+            history.folded = self.strip(&mut history.dots).max(history.folded);
+            if are_few && history.dots.is_empty() && history.resolved_at <= self.gc_floor {
+                reached(Mark::KeyHistoryDropped);
+                self.slots.keep(&key, &history.dots, history.folded);
+                self.watched.note_dropped(&key, history.modified_at());
             } else {
-                self.keys.put(&key, mark);
+                self.keys.put(&key, history);
             }
         }
     }
 
     /// Drops histories without dots whose last change is not later than this.
-    fn drop_marks(&mut self, resolved_by: Timestamp) {
-        for _ in 0..MARKS_PER_ENTRY {
+    fn drop_histories(&mut self, resolved_by: Timestamp) {
+        for _ in 0..HISTORIES_PER_ENTRY {
             match self.keys.oldest_plain() {
                 Some((at, key)) if at <= resolved_by => {
-                    reached(Mark::MarkForgotten);
+                    reached(Mark::KeyHistoryDropped);
                     self.forget(&key);
                 }
                 _ => break,
@@ -149,30 +149,30 @@ impl Arbitration {
 
     /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
     /// assignment that had not seen them is superseded.
-    pub(crate) fn bound_marks(&mut self) {
-        self.bound_marks_to(MAX_MARKS);
+    pub(crate) fn bound_histories(&mut self) {
+        self.bound_histories_to(MAX_KEY_HISTORIES);
     }
 
-    /// Like `bound_marks` with a lower bound, which one entry may not reach.
-    pub(crate) fn shrink_marks(&mut self, max_bytes: u64) {
+    /// Like `bound_histories` with a lower bound, which one entry may not reach.
+    pub(crate) fn shrink_histories(&mut self, max_bytes: u64) {
         let most = usize::try_from(max_bytes).unwrap_or(usize::MAX) / MARK_BYTES;
-        self.bound_marks_to(most.max(self.keys.weight().saturating_sub(MARKS_PER_ENTRY)));
+        self.bound_histories_to(most.max(self.keys.weight().saturating_sub(HISTORIES_PER_ENTRY)));
     }
 
-    fn bound_marks_to(&mut self, most: usize) {
+    fn bound_histories_to(&mut self, most: usize) {
         while self.keys.weight() > most {
             let Some(key) = self.keys.oldest() else { return impossible() };
             self.gc_floor =
-                self.keys.get(&key).map_or(self.gc_floor, |mark| mark.resolved_at.max(self.gc_floor));
+                self.keys.get(&key).map_or(self.gc_floor, |history| history.resolved_at.max(self.gc_floor));
             self.forget(&key);
         }
     }
 
     /// Drops one history. Its slot keeps what readers of the key depend on.
     fn forget(&mut self, key: &[u8]) {
-        let Some(mark) = self.keys.take(key) else { return impossible() };
-        self.slots.keep(key, &mark.dots, mark.folded);
-        self.watched.note_dropped(key, mark.modified_at());
+        let Some(history) = self.keys.take(key) else { return impossible() };
+        self.slots.keep(key, &history.dots, history.folded);
+        self.watched.note_dropped(key, history.modified_at());
     }
 
     /// The planted bug: the history of a deleted key is dropped at once.
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn a_dot_that_never_folds_does_not_keep_others_from_folding() {
         let mut arbitration = Arbitration::default();
-        for number in 0..MARKS_PER_ENTRY as u64 {
+        for number in 0..HISTORIES_PER_ENTRY as u64 {
             arbitration.keys.put(format!("stuck {number}").as_bytes(), mark(number, &[dot(1, 1)]));
         }
         arbitration.keys.put(b"behind", mark(1_000_000, &[dot(2, 1)]));
@@ -235,14 +235,14 @@ mod tests {
         arbitration.raise_floor(Timestamp(2_000_000), &[watermark]);
         arbitration.raise_floor(Timestamp(2_000_000), &[]);
         assert!(arbitration.keys.get(b"behind").is_none());
-        assert_eq!(arbitration.len(), MARKS_PER_ENTRY);
+        assert_eq!(arbitration.len(), HISTORIES_PER_ENTRY);
     }
 
     /// Replicas of every version must keep the same histories.
     #[test]
     fn one_entry_drops_no_more_than_its_share() {
         let mut arbitration = Arbitration::default();
-        for number in 0..MARKS_PER_ENTRY as u64 {
+        for number in 0..HISTORIES_PER_ENTRY as u64 {
             arbitration.keys.put(&number.to_le_bytes(), mark(number, &[]));
         }
         arbitration.keys.put(b"newest", mark(1_000_000, &[dot(2, 1)]));
@@ -257,9 +257,9 @@ mod tests {
         arbitration.keys.put(b"a", mark(5, &[dot(1, 1)]));
         arbitration.keys.put(b"b", mark(6, &[]));
         arbitration.keys.put(b"c", mark(7, &[]));
-        arbitration.bound_marks_to(1);
+        arbitration.bound_histories_to(1);
         assert_eq!((arbitration.len(), arbitration.floor()), (1, Timestamp(7)));
-        arbitration.bound_marks_to(0);
+        arbitration.bound_histories_to(0);
         let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
         arbitration.join_dependencies(b"a", &mut dots, &mut seen);
         assert_eq!(dots.of(dot(1, 1).origin), 1);

@@ -2,13 +2,13 @@
 //!
 //! A cluster without weak writes has one for each recently written collection, so they must be
 //! cheap: a hash table whose entries form a linked list. Finding, renewing and dropping a history
-//! take constant time. Any other change moves the history to the sorted index (`marks`).
+//! take constant time. Any other change moves the history to the sorted index (`key_histories`).
 //!
 //! Only the order of the list is replicated state; the places in the table are not.
 //!
 //! Invariants: the list has every entry once. No history here has anything on which readers depend.
 
-use super::marks::{KeyHistory, Name};
+use super::key_histories::{KeyHistory, Name};
 use maps::IdMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -81,7 +81,7 @@ impl HistoryQueue {
         (&entry.key, &entry.history)
     }
 
-    pub(super) fn history_mut(&mut self, Place(index): Place) -> &mut KeyHistory {
+    pub(super) fn change_history_mut(&mut self, Place(index): Place) -> &mut KeyHistory {
         &mut self.entries[index as usize].history
     }
 

@@ -9,11 +9,11 @@
 
 use super::Arbitration;
 use super::commit_times::CommitTimes;
-use super::defeats::Known;
+use super::conflict_rules::Known;
 use super::expiry_rules::Supply;
+use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
-use super::marks::KeyHistory;
-use super::overlay::Held;
+use super::overlay::OverlayWrite;
 use super::rules::{Context, rule};
 use crate::origin_filters::{OriginFilters, Trace};
 use crate::{Committed, ShardMachine};
@@ -167,7 +167,7 @@ impl KeptValue {
         &mut self,
         key: &[u8],
         filters: &OriginFilters,
-        writes: &[Held<'_>],
+        writes: &[OverlayWrite<'_>],
         complete: &Dots,
     ) -> Vec<Item> {
         let mut state = ShardState::sparse(STANDSTILL);
@@ -185,7 +185,7 @@ impl KeptValue {
         (arbitration.rules, arbitration.mixed_since) = self.rules;
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
-        for &Held { operation, lifetime, took_effect } in writes {
+        for &OverlayWrite { operation, lifetime, took_effect } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin)
                 || is_repeat
@@ -241,7 +241,7 @@ impl KeptValue {
     /// that origin's own writes, so it decides only if the value has all of those.
     fn has_compacted_writes(&self, shard: &ShardMachine, key: &[u8]) -> bool {
         let is_only_writer = |Dot { origin, number }| {
-            number >= shard.arbitration.mark(origin)
+            number >= shard.arbitration.resolved_number(origin)
                 && !shard.arbitration.planted.is(Planted::CompactionFreezesValues)
                 && !shard.filters.may_be_written(origin, key, &[Trace::Whole, Trace::Part], self.as_of)
         };
@@ -352,7 +352,7 @@ mod tests {
         );
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
-            let writes = [Held { operation: &operation, lifetime: None, took_effect: false }];
+            let writes = [OverlayWrite { operation: &operation, lifetime: None, took_effect: false }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
@@ -377,7 +377,8 @@ mod tests {
                     step.as_write().unwrap().clone(),
                 )
             };
-            let writes = [Held { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
+            let writes =
+                [OverlayWrite { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
             kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
         }
         let encoded = kept.encode(b"k", &Dots::NONE);

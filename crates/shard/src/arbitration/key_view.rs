@@ -11,7 +11,7 @@
 //! the view must be built again instead.
 
 use super::expiry_rules::Supply;
-use super::overlay::Held;
+use super::overlay::OverlayWrite;
 use super::resolving::{Attempt, attempt_at};
 use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
@@ -78,7 +78,7 @@ impl KeyView {
         shard: Committed<'_>,
         key: &Bytes,
         now_ms: u64,
-        writes: &[Held<'_>],
+        writes: &[OverlayWrite<'_>],
         supply: Supplier<'_>,
     ) -> KeyView {
         let mut state = shard.state.excerpt(&[key]);
@@ -137,7 +137,7 @@ impl KeyView {
     pub fn extend(
         &mut self,
         shard: Committed<'_>,
-        held: Held<'_>,
+        held: OverlayWrite<'_>,
         now_ms: u64,
         supply: Supplier<'_>,
     ) -> bool {
@@ -152,7 +152,7 @@ impl KeyView {
         Some(operation.stamp()) > if operation.replaces_value() { self.newest } else { self.replaced }
     }
 
-    fn add(&mut self, shard: Committed<'_>, held: Held<'_>, supply: Supplier<'_>) {
+    fn add(&mut self, shard: Committed<'_>, held: OverlayWrite<'_>, supply: Supplier<'_>) {
         let operation = held.operation;
         let holds_all =
             |dot: Dot| dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin);
@@ -194,7 +194,7 @@ impl KeyView {
     fn resolve(
         &mut self,
         shard: Committed<'_>,
-        Held { operation, lifetime, took_effect }: Held<'_>,
+        OverlayWrite { operation, lifetime, took_effect }: OverlayWrite<'_>,
         supply: Supplier<'_>,
     ) -> Verdict {
         self.newest = self.newest.max(Some(operation.stamp()));
@@ -240,7 +240,7 @@ impl KeyView {
             KeyChange::Resolved(operation, true) => {
                 let continues =
                     self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
-                let held = Held { took_effect: true, ..Held::of(operation) };
+                let held = OverlayWrite { took_effect: true, ..OverlayWrite::of(operation) };
                 continues && self.resolve(shard, held, &|_| Supply::Nothing) == Verdict::Applied
             }
             KeyChange::Strong(write) => {
@@ -362,7 +362,7 @@ mod tests {
             Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
         );
         let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
-        assert!(view.extend(shard, Held::of(&operation), 1_200, &|_| Supply::Nothing));
+        assert!(view.extend(shard, OverlayWrite::of(&operation), 1_200, &|_| Supply::Nothing));
         assert_eq!(view.scratch().last().wall_ms(), 1_200);
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 
-use super::marks::{KeyHistory, Winner};
+use super::key_histories::{KeyHistory, Winner};
 use crate::origin_filters::{OriginFilters, Trace};
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation, Origin};

@@ -7,20 +7,20 @@
 //! a shard needs to resolve late writes:
 //! * for each origin, the number up to which its writes are resolved, so that each takes effect
 //!   once;
-//! * for keys that were deleted, or written tentatively or in part, a history (`marks`): the newest
-//!   strong write, the newest tentative write, and the dots that readers of the key depend on. A
-//!   key without a history counts as strongly written at its version;
+//! * for keys that were deleted, or written tentatively or in part, a history (`key_histories`):
+//!   the newest strong write, the newest tentative write, and the dots that readers of the key
+//!   depend on. A key without a history counts as strongly written at its version;
 //! * the commit times of recent batches (`commit_times`);
 //! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
 //!   had seen less is superseded;
 //! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
-//! `resolving` checks a write's order and request ID. `defeats` says what loses, `rules` applies
-//! the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes.
-//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
-//! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
-//! outside the replicated state.
+//! `resolving` checks a write's order and request ID. `conflict_rules` says what loses, `rules`
+//! applies the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes. `key_view`
+//! and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value` to a value
+//! that may have to be restored. `watched` remembers dropped histories for `WATCH`, outside the
+//! replicated state.
 //!
 //! Conservative approximations:
 //! * A strong removal of elements that it does not name counts as a write of all elements.
@@ -33,22 +33,22 @@
 //! promises that raise the gc floor.
 
 mod commit_times;
+mod conflict_rules;
 mod conflicts;
-mod defeats;
 mod element_marks;
 mod elements;
 mod expiry_rules;
 mod gc_floor;
 mod history_queue;
 mod kept_value;
+mod key_histories;
 mod key_view;
 mod later_history;
-mod marks;
 pub mod overlay;
 mod pairs;
 mod resolving;
 mod rules;
-mod slot_marks;
+mod slot_dependencies;
 mod strong;
 mod strong_marks;
 mod watched;
@@ -69,8 +69,8 @@ use bytes::Bytes;
 use commit_times::CommitTimes;
 use conflicts::Conflicts;
 use instruments::Planted;
+use key_histories::{KeyHistories, KeyHistory, StoredQueue};
 use later_history::LaterHistory;
-use marks::{KeyHistory, Marks, StoredQueue};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -78,7 +78,7 @@ use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
-use slot_marks::SlotMarks;
+use slot_dependencies::SlotDependencies;
 use std::ops::Range;
 use storage::state::{Past, ShardState};
 use watched::Watched;
@@ -129,8 +129,8 @@ pub struct Arbitration {
     gc_floor: Timestamp,
     /// The commit timestamp of the last FLUSHALL: a strong write of every key.
     flushed: Timestamp,
-    keys: Marks,
-    slots: SlotMarks,
+    keys: KeyHistories,
+    slots: SlotDependencies,
     /// The newest watermark of each origin, sorted by origin. Dots that it covers are ignored,
     /// wherever they are still stored.
     watermarks: Vec<Watermark>,
@@ -177,7 +177,7 @@ impl Arbitration {
             self.conflicts.note(conflict.clone());
             self.superseded = self.superseded.saturating_add(1);
         }
-        if self.planted.is(Planted::RestoredMarksStay) {
+        if self.planted.is(Planted::RestoredDotsStay) {
             self.resolved = other.resolved.clone();
         }
     }
@@ -240,7 +240,7 @@ impl Arbitration {
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.
-    pub fn mark(&self, origin: Origin) -> u64 {
+    pub fn resolved_number(&self, origin: Origin) -> u64 {
         self.resolved.of(origin)
     }
 
@@ -251,11 +251,11 @@ impl Arbitration {
 
     /// Whether an origin is closed.
     pub(crate) fn is_closed(&self, origin: Origin) -> bool {
-        self.mark(origin) >= proto::tentative::LAST_NUMBER
+        self.resolved_number(origin) >= proto::tentative::LAST_NUMBER
     }
 
     /// The number of the newest resolved write, for all origins.
-    pub fn marks(&self) -> &Dots {
+    pub fn resolved(&self) -> &Dots {
         &self.resolved
     }
 
@@ -399,8 +399,8 @@ impl Arbitration {
             *seen = self.strip(&mut kept).max(folded).max(*seen);
             dots.join(&kept);
         };
-        if let Some(mark) = self.keys.indexed(key) {
-            more(&mark.dots, mark.folded);
+        if let Some(history) = self.keys.indexed(key) {
+            more(&history.dots, history.folded);
         }
         if let Some((kept, folded)) = self.slots.of(key) {
             more(kept, folded);
@@ -411,9 +411,9 @@ impl Arbitration {
     /// none: nearly always.
     pub(crate) fn sources(&self, keys: &[Bytes]) -> Option<(Dots, Timestamp)> {
         let (mut dots, mut folded) = (Dots::NONE, Timestamp::ZERO);
-        for mark in keys.iter().filter_map(|key| self.keys.indexed(key)) {
-            dots.join(&mark.dots);
-            folded = folded.max(mark.folded);
+        for history in keys.iter().filter_map(|key| self.keys.indexed(key)) {
+            dots.join(&history.dots);
+            folded = folded.max(history.folded);
         }
         (!dots.is_empty() || folded > Timestamp::ZERO).then_some((dots, folded))
     }
@@ -429,11 +429,11 @@ impl Arbitration {
     ) {
         for key in keys {
             let is_written = state.get(key).is_some_and(|item| item.version == at);
-            let mark = self.keys.take(key).or_else(|| is_written.then(|| KeyHistory::strongly(at)));
-            if let Some(mut mark) = mark {
-                mark.dots.join(dots);
-                mark.folded = mark.folded.max(*folded);
-                self.keys.put(key, mark);
+            let history = self.keys.take(key).or_else(|| is_written.then(|| KeyHistory::strongly(at)));
+            if let Some(mut history) = history {
+                history.dots.join(dots);
+                history.folded = history.folded.max(*folded);
+                self.keys.put(key, history);
             }
         }
     }
@@ -454,8 +454,8 @@ impl Arbitration {
     /// Whether a key that is absent, and was absent at this time, may have been there in between.
     pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
         match self.keys.get(key) {
-            Some(mark) if mark.resolved_at <= as_of => false,
-            Some(mark) if mark.modified_at() > Timestamp::ZERO => mark.modified_at() > as_of,
+            Some(history) if history.resolved_at <= as_of => false,
+            Some(history) if history.modified_at() > Timestamp::ZERO => history.modified_at() > as_of,
             // An earlier history may have been dropped.
             _ => {
                 self.horizon().max(self.flushed).max(self.flush_of_database(key)) > as_of

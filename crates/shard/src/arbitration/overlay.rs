@@ -24,7 +24,7 @@ use storage::state::ShardState;
 
 /// A write that an overlay adds to its state, with the lifetime that it has now.
 #[derive(Clone, Copy, Debug)]
-pub struct Held<'a> {
+pub struct OverlayWrite<'a> {
     /// The write.
     pub operation: &'a Operation,
     /// Later changes of the expiry may have moved it. Writes of protocol 13 have none.
@@ -33,10 +33,10 @@ pub struct Held<'a> {
     pub took_effect: bool,
 }
 
-impl<'a> Held<'a> {
+impl<'a> OverlayWrite<'a> {
     /// An unresolved write with the lifetime that it carries.
-    pub fn of(operation: &'a Operation) -> Held<'a> {
-        Held { operation, lifetime: operation.lifetime(), took_effect: false }
+    pub fn of(operation: &'a Operation) -> OverlayWrite<'a> {
+        OverlayWrite { operation, lifetime: operation.lifetime(), took_effect: false }
     }
 }
 
@@ -45,9 +45,9 @@ impl<'a> Held<'a> {
 /// ignored.
 pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> ReadResult {
     let view = |key: &Bytes| {
-        let is_unresolved = |it: &Operation| it.dot.number > shard.arbitration.mark(it.dot.origin);
+        let is_unresolved = |it: &Operation| it.dot.number > shard.arbitration.resolved_number(it.dot.origin);
         let of_key = operations.iter().filter(|it| single_key(&it.write) == Some(key) && is_unresolved(it));
-        let mut writes: Vec<_> = of_key.map(|operation| Held::of(operation)).collect();
+        let mut writes: Vec<_> = of_key.map(|operation| OverlayWrite::of(operation)).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
         (!writes.is_empty()).then(|| KeyView::new(shard.into(), key, now_ms, &writes, &|_| Supply::Nothing))
     };

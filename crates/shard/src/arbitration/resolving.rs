@@ -70,8 +70,10 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
 /// The same as of an earlier time.
 pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Attempt {
     let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
-    match (&operation.client, committed.shard.images()) {
-        (Some(id), Some(images)) if !is_repeat && images.consumed_after(id, committed.time) => Attempt::First,
+    match (&operation.client, committed.shard.earlier_versions()) {
+        (Some(id), Some(versions)) if !is_repeat && versions.consumed_after(id, committed.time) => {
+            Attempt::First
+        }
         _ => attempt_of(committed.shard, operation),
     }
 }
@@ -116,12 +118,12 @@ pub(crate) fn resolve(
     report: &mut Report,
 ) -> Verdict {
     let (origin, arbitration) = (operation.dot.origin, &shard.arbitration);
-    let mark = arbitration.mark(origin);
+    let mark = arbitration.resolved_number(origin);
     if operation.dot.number <= mark {
         return Verdict::Repeated;
     }
     let follows = operation.predecessor == mark || arbitration.planted.is(Planted::PredecessorNotChecked);
-    let lacks = |held: Dot| held.origin != origin && held.number > arbitration.mark(held.origin);
+    let lacks = |held: Dot| held.origin != origin && held.number > arbitration.resolved_number(held.origin);
     // The new rules keep state that only a shard with a quota stores.
     let lacks_quota = operation.details.is_some() && shard.quota().is_none();
     if !follows || operation.held.iter().any(lacks) || lacks_quota {

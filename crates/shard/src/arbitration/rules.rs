@@ -1,15 +1,15 @@
 //! Applies a tentative write by the arbitration rules, and records it in its key's history.
 //!
-//! `defeats` says what loses. A write of several elements is resolved element by element.
+//! `conflict_rules` says what loses. A write of several elements is resolved element by element.
 //! `expiry_rules` adds the rules for a write that has a lifetime.
 //!
 //! The overlay applies the same [`rule`]s to a copy, so a replica shows the result that the log
 //! would produce.
 
-use super::defeats::{Contest, Known, has_observed, is_conflict};
+use super::conflict_rules::{Contest, Known, has_observed, is_conflict};
 use super::elements::{is_there, part};
 use super::expiry_rules::Supply;
-use super::marks::{ElementMark, KeyHistory, Winner, newest};
+use super::key_histories::{ElementMark, KeyHistory, Winner, newest};
 use super::{Arbitration, Verdict};
 use crate::origin_filters::OriginFilters;
 use bytes::Bytes;
@@ -190,7 +190,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// Changes the key's history, which begins with what was known if there is none.
-    pub(super) fn change_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
+    pub(super) fn update_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
         let (Known { strong, deleted, is_partial, forgotten, .. }, at) =
             (self.known, self.place.resolved_at());
         // The history must hold all that hints lose to. A deletion at or below the gc floor may
@@ -235,7 +235,7 @@ impl<'a> Resolver<'a> {
         let folded = self.arbitration.strip(&mut dots);
         self.arbitration.kept.join(&dots);
         let has_quota = self.state.records_births();
-        self.change_history(|history, at| {
+        self.update_history(|history, at| {
             if has_quota {
                 history.weak_writes().note(operation.dot, at, removes);
             }

@@ -25,7 +25,7 @@
 //! it creates or empties the key.
 
 use super::Arbitration;
-use super::marks::{ElementMark, KeyHistory, Located};
+use super::key_histories::{ElementMark, KeyHistory, Located};
 use bytes::Bytes;
 use datatypes::footprint::{Assertion, Names, Part, footprint};
 use datatypes::{Applied, Report};
@@ -293,27 +293,27 @@ impl StrongWrite<'_> {
     fn note_write(&mut self, key: &Bytes, is_modified: bool) {
         let at = self.at;
         let gc_floor = self.arbitration.gc_floor;
-        let mut mark = self
+        let mut history = self
             .arbitration
             .keys
             .take(key)
             .unwrap_or_else(|| self.arbitration.implied_history(self.state, key));
-        mark.strong = at;
-        mark.advance(at, is_modified);
+        history.strong = at;
+        history.advance(at, is_modified);
         let part = footprint(self.write).part;
         if let Part::Named(names) = part {
             for name in names.to_vec() {
                 // An origin that has seen this write has seen all earlier adds of the element.
-                mark.elements.put(name, ElementMark::strongly(at));
-                mark.elements.forget_some(name, gc_floor);
+                history.elements.put(name, ElementMark::strongly(at));
+                history.elements.forget_some(name, gc_floor);
             }
         } else {
-            mark.whole = at;
+            history.whole = at;
             if !matches!(part, Part::Unnamed) || self.state.get(key).is_none() {
-                mark.elements.clear();
+                history.elements.clear();
             }
         }
-        self.arbitration.keys.put(key, mark);
+        self.arbitration.keys.put(key, history);
     }
 
     /// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
@@ -369,18 +369,18 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
             arbitration.watched.note_dropped(&key, at);
             continue;
         }
-        let mut mark = known.unwrap_or_else(|| KeyHistory::new(version));
-        mark.advance(at, true);
-        arbitration.keys.put(&key, mark);
+        let mut history = known.unwrap_or_else(|| KeyHistory::new(version));
+        history.advance(at, true);
+        arbitration.keys.put(&key, history);
     }
 }
 
 /// Records that fields of a hash have expired. Its new version must not count as a strong write.
 pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
     let known = arbitration.keys.take(&hash.key);
-    let mut mark = known.unwrap_or_else(|| arbitration.history_of_version(hash.version, hash.past));
-    mark.advance(hash.at, true);
-    arbitration.keys.put(&hash.key, mark);
+    let mut history = known.unwrap_or_else(|| arbitration.history_of_version(hash.version, hash.past));
+    history.advance(hash.at, true);
+    arbitration.keys.put(&hash.key, history);
 }
 
 impl StrongWrite<'_> {

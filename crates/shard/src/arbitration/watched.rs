@@ -118,7 +118,7 @@ impl ShardMachine {
     /// Renews the watches of a write that the leader is about to propose.
     pub fn renew_watches(&self, action: &mut EntryAction) {
         let watches = match action {
-            EntryAction::Together(transaction) => &mut transaction.watches,
+            EntryAction::Atomic(transaction) => &mut transaction.watches,
             EntryAction::Run(program) => &mut program.watches,
             EntryAction::Prepare(part) => &mut part.transaction.watches,
             EntryAction::Commit(part) => &mut part.transaction.watches,

@@ -280,12 +280,12 @@ impl ShardMachine {
         let committed = committed.filter(|_| !prepared.staged.are_missing(&prepared.part));
         if let Some(committed) = committed {
             // The writes are applied without the history, which has them from the trial run.
-            let mut history = self.history.take();
+            let mut history = self.change_history.take();
             history.iter_mut().for_each(|history| self.record_part(history, &prepared, committed));
             let notifications = self.notifications;
             self.notifications = prepared.notifications.unwrap_or(notifications);
             self.apply_part(at, &prepared);
-            (self.history, self.notifications) = (history, notifications);
+            (self.change_history, self.notifications) = (history, notifications);
             self.batches.previous = Some((id, at));
             if prepared.part.writes().next().is_some() {
                 self.arbitration.note_batch(at, committed);

@@ -31,7 +31,7 @@ pub(crate) struct Trial<'a> {
     shard: &'a ShardMachine,
     prepared: &'a PreparedPart,
     /// The locked keys, as the writes so far have left them.
-    pub(crate) copies: ShardState,
+    pub(crate) scratch: ShardState,
     /// The whole shard, once a read has listed or counted keys.
     whole: Option<ShardState>,
     /// The writes that `whole` lacks.
@@ -42,19 +42,19 @@ impl<'a> Trial<'a> {
     /// Copies the locked keys.
     pub(crate) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
         let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
-        let mut copies =
+        let mut scratch =
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
-        copies.hold_expiry(shard.state.holds_expiry());
+        scratch.hold_expiry(shard.state.holds_expiry());
         if shard.state.records_births() {
-            copies.record_births();
-            copies.use_later_kinds();
+            scratch.record_births();
+            scratch.use_later_kinds();
         }
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {
-                copies.load(key, item.to_item());
+                scratch.load(key, item.to_item());
             }
         }
-        Trial { shard, prepared, copies, whole: None, pending: Vec::new() }
+        Trial { shard, prepared, scratch, whole: None, pending: Vec::new() }
     }
 
     /// Applies an effect to the copies.
@@ -65,7 +65,7 @@ impl<'a> Trial<'a> {
     /// The same, adding its changes to a report.
     pub(crate) fn effect_reporting(&mut self, effect: &'a Effect, report: &mut Report) {
         self.write_reporting(&effect.write, report);
-        self.prepared.staged.replace_placeholder(&mut self.copies, effect);
+        self.prepared.staged.replace_placeholder(&mut self.scratch, effect);
     }
 
     /// Applies a write to the copies.
@@ -75,21 +75,21 @@ impl<'a> Trial<'a> {
 
     /// The same, adding its changes to a report.
     pub(crate) fn write_reporting(&mut self, write: &'a Write, report: &mut Report) -> Reply {
-        let at = self.copies.last();
+        let at = self.scratch.last();
         self.pending.push(write);
         if !write.is_flush() {
-            return datatypes::apply_reporting(&mut self.copies, at, write, report).reply;
+            return datatypes::apply_reporting(&mut self.scratch, at, write, report).reply;
         }
         for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
-            self.copies.remove(key, at);
+            self.scratch.remove(key, at);
         }
         Reply::OK
     }
 
     fn read(&mut self, read: &Read) -> Reply {
-        let now_ms = self.copies.last().wall_ms();
+        let now_ms = self.scratch.last().wall_ms();
         if keys_of_read(read).is_some() {
-            return query::read(&self.copies, now_ms, read).reply;
+            return query::read(&self.scratch, now_ms, read).reply;
         }
         query::read(self.whole_shard(), now_ms, read).reply
     }
@@ -109,7 +109,7 @@ impl<'a> Trial<'a> {
             }
         }
         for key in keys {
-            match self.copies.get(key) {
+            match self.scratch.get(key) {
                 Some(item) => state.put(key, Item::new(item.value.to_value(), at, None)),
                 None => drop(state.remove(key, at)),
             }
@@ -119,8 +119,8 @@ impl<'a> Trial<'a> {
 }
 
 /// Whether a trial run has changed a stream, and only in ways that `WATCH` ignores.
-pub(super) fn is_changed_only_quietly(copies: &ShardState, key: &[u8]) -> bool {
-    copies.get(key).is_some_and(|item| item.past.is_quiet() && item.modified_at() != copies.last())
+pub(super) fn is_changed_only_quietly(scratch: &ShardState, key: &[u8]) -> bool {
+    scratch.get(key).is_some_and(|item| item.past.is_quiet() && item.modified_at() != scratch.last())
 }
 
 fn is_flushed(flush: &Write, key: &[u8]) -> bool {
@@ -190,7 +190,7 @@ impl ShardMachine {
             if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
                 let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
                 let is_written = |key: &Bytes| {
-                    version(trial.copies.get(key)) != version(prepared.original(&self.state, key))
+                    version(trial.scratch.get(key)) != version(prepared.original(&self.state, key))
                 };
                 ItemSummary::hide_versions(reply, keys, is_written);
             }
@@ -205,8 +205,8 @@ impl ShardMachine {
         }
         let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
         let is_unwritten = |key: &Bytes| {
-            version(trial.copies.get(key)) == version(prepared.original(&self.state, key))
-                || is_changed_only_quietly(&trial.copies, key)
+            version(trial.scratch.get(key)) == version(prepared.original(&self.state, key))
+                || is_changed_only_quietly(&trial.scratch, key)
         };
         let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
         vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
@@ -232,11 +232,11 @@ impl ShardMachine {
         let part = &prepared.part;
         let time_matters =
             !prepared.saved.is_empty() || part.writes().any(|write| footprint(write).depends_on_time);
-        let copies = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
+        let scratch = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
             part.effects.iter().for_each(|effect| trial.effect(effect));
             part.steps.iter().filter_map(Step::as_write).for_each(|write| drop(trial.write(write)));
-            trial.copies
+            trial.scratch
         });
         for effect in &part.effects {
             self.apply_effect(at, effect, prepared);
@@ -250,8 +250,8 @@ impl ShardMachine {
                 self.apply_write(at, write, &mut Dots::default());
             }
         }
-        if let Some(copies) = copies {
-            written_keys(prepared).into_iter().for_each(|key| self.install(at, key, &copies));
+        if let Some(scratch) = scratch {
+            written_keys(prepared).into_iter().for_each(|key| self.install(at, key, &scratch));
         }
     }
 
@@ -264,10 +264,10 @@ impl ShardMachine {
     }
 
     /// Gives a key the value that the trial run has left.
-    fn install(&mut self, at: Timestamp, key: &Bytes, copies: &ShardState) {
+    fn install(&mut self, at: Timestamp, key: &Bytes, scratch: &ShardState) {
         let is_written_here = self.state.get(key).is_some_and(|item| item.version == at);
-        let item = match copies.get(key) {
-            Some(item) if is_written_here || item.version == copies.last() => item,
+        let item = match scratch.get(key) {
+            Some(item) if is_written_here || item.version == scratch.last() => item,
             Some(item)
                 if self.state.get(key).is_none() && !has_expired(item, self.state.expired_by_ms(at)) =>
             {
@@ -293,7 +293,7 @@ impl ShardMachine {
             self.arbitration.note_replaced(key, at);
         }
         let quiet =
-            self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(copies, key));
+            self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(scratch, key));
         let modified_at = quiet.map(ItemRef::modified_at);
         self.state.put(key, with_version(item, at));
         if let Some(version) = modified_at {

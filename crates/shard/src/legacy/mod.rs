@@ -5,8 +5,8 @@
 //! `tests/rules/stored_transactions.rs` cover it.
 //!
 //! The other rules of those protocols are branches within their successors. They apply to a shard
-//! before its first quota (`bookkeeping`, `dedup::request_ids`, `history`), and to tentative writes
-//! without details (`arbitration`).
+//! before its first quota (`bookkeeping`, `dedup::request_ids`, `change_history`), and to tentative
+//! writes without details (`arbitration`).
 
 pub(crate) mod changes;
 pub(crate) mod two_phase;

@@ -147,7 +147,7 @@ impl ShardMachine {
                 "too many transactions over several shards wait for shards that do not answer; nothing was applied",
             );
         }
-        let outcome = self.apply_together(at, &part.transaction, dots);
+        let outcome = self.apply_atomic(at, &part.transaction, dots);
         if !matches!(outcome, Outcome::Done { reply: Reply::NilArray, .. }) {
             let committed = Committed { at, participants: part.participants.clone() };
             self.two_phase.committed.insert(part.id, committed);
@@ -167,7 +167,7 @@ impl ShardMachine {
         let (mut outcome, mut dots) = (None, Dots::NONE);
         if let Some(committed) = committed {
             if let Some(prepared) = prepared {
-                outcome = Some(self.apply_together(at, &prepared.transaction, &mut dots));
+                outcome = Some(self.apply_atomic(at, &prepared.transaction, &mut dots));
                 self.backdate_changes(committed);
             }
         } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {

@@ -51,7 +51,7 @@ struct Shard {
 
 impl Shard {
     /// Operations that have taken effect together.
-    fn together(&mut self, at: Timestamp, client: Option<&ClientRequestId>, transaction: &Transaction) {
+    fn atomic(&mut self, at: Timestamp, client: Option<&ClientRequestId>, transaction: &Transaction) {
         for write in transaction.writes().filter(|write| !is_checked_elsewhere(write)) {
             if let Write::Stream(StreamWrite::Add { key, .. }) = write {
                 *self.entries.entry(key.clone()).or_default() += 1;
@@ -137,10 +137,10 @@ impl Contents {
                 shard.collections.strong(shard.last, client.as_ref(), &write);
                 Ok(())
             }
-            (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _)
+            (Some(LogEntry::Write { client, action: EntryAction::Atomic(transaction), .. }), _)
                 if entry.fresh =>
             {
-                shard.together(shard.last, client.as_ref(), &transaction);
+                shard.atomic(shard.last, client.as_ref(), &transaction);
                 Ok(())
             }
             (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
@@ -152,7 +152,7 @@ impl Contents {
                 shard.outcomes.insert(entry.index);
                 let transaction = shard.prepared.take().unwrap_or_default();
                 let committed = entry.keys.first().filter(|_| shard.collections.has_rules_15);
-                shard.together(committed.map_or(shard.last, |key| key.committed), None, &transaction);
+                shard.atomic(committed.map_or(shard.last, |key| key.committed), None, &transaction);
                 Ok(())
             }
             (Some(LogEntry::Rules { .. }), _) => {

@@ -346,7 +346,7 @@ impl Lifetimes {
                 let is_new = client.as_ref().is_none_or(|id| shard.ids.strong(id));
                 let writes = match action {
                     EntryAction::Apply(write) => vec![write],
-                    EntryAction::Together(transaction) => transaction.writes().collect(),
+                    EntryAction::Atomic(transaction) => transaction.writes().collect(),
                     _ => Vec::new(),
                 };
                 (if is_new { Attempt::First } else { Attempt::Duplicate }, writes)

@@ -253,7 +253,7 @@ fn is_asked(name: &str) -> bool {
     let Some((kind, level)) = name.rsplit_once(", ") else { return false };
     let is_strong = matches!(level, "linearizable" | "sequential");
     match kind {
-        // `together` builds these from other commands, which are counted.
+        // `atomic` builds these from other commands, which are counted.
         "transaction" | "script" => false,
         "blocking pop" | "read of a stream" | "write of a stream" => false,
         "read of a bitmap" | "write of a bitmap" => false,

@@ -416,7 +416,7 @@ mod tests {
         let mut world = World::new(params, TraceParams::default());
         world.plan = None;
         // With other timing the second node leads the metadata group, whose log passes its time on.
-        world.together.stays_in_shards = true;
+        world.atomic.stays_in_shards = true;
         world.run_until(Instant(3 * SECOND));
         world.heal();
         run_until_quiescent(&mut world, Instant(3 * SECOND));

@@ -87,8 +87,8 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::OnlyBeginnerLeavesJoint, Aim::Members, 200),
     (Planted::PromotedWithoutCatchUp, Aim::Members, 200),
     (Planted::CoverageInSnapshot, Aim::Members, 500),
-    (Planted::CutTooLate, Aim::Backups, 500),
-    (Planted::CutByOwnClock, Aim::Backups, 200),
+    (Planted::CaptureTooLate, Aim::Backups, 500),
+    (Planted::CaptureByOwnClock, Aim::Backups, 200),
     (Planted::RecoveredWithoutLog, Aim::Disasters, 200),
 ];
 

@@ -116,9 +116,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Write { action: EntryAction::Nothing, .. } => {
             Some("a no-op in place of a write".to_owned())
         }
-        LogEntry::Write { action: EntryAction::Together(transaction), .. } => {
+        LogEntry::Write { action: EntryAction::Atomic(transaction), .. } => {
             let writes: Vec<String> = transaction.writes().map(write).collect();
-            Some(format!("together: {}", writes.join(", ")))
+            Some(format!("atomic: {}", writes.join(", ")))
         }
         // Only earlier releases begin these transactions.
         LogEntry::Write { action: EntryAction::Prepare(_) | EntryAction::Commit(_), .. }

@@ -7,7 +7,7 @@
 //! in the history, however often it was sent.
 //!
 //! * `operations`: keys and kinds of operations. `tentative_mix`: the use of weak levels.
-//! * `together`: wraps some commands in transactions. `transacting`: separate clients for
+//! * `atomic`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
 //! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
 //! * `offline`: separate clients that write keys with short expiries through partitions.
@@ -20,6 +20,7 @@
 //! through a retry with the same request ID, but never *failed*.
 
 pub(crate) mod administrators;
+pub(crate) mod atomic;
 pub(crate) mod bulk;
 pub(crate) mod lua;
 pub mod offline;
@@ -29,7 +30,6 @@ pub(crate) mod pinned;
 mod request_ids;
 pub mod stats;
 pub mod tentative_mix;
-pub(crate) mod together;
 pub(crate) mod transacting;
 mod transport;
 pub(crate) mod watchers;

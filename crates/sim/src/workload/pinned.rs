@@ -4,9 +4,9 @@
 //! They read the keys that any client has changed last, and add to shared counters. A session lives
 //! in its token, so it outlasts restarts and reaches all workers.
 //!
-//! A session is *excused* from the moment its node or a mate lacks a cut that has reached every
-//! base, or some other node serves it, until the cut covers it again. A request that has used up
-//! its time was held up by a pause or a slow disk.
+//! A session is *excused* from the moment its node or a region peer lacks a cut that has reached
+//! every base, or some other node serves it, until the cut covers it again. A request that has used
+//! up its time was held up by a pause or a slow disk.
 
 use super::offline::elements::KEY_PREFIX;
 use crate::checkers::excuses::Excuse;
@@ -89,18 +89,18 @@ impl World {
         self.pinned.iter_mut().for_each(|all| all.clients[node].sent = None);
     }
 
-    /// Notes whether a node and its mates keep the promise after a step.
+    /// Notes whether a node and its region peers keep the promise after a step.
     pub(crate) fn pinned_session_sees_step(&mut self, node: usize) {
         let (Some(all), Some(core)) = (&mut self.pinned, self.machines[node].core()) else { return };
-        let site = || core.first().mates().iter().map(|mate| number_of(*mate)).chain([node]);
-        // A mate that is down keeps its cut, and no request reaches it.
+        let site = || core.first().region_peers().iter().map(|peer| number_of(*peer)).chain([node]);
+        // A region peer that is down keeps its cut, and no request reaches it.
         let keeps_promise = |member: usize| {
             self.machines[member].core().is_none_or(|other| {
-                let agrees = |mate: &NodeId| site().any(|it| id_of(it) == *mate);
-                let mates = other.first().mates();
+                let agrees = |peer: &NodeId| site().any(|it| id_of(it) == *peer);
+                let peers = other.first().region_peers();
                 other.cores().all(Core::keeps_sessions_available)
-                    && mates.len() + 1 == site().count()
-                    && mates.iter().all(agrees)
+                    && peers.len() + 1 == site().count()
+                    && peers.iter().all(agrees)
             })
         };
         let is_promised = site().all(keeps_promise);
@@ -120,8 +120,8 @@ impl World {
         let (now, connection) = (self.now(), response.socket);
         self.close(connection);
         let core = self.machines[node].core().map(|core| core.first());
-        let mates = core.map(|core| core.mates().to_vec()).unwrap_or_default();
-        let lacks_mate = core.is_none_or(|core| mates.iter().any(|mate| !core.may_hand_to(*mate)));
+        let peers = core.map(|core| core.region_peers().to_vec()).unwrap_or_default();
+        let lacks_peer = core.is_none_or(|core| peers.iter().any(|peer| !core.may_hand_to(*peer)));
         let Some(client) = self.pinned.as_mut().and_then(|all| all.clients.get_mut(node)) else {
             return Ok(());
         };
@@ -130,13 +130,13 @@ impl World {
         match &response.outcome {
             Outcome::Done { certificate, .. } => {
                 client.is_excused |=
-                    certificate.served_by != id_of(node) && !mates.contains(&certificate.served_by);
+                    certificate.served_by != id_of(node) && !peers.contains(&certificate.served_by);
                 client.token = response.achieved.token.clone().unwrap_or_default();
             }
             Outcome::Failed(it)
                 if it.kind == ErrorKind::Behind
                     && !Excuse::NoCut.applies(client.is_excused)
-                    && !Excuse::RegionPeerDown.applies(lacks_mate)
+                    && !Excuse::RegionPeerDown.applies(lacks_peer)
                     && !Excuse::LateReply.applies(took_ms >= DEADLINE_MS / 2) =>
             {
                 return Err(Failure::safety(INVARIANT, format!("connection {} got BEHIND", connection.0)));

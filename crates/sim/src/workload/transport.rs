@@ -60,7 +60,7 @@ impl World {
         self.schedule_client(client);
         let Some(connection) = self.workload.connection(client) else { return };
         let Some((request, call)) = asked else { return };
-        let call = self.together.wrap(connection.id, request, call, self.params.shards);
+        let call = self.atomic.wrap(connection.id, request, call, self.params.shards);
         self.send_call(connection.id, &call);
         let timeout_ns = self.params.workload.deadline_ms * MILLISECOND + GRACE_NS;
         self.schedule.after(timeout_ns, Event::GivesUp { client, connection: connection.id, request });
@@ -78,7 +78,7 @@ impl World {
             *self.workload.clients[client].in_flight.keys().next().expect("each call has one response");
         let is_tentative = achieved.dot.is_some();
         let outcome = self
-            .together
+            .atomic
             .unwrap(socket, request, outcome)
             .map_err(|why| Failure::safety("an element is delivered once", why))?;
         self.workload

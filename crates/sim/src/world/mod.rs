@@ -54,9 +54,9 @@ use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
 use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
+use crate::workload::atomic::AtomicWrapper;
 use crate::workload::offline::OfflineClients;
 use crate::workload::pinned::PinnedSessions;
-use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
 use crate::world::clocks::Clocks;
@@ -191,7 +191,7 @@ pub struct World {
     pub(crate) tasks: Tasks,
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
-    pub(crate) together: Together,
+    pub(crate) atomic: AtomicWrapper,
     pub(crate) transacting: Option<Transacting>,
     pub(crate) watchers: Option<Watchers>,
     pub(crate) offline: Option<OfflineClients>,
@@ -257,7 +257,7 @@ impl World {
             happenings: Happenings::default(),
             link_faults: SilentLinkFaults::new(nodes, seed.fork("trouble", 0)),
             workload: Workload::new(params.workload, nodes, seed.fork("workload", 0)),
-            together: Together::default(),
+            atomic: AtomicWrapper::default(),
             plan: Some(Plan::new(params.faults.clone(), nodes, plan)),
             backups: Backups::new(seed.fork("backups", 0)),
             operator: Operator::new(seed.fork("operator", 0), &params, now),

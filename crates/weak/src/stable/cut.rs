@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_has_seen_a_mates_cut_is_not_ahead() {
+    fn a_session_that_has_seen_a_region_peers_cut_is_not_ahead() {
         let lens = lens(&Session::at(Timestamp(11)));
         assert!(lens.allows(Timestamp(11), &dots(&[(2, 5)])) && !lens.allows(Timestamp(1), &dots(&[(2, 6)])));
     }

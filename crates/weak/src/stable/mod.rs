@@ -8,11 +8,12 @@
 //! Each worker reports how far its shards are, and the first worker combines the reports
 //! (`publisher`), with those of the region's other nodes if it needs them (`site`). `switch`
 //! decides whether the node does this at all. A request sees its shard through a lens (`cut`). The
-//! shards keep the earlier versions of their keys (`shard::images`), and
+//! shards keep the earlier versions of their keys (`shard::earlier_versions`), and
 //! `tentative::at_cut` serves the requests.
 //!
 //! Invariants:
-//! * While a worker serves from a cut, each of its shards has all images after that cut's time.
+//! * While a worker serves from a cut, each of its shards has all earlier versions after that cut's
+//!   time.
 //! * No session has seen more of a cut than every worker knows as announced.
 
 mod cut;
@@ -86,7 +87,7 @@ struct Hurry {
     until: Mono,
     /// The time for which the shards' leaders were last asked.
     asked: Timestamp,
-    /// The number of images at its start.
+    /// The number of earlier versions at its start.
     changes: u64,
 }
 
@@ -111,7 +112,7 @@ pub struct StableReads {
     is_isolated: bool,
     is_local: bool,
     is_busy: bool,
-    /// The number of images at the last tick.
+    /// The number of earlier versions at the last tick.
     changes: u64,
     next_use_report: Mono,
 }
@@ -121,12 +122,12 @@ fn shards(groups: &mut GroupMap<Group>) -> impl Iterator<Item = &mut Group> {
 }
 
 fn changes_in(groups: &GroupMap<Group>) -> u64 {
-    groups.values().filter_map(|group| Some(group.machine.as_shard()?.images()?.taken())).sum()
+    groups.values().filter_map(|group| Some(group.machine.as_shard()?.earlier_versions()?.taken())).sum()
 }
 
 impl StableReads {
     /// Continues from the cut that the journal has `recorded`. Call it before the groups apply
-    /// their logs, which rebuilds the images.
+    /// their logs, which rebuilds the earlier versions.
     pub fn recover(
         (layout, own): (Layout, Origin),
         (seed, planted): (u64, Planted),
@@ -157,7 +158,7 @@ impl StableReads {
             let (status, announced) = (StableStatus::Starting, cut.clone());
             stable.state =
                 Publication { epoch: 1, status, restart_cause: None, is_serving: true, cut, announced };
-            stable.update_images(groups);
+            stable.update_versions(groups);
             stable.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, Duration::ZERO));
         }
         stable
@@ -180,20 +181,20 @@ impl StableReads {
 
     /// Whether the requests of this coordinator are served from the cut.
     pub(crate) fn serves(&self, coordinator: NodeId) -> bool {
-        coordinator == self.own.node || self.site.mates.contains(&coordinator)
+        coordinator == self.own.node || self.site.region_peers.contains(&coordinator)
     }
 
-    /// Whether the cut is about to start again, because a mate has left.
-    pub fn has_former_mate(&self) -> bool {
-        self.site.has_former_mate(&self.state.announced.dots)
+    /// Whether the cut is about to start again, because a region peer has left.
+    pub fn has_former_peer(&self) -> bool {
+        self.site.has_former_peer(&self.state.announced.dots)
     }
 
     /// The other nodes that share the cut.
-    pub fn mates(&self) -> &[NodeId] {
-        &self.site.mates
+    pub fn region_peers(&self) -> &[NodeId] {
+        &self.site.region_peers
     }
 
-    /// Whether a session has seen nothing beyond the cuts of this node and its mates.
+    /// Whether a session has seen nothing beyond the cuts of this node and its region peers.
     pub fn admits(&self, session: &Session) -> bool {
         self.cut_for(session).is_some_and(|cut| cut.admits(session, self.own))
     }
@@ -202,7 +203,7 @@ impl StableReads {
     /// have seen only the cut. A new cut will not be used below the shard's `base`, so restarts let
     /// the floor advance while the cut cannot.
     pub(crate) fn highest_promise(&self, base: Timestamp) -> Timestamp {
-        let is_limited = self.state.keeps_images() && !self.planted.is(Planted::PromiseAheadOfCut);
+        let is_limited = self.state.keeps_versions() && !self.planted.is(Planted::PromiseAheadOfCut);
         let limit = self.cut().map_or(self.state.cut.time.max(base), |cut| cut.time);
         if is_limited { limit } else { Timestamp(u64::MAX) }
     }
@@ -279,7 +280,7 @@ impl StableReads {
         match (message, &mut self.publisher) {
             (StableMessage::Used, Some(publisher)) => publisher.note_own_use(ctx.now.mono),
             (StableMessage::Report(epoch, report), Some(publisher)) => {
-                if epoch == self.state.epoch && self.state.keeps_images() {
+                if epoch == self.state.epoch && self.state.keeps_versions() {
                     publisher.take_report(from, report);
                     self.is_due = true;
                 }
@@ -290,14 +291,20 @@ impl StableReads {
         }
     }
 
-    /// Handles a mate's message, at the first worker.
-    pub fn mate_said(&mut self, ctx: &mut StableContext<'_>, from: NodeId, message: RegionMessage) {
-        let Some(publisher) = self.publisher.as_mut().filter(|_| self.site.mates.contains(&from)) else {
+    /// Handles a region peer's message, at the first worker.
+    pub fn handle_region_message(
+        &mut self,
+        ctx: &mut StableContext<'_>,
+        from: NodeId,
+        message: RegionMessage,
+    ) {
+        let Some(publisher) = self.publisher.as_mut().filter(|_| self.site.region_peers.contains(&from))
+        else {
             return;
         };
         match message {
             RegionMessage::Report(report) => {
-                publisher.take_mate_report(from, report, ctx.now.mono);
+                publisher.take_peer_report(from, report, ctx.now.mono);
                 self.is_due |= self.is_on();
             }
             RegionMessage::CutWanted { target, within_ms } => {
@@ -330,24 +337,24 @@ impl StableReads {
         self.is_due |= before.announced.dots != self.state.announced.dots && self.publisher.is_none();
         if before.epoch != self.state.epoch {
             (self.reported, self.is_due, self.hurry) = (None, true, None);
-            shards(ctx.groups).for_each(|group| group.machine.end_images());
+            shards(ctx.groups).for_each(|group| group.machine.end_versions());
         }
         if (before.epoch, before.is_serving, &before.cut)
             != (self.state.epoch, self.state.is_serving, &self.state.cut)
-            || !self.state.keeps_images()
+            || !self.state.keeps_versions()
         {
-            self.update_images(ctx.groups);
+            self.update_versions(ctx.groups);
             ctx.dirty.extend(ctx.tentative.shards_with_waiting_requests());
         }
     }
 
-    fn update_images(&self, groups: &mut GroupMap<Group>) {
+    fn update_versions(&self, groups: &mut GroupMap<Group>) {
         for group in shards(groups) {
-            if self.state.keeps_images() {
-                group.machine.begin_images(self.own, self.seed);
-                group.machine.drop_images(self.state.cut.time);
+            if self.state.keeps_versions() {
+                group.machine.begin_versions(self.own, self.seed);
+                group.machine.drop_versions(self.state.cut.time);
             } else {
-                group.machine.end_images();
+                group.machine.end_versions();
             }
         }
     }
@@ -357,10 +364,10 @@ impl StableReads {
         self.change(ctx, |publisher, ctx, state| publisher.synced(ctx, journal, state));
     }
 
-    /// Whether this worker keeps images, and so has work after each batch of the WAL.
+    /// Whether this worker keeps earlier versions, and so has work after each batch of the WAL.
     #[inline]
     pub fn is_on(&self) -> bool {
-        self.state.keeps_images()
+        self.state.keeps_versions()
     }
 
     /// Called once per tick.
@@ -434,9 +441,9 @@ impl StableReads {
                 WorkerMessage::Stable(StableMessage::Wanted(hurry.target.clone(), hurry.until))
             });
             let within_ms = (hurry.until - ctx.now.mono).as_millis() as u32;
-            for mate in &self.site.mates {
+            for peer in &self.site.region_peers {
                 let wanted = RegionMessage::CutWanted { target: hurry.target.clone(), within_ms };
-                ctx.outbox.send(*mate, Message::Region(Box::new(wanted)));
+                ctx.outbox.send(*peer, Message::Region(Box::new(wanted)));
             }
         }
         // Dots become stable when all shards have reached their watermark.
@@ -460,13 +467,13 @@ impl StableReads {
             covered: None,
             base: zero,
             newest: zero,
-            image_bytes: 0,
+            version_bytes: 0,
         };
         let all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in all.filter(|id| self.layout.has(*id) && self.site.shards.contains(*id)) {
             let mut covered = Dots::NONE;
             if let Some(group) = ctx.groups.get_mut(&id) {
-                group.machine.begin_images(self.own, self.seed);
+                group.machine.begin_versions(self.own, self.seed);
                 // A restart must come back to the state that is reported.
                 let is_logged = ctx.takes_entries && group.log_applied(ctx.log);
                 let shard = group.machine.as_shard().expect("the group is a shard's");
@@ -477,7 +484,7 @@ impl StableReads {
                 }
                 report.base = report.base.max(shard.base()).max(ctx.tentative.promised(id));
                 report.newest = report.newest.max(shard.last());
-                report.image_bytes += shard.images().map_or(0, |images| images.bytes());
+                report.version_bytes += shard.earlier_versions().map_or(0, |versions| versions.bytes());
             } else {
                 (report.time, report.base) = (zero, never);
             }
@@ -505,7 +512,7 @@ impl StableReads {
             is_used: publisher.is_some_and(|publisher| publisher.is_used(now.mono)),
             lag_ms: cut_ms.map_or(0, |ms| newest_ms.saturating_sub(ms)),
             age_ms: cut_ms.map_or(0, |ms| now.wall_ms.saturating_sub(ms)),
-            image_bytes: publisher.map_or(0, Publisher::image_bytes),
+            version_bytes: publisher.map_or(0, Publisher::version_bytes),
             restarts: publisher.map_or(0, Publisher::restarts),
             restart_cause: self.state.restart_cause.filter(|_| !self.state.is_serving),
         }
@@ -514,17 +521,17 @@ impl StableReads {
 
 #[cfg(debug_assertions)]
 impl StableReads {
-    /// Checks that the cut only advances, and that images exist only while it needs them.
+    /// Checks that the cut only advances, and that earlier versions exist only while it needs them.
     pub fn check_invariants(&self, groups: &GroupMap<Group>) {
         let Publication { cut, announced, is_serving, .. } = &self.state;
         assert!(
             announced.covers(&Session::new(cut.time, cut.dots.clone()), self.own),
             "the cut would move backward"
         );
-        assert!(self.is_on() || !is_serving, "requests use a cut without images");
-        let has_images =
-            groups.values().any(|it| it.machine.as_shard().is_some_and(|it| it.images().is_some()));
-        assert!(self.is_on() || !has_images, "images would never be dropped");
+        assert!(self.is_on() || !is_serving, "requests use a cut without earlier versions");
+        let has_versions =
+            groups.values().any(|it| it.machine.as_shard().is_some_and(|it| it.earlier_versions().is_some()));
+        assert!(self.is_on() || !has_versions, "earlier versions would never be dropped");
     }
 }
 

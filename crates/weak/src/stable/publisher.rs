@@ -2,17 +2,18 @@
 //! makes that durable, and tells the other nodes when clients make causal requests.
 //!
 //! A cut is first *announced* to the workers, and *published* once it is in the WAL. So every
-//! worker knows a cut before any session can have seen it. Likewise, the mates (`site`) first tell
-//! each other how far they could serve, and the stable time follows the earliest of these horizons.
+//! worker knows a cut before any session can have seen it. Likewise, the region peers (`site`)
+//! first tell each other how far they could serve, and the stable time follows the earliest of
+//! these horizons.
 //!
 //! Invariants: until stable reads restart, neither the time nor the dots of the cut decrease. A
 //! published cut is durable, and so is the applied index of every shard that it was computed from.
-//! So is a report that a mate has.
+//! So is a report that a region peer has.
 
 use super::StableContext;
-use super::site::{MateReports, Site};
+use super::site::{RegionReports, Site};
 use super::switch::{Conditions, Switch, USE_LASTS};
-use crate::limits::MAX_IMAGE_BYTES;
+use crate::limits::MAX_EARLIER_VERSION_BYTES;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use metadata::settings::StableReadsMode;
@@ -29,7 +30,7 @@ use worker::stable_cut::{Cut, Publication, ShardsReport, StableStatus, meet};
 const CUT_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a node tells its peers that its clients use the causal level.
 const USE_INTERVAL: Duration = Duration::from_secs(5);
-/// How often it repeats its report to its mates.
+/// How often it repeats its report to its region peers.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How often it tells the leaders of a commit that its cut has not reached.
 const REMINDER_INTERVAL: Duration = Duration::from_millis(200);
@@ -49,7 +50,7 @@ pub(super) struct Publisher {
     unsynced: Option<LogIndex>,
     next_cut: Mono,
     site: Site,
-    mates: MateReports,
+    region_peers: RegionReports,
     /// The node's report as of the announced cut, and the last durable one.
     announced_report: Option<NodeReport>,
     report: Option<NodeReport>,
@@ -67,14 +68,14 @@ impl Publisher {
         (self.mode, self.expects_use, self.site) = (mode, expects_use, site);
     }
 
-    pub(super) fn take_mate_report(&mut self, from: NodeId, report: Option<NodeReport>, now: Mono) {
-        self.mates.record(from, report, now);
+    pub(super) fn take_peer_report(&mut self, from: NodeId, report: Option<NodeReport>, now: Mono) {
+        self.region_peers.record(from, report, now);
     }
 
-    fn report_to_mates(&mut self, ctx: &mut StableContext<'_>) {
+    fn report_to_region(&mut self, ctx: &mut StableContext<'_>) {
         self.next_report = ctx.now.mono + REPORT_INTERVAL;
-        for mate in &self.site.mates {
-            ctx.outbox.send(*mate, Message::Region(Box::new(RegionMessage::Report(self.report.clone()))));
+        for peer in &self.site.region_peers {
+            ctx.outbox.send(*peer, Message::Region(Box::new(RegionMessage::Report(self.report.clone()))));
         }
     }
 
@@ -98,9 +99,9 @@ impl Publisher {
         self.reports[from.index()] = Some(report);
     }
 
-    /// The size of all workers' images.
-    pub(super) fn image_bytes(&self) -> u64 {
-        self.reports.iter().flatten().map(|report| report.image_bytes).sum()
+    /// The size of all workers' earlier versions.
+    pub(super) fn version_bytes(&self) -> u64 {
+        self.reports.iter().flatten().map(|report| report.version_bytes).sum()
     }
 
     /// The time of the newest entry of any shard.
@@ -123,31 +124,34 @@ impl Publisher {
                 ctx.outbox.send(peer, Message::CausalUse { age_ms: age.as_millis() as u64 });
             }
         }
-        let limit_bytes = ctx.memory_limit_bytes.map_or(MAX_IMAGE_BYTES, |it| MAX_IMAGE_BYTES.min(it / 10));
+        let limit_bytes = ctx
+            .memory_limit_bytes
+            .map_or(MAX_EARLIER_VERSION_BYTES, |it| MAX_EARLIER_VERSION_BYTES.min(it / 10));
         let conditions = Conditions {
             mode: self.mode,
             has_protocol,
             has_all_shards: self.site.is_complete,
             is_isolated,
-            are_images_too_large: self.image_bytes() > limit_bytes,
+            are_versions_too_large: self.version_bytes() > limit_bytes,
             newest: self.newest(),
             cut: state.cut.time,
         };
         let objection = self.switch.update(now, conditions);
         if objection.is_none() && now >= self.next_report {
-            self.report_to_mates(ctx);
+            self.report_to_region(ctx);
         }
-        // An isolated region keeps its cut, so that a mate can restart and serve from it again.
-        let are_prepared = self.mates.are_prepared(&self.site, state.keeps_images(), now);
-        let has_mates = are_prepared && !self.site.has_former_mate(&state.announced.dots) || is_isolated;
+        // An isolated region keeps its cut, so that a region peer can restart and serve from it
+        // again.
+        let are_prepared = self.region_peers.are_prepared(&self.site, state.keeps_versions(), now);
+        let has_peers = are_prepared && !self.site.has_former_peer(&state.announced.dots) || is_isolated;
         let restart_cause = self.switch.restart_cause(now, conditions);
-        match objection.or((!has_mates).then_some(StableStatus::LacksShards)) {
-            None if state.keeps_images() && restart_cause.is_none() => {
+        match objection.or((!has_peers).then_some(StableStatus::LacksShards)) {
+            None if state.keeps_versions() && restart_cause.is_none() => {
                 self.remind_leaders(ctx, state.announced.time);
             }
             None => {
                 if restart_cause.is_some() {
-                    reached(Mark::StableReadsPaused);
+                    reached(Mark::StableReadsRestarted);
                     self.restarts += 1;
                 }
                 let (epoch, status) = (state.epoch + 1, StableStatus::Starting);
@@ -209,11 +213,11 @@ impl Publisher {
     /// The stable dots that follow from the reports, with `first` in place of the first worker's.
     pub(super) fn dots_with(&self, first: Option<&Dots>, state: &Publication) -> Dots {
         let (mut dots, shards) = (state.announced.dots.clone(), &self.site.shards);
-        if let Some((covered, mates)) =
-            self.coverage(first, shards, state).zip(self.mates.all(&self.site, shards))
+        if let Some((covered, peers)) =
+            self.coverage(first, shards, state).zip(self.region_peers.all(&self.site, shards))
         {
-            dots.join(&mates.iter().fold(covered, |all, mate| meet(&all, &mate.covered)));
-            mates.iter().for_each(|mate| dots.join(&mate.stable));
+            dots.join(&peers.iter().fold(covered, |all, peer| meet(&all, &peer.covered)));
+            peers.iter().for_each(|peer| dots.join(&peer.stable));
         }
         dots
     }
@@ -226,9 +230,9 @@ impl Publisher {
         let covered = self.coverage(first, shards, state)?;
         let reached = self.reports.iter().flatten().map(|report| report.time).min()?;
         let (dots, (mut time, mut horizon)) = (self.dots_with(first, state), (before.time, before.horizon));
-        if let Some(mates) = self.mates.all(&self.site, shards) {
-            horizon = mates.iter().map(|mate| mate.time).fold(reached, Timestamp::min).max(horizon);
-            time = mates.iter().map(|mate| mate.horizon).fold(horizon, Timestamp::min).max(time);
+        if let Some(peers) = self.region_peers.all(&self.site, shards) {
+            horizon = peers.iter().map(|peer| peer.time).fold(reached, Timestamp::min).max(horizon);
+            time = peers.iter().map(|peer| peer.horizon).fold(horizon, Timestamp::min).max(time);
         }
         let mut stable = dots.clone();
         stable.add(Dot { origin: own, number: u64::MAX });
@@ -255,7 +259,7 @@ impl Publisher {
         let is_due =
             self.unsynced.is_none() && ctx.takes_entries && (hurries || ctx.now.mono >= self.next_cut);
         let Some((cut, report)) = is_due.then(|| self.next_cut(own, state)).flatten() else { return false };
-        let report = Some(report).filter(|_| !self.site.mates.is_empty());
+        let report = Some(report).filter(|_| !self.site.region_peers.is_empty());
         if cut == state.announced && report == self.announced_report {
             return false;
         }
@@ -277,18 +281,18 @@ impl Publisher {
             state.cut = state.announced.clone();
             self.update_status(state);
             self.report.clone_from(&self.announced_report);
-            self.report_to_mates(ctx);
+            self.report_to_region(ctx);
         }
     }
 
     /// Notes in `state` whether the cut has reached every base.
     pub(super) fn update_status(&self, state: &mut Publication) {
-        if state.keeps_images() && self.reports.iter().all(Option::is_some) {
+        if state.keeps_versions() && self.reports.iter().all(Option::is_some) {
             let has_reached = state.cut.time > Timestamp::ZERO && self.reaches_bases(state.cut.time);
-            let mates = self.mates.all(&self.site, &self.site.shards);
-            let are_mates_ready = mates.is_some_and(|all| all.iter().all(|mate| mate.is_ready));
+            let peers = self.region_peers.all(&self.site, &self.site.shards);
+            let are_peers_ready = peers.is_some_and(|all| all.iter().all(|peer| peer.is_ready));
             state.status =
-                if has_reached && are_mates_ready { StableStatus::On } else { StableStatus::Starting };
+                if has_reached && are_peers_ready { StableStatus::On } else { StableStatus::Starting };
             state.is_serving |= has_reached;
         }
     }

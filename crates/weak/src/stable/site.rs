@@ -1,7 +1,8 @@
 //! The nodes that keep a cut together.
 //!
 //! A node with every shard keeps its own. In a region whose nodes divide the shards among them, a
-//! causal session is served by several nodes, so these *mates* exchange reports as workers do.
+//! causal session is served by several nodes, so these *region peers* exchange reports as workers
+//! do.
 //!
 //! Invariant: a cut advances only by reports that together cover every shard. Otherwise its dots
 //! could lack a write that its time stands for, and a lens would hide that write's successors.
@@ -14,17 +15,17 @@ use proto::tentative::Dots;
 use proto::time::Mono;
 use std::time::Duration;
 
-/// A mate that has been silent for this long does not keep a cut. It exceeds the time in which a
-/// node notices that it is isolated.
-const MATE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A region peer that has been silent for this long does not keep a cut. It exceeds the time in
+/// which a node notices that it is isolated.
+const REGION_PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the metadata says about this node's part in a cut.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Site {
     /// The shards that this node reports on.
     pub(super) shards: GroupBits,
-    pub(super) mates: Vec<NodeId>,
-    /// Whether this node has a shard, and it and its mates have all.
+    pub(super) region_peers: Vec<NodeId>,
+    /// Whether this node has a shard, and it and its region peers have all.
     pub(super) is_complete: bool,
     /// Whether some node of the cluster has shards, but not all.
     pub(super) has_partial_hosts: bool,
@@ -46,23 +47,23 @@ impl Site {
             me,
             shards: own.map(|placement| placement.shard.group()).collect(),
             is_complete: hosts.contains(&me) && all.iter().all(|shard| shard.replicas.iter().any(is_near)),
-            mates: hosts.into_iter().filter(|node| is_divided && *node != me).collect(),
+            region_peers: hosts.into_iter().filter(|node| is_divided && *node != me).collect(),
             has_partial_hosts: metadata.members.keys().any(|node| (1..all.len()).contains(&count(*node))),
             groups: all.iter().map(|placement| placement.shard.group()).collect(),
         }
     }
 
-    /// Whether stable dots still have all writes of a node that is no longer a mate. Those may now
-    /// be out of reach, and a cut never shrinks, so it must start again.
-    pub(super) fn has_former_mate(&self, stable: &Dots) -> bool {
-        let is_near = |node| node == self.me || self.mates.contains(&node);
+    /// Whether stable dots still have all writes of a node that is no longer a region peer. Those
+    /// may now be out of reach, and a cut never shrinks, so it must start again.
+    pub(super) fn has_former_peer(&self, stable: &Dots) -> bool {
+        let is_near = |node| node == self.me || self.region_peers.contains(&node);
         stable.iter().any(|dot| dot.number == u64::MAX && !is_near(dot.origin.node))
     }
 }
 
-/// What the first worker has heard from the mates.
+/// What the first worker has heard from the region peers.
 #[derive(Debug, Default)]
-pub(super) struct MateReports(SmallMap<NodeId, Heard>);
+pub(super) struct RegionReports(SmallMap<NodeId, Heard>);
 
 #[derive(Debug)]
 struct Heard {
@@ -72,29 +73,29 @@ struct Heard {
     report: Option<NodeReport>,
 }
 
-impl MateReports {
+impl RegionReports {
     pub(super) fn record(&mut self, from: NodeId, report: Option<NodeReport>, now: Mono) {
         self.0.insert(from, Heard { at: now, is_prepared: true, report });
     }
 
-    /// Whether all mates are prepared to keep a cut. A node that `keeps_cut` already gives a new
-    /// mate time to say so.
+    /// Whether all region peers are prepared to keep a cut. A node that `keeps_cut` already gives a
+    /// new region peer time to say so.
     pub(super) fn are_prepared(&mut self, site: &Site, keeps_cut: bool, now: Mono) -> bool {
-        self.0.retain(|node, _| site.mates.contains(node));
+        self.0.retain(|node, _| site.region_peers.contains(node));
         let mut are_all = true;
-        for mate in &site.mates {
-            let heard = self.0.entry(*mate).or_insert(Heard { at: now, is_prepared: false, report: None });
-            are_all &= (heard.is_prepared || keeps_cut) && now - heard.at < MATE_TIMEOUT;
+        for peer in &site.region_peers {
+            let heard = self.0.entry(*peer).or_insert(Heard { at: now, is_prepared: false, report: None });
+            are_all &= (heard.is_prepared || keeps_cut) && now - heard.at < REGION_PEER_TIMEOUT;
         }
         are_all
     }
 
-    /// The reports of all mates, if they and this node's `shards` cover every shard. One from
-    /// before a mate left would bring its writes back into a new cut.
+    /// The reports of all region peers, if they and this node's `shards` cover every shard. One
+    /// from before a region peer left would bring its writes back into a new cut.
     pub(super) fn all(&self, site: &Site, shards: &GroupBits) -> Option<Vec<&NodeReport>> {
         let report_of =
-            |mate: &NodeId| self.0.get(mate)?.report.as_ref().filter(|it| !site.has_former_mate(&it.stable));
-        let reports: Vec<&NodeReport> = site.mates.iter().map(report_of).collect::<Option<_>>()?;
+            |peer: &NodeId| self.0.get(peer)?.report.as_ref().filter(|it| !site.has_former_peer(&it.stable));
+        let reports: Vec<&NodeReport> = site.region_peers.iter().map(report_of).collect::<Option<_>>()?;
         let is_covered =
             |id: &GroupId| shards.contains(*id) || reports.iter().any(|it| it.shards.contains(*id));
         site.groups.iter().all(is_covered).then_some(reports)

@@ -1,8 +1,8 @@
 //! Decides whether stable reads are on at this node.
 //!
-//! Images cost memory and time, so a node keeps them only while its setting or the cluster's
-//! clients call for it. If they grow too large, or if the cut no longer follows the logs, the node
-//! drops them and starts again from its present state. That costs no more than staying on.
+//! Earlier versions cost memory and time, so a node keeps them only while its setting or the
+//! cluster's clients call for it. If they grow too large, or if the cut no longer follows the logs,
+//! the node drops them and starts again from its present state. That costs no more than staying on.
 
 use metadata::settings::StableReadsMode;
 use proto::hlc::Timestamp;
@@ -24,7 +24,7 @@ pub(super) struct Conditions {
     pub(super) has_protocol: bool,
     pub(super) has_all_shards: bool,
     pub(super) is_isolated: bool,
-    pub(super) are_images_too_large: bool,
+    pub(super) are_versions_too_large: bool,
     /// The time of the newest entry of any shard, and that of the cut.
     pub(super) newest: Timestamp,
     pub(super) cut: Timestamp,
@@ -70,7 +70,7 @@ impl Switch {
 
     /// Returns why stable reads must start again, if they must.
     pub(super) fn restart_cause(&mut self, now: Mono, conditions: Conditions) -> Option<RestartCause> {
-        if conditions.are_images_too_large {
+        if conditions.are_versions_too_large {
             self.stall = None;
             return Some(RestartCause::Memory);
         }
@@ -99,7 +99,7 @@ mod tests {
         has_protocol: true,
         has_all_shards: true,
         is_isolated: false,
-        are_images_too_large: false,
+        are_versions_too_large: false,
         newest: Timestamp::ZERO,
         cut: Timestamp::ZERO,
     };

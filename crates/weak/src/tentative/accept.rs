@@ -279,7 +279,7 @@ impl Tentative {
             return impossible();
         };
         let Weak::Write { client, required_replicas, .. } = &request.what else { return impossible() };
-        let (origin, marks) = (self.origin, machine.resolved());
+        let (origin, resolved) = (self.origin, machine.resolved());
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
@@ -302,10 +302,10 @@ impl Tentative {
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {
                 dot,
-                predecessor: shard.holdings.newest_of(origin, marks),
+                predecessor: shard.holdings.newest_of(origin, resolved),
                 time: ctx.clock.next_operation(ctx.now.wall_ms),
                 seen,
-                held: shard.holdings.newest(origin, marks),
+                held: shard.holdings.newest(origin, resolved),
                 dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),

@@ -63,13 +63,15 @@ impl<'a> Scene<'a> {
     /// If the newest state serves the request although own writes have changed a key since the
     /// lens's time: the key's version before them. They still count as tentative.
     pub(super) fn version_beneath(self, source: Source<'_>, key: &[u8]) -> Option<Timestamp> {
-        source.machine.earlier_version(key, self.lens.filter(|_| self.past.is_none())?.time())
+        source.machine.version_at(key, self.lens.filter(|_| self.past.is_none())?.time())
     }
 
     /// Joins the dots of those writes. The version that stands for them is later than the lens.
     pub(super) fn join_own_writes(self, source: Source<'_>, key: &[u8], dots: &mut Dots) {
         let lens = self.lens.filter(|_| self.past.is_none());
-        if let Some(changes) = lens.and_then(|lens| source.machine.images()?.after(key, lens.time())) {
+        if let Some(changes) =
+            lens.and_then(|lens| source.machine.earlier_versions()?.after(key, lens.time()))
+        {
             dots.join(&changes.own_needs.dots);
         }
     }
@@ -83,7 +85,8 @@ impl<'a> Scene<'a> {
     pub(super) fn join_hidden(self, source: Source<'_>, key: &Bytes, view: &TakenView, hidden: &mut Session) {
         if let (TakenView::Stable(stable), Some(lens)) = (view, self.lens) {
             hidden.join(stable.hidden());
-            let changes = source.machine.images().and_then(|images| images.after(key, lens.time()));
+            let changes =
+                source.machine.earlier_versions().and_then(|versions| versions.after(key, lens.time()));
             changes.iter().filter(|it| it.strong_at > lens.time()).for_each(|it| hidden.see(it.strong_at));
         }
     }
@@ -103,7 +106,7 @@ impl Views<'_> {
             if !self.is_unchanged(lens, key)
                 || !viewer.map_or(Ok(true), |it| self.shows_all(lens, key, it))?
             {
-                reached(Mark::ReadFromImage);
+                reached(Mark::ReadFromEarlierVersion);
                 return Ok(Some(self.source.machine.past_of(keys, lens.time())));
             }
         }
@@ -113,7 +116,7 @@ impl Views<'_> {
     /// Whether only own writes that the lens shows have changed a key since its time.
     fn is_unchanged(&self, lens: &Lens, key: &Bytes) -> bool {
         let (machine, time) = (self.source.machine, lens.time());
-        let changes = machine.images().and_then(|images| images.after(key, time));
+        let changes = machine.earlier_versions().and_then(|versions| versions.after(key, time));
         changes.is_none_or(|it| it.foreign_at <= time && lens.allows(it.own_needs.hlc, &it.own_needs.dots))
             && !machine.is_absent_since_after(key, time)
     }
@@ -121,12 +124,12 @@ impl Views<'_> {
     /// Whether the lens shows all unresolved writes of a key, and their view lacks no value.
     fn shows_all(&mut self, lens: &Lens, key: &Bytes, viewer: Viewer) -> Result<bool, MissingDependency> {
         let Source { machine, holdings, own, .. } = self.source;
-        let marks = machine.resolved();
-        if holdings.is_empty() || !holdings.newest_after(key, marks).all(|write| lens.shows(write)) {
+        let resolved = machine.resolved();
+        if holdings.is_empty() || !holdings.newest_after(key, resolved).all(|write| lens.shows(write)) {
             return Ok(holdings.is_empty());
         }
         if !holdings.has_more_of_key(key, CACHED_WRITES) {
-            let writes = holdings.visible(key, marks, self.source.unsure(viewer));
+            let writes = holdings.visible(key, resolved, self.source.unsure(viewer));
             return Ok(writes
                 .iter()
                 .all(|held| held.operation.dot.origin == own && lens.shows(held.operation)));

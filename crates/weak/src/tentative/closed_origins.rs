@@ -51,7 +51,7 @@ impl Tentative {
     /// per tick.
     pub(super) fn close_lost_origins(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
-        let marks = machine.resolved();
+        let resolved = machine.resolved();
         let earlier = machine.rebuilds().iter().flat_map(|(replica, rebuild)| {
             (1..rebuild.data_dir)
                 .map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
@@ -61,7 +61,7 @@ impl Tentative {
             |origin: &Origin| ctx.routing.is_former(origin.node) || shard.leftovers.is_replaced(*origin);
         let removed = machine.origins().iter().filter(is_removed);
         let gone: BTreeSet<Origin> =
-            earlier.chain(removed).filter(|origin| marks.of(*origin) < LAST_NUMBER).collect();
+            earlier.chain(removed).filter(|origin| resolved.of(*origin) < LAST_NUMBER).collect();
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
         if gone.is_empty() {
             shard.leftovers.clear.clear();
@@ -128,14 +128,14 @@ impl Tentative {
     /// unresolved ones from the other replicas.
     pub fn replica_rebuilt(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(machine) = ctx.groups.shard(id) else { return };
-        let (marks, last) = (machine.resolved(), machine.last());
-        let own = marks.of(self.origin);
+        let (resolved, last) = (machine.resolved(), machine.last());
+        let own = resolved.of(self.origin);
         self.newest = self.newest.max(own);
         self.durable = self.durable.max(own);
         self.own.saw(last);
         self.own.restore_time(id, last);
         let shard = self.shards.get_or_insert_with(id, Default::default);
-        marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
+        resolved.iter().for_each(|mark| shard.holdings.recover_resolved(mark));
         if ctx.config.planted.is(Planted::CoverageInSnapshot) {
             let known = machine.origins().iter().filter(|origin| *origin != self.origin);
             known.for_each(|origin| shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64));

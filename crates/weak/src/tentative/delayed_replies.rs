@@ -5,7 +5,7 @@
 //! it waits until they are resolved, or have had time to reach the other replicas. A failure before
 //! that loses only the reply.
 //!
-//! The clients of this node and of its mates never wait, because they rely on it anyway.
+//! The clients of this node and of its region peers never wait, because they rely on it anyway.
 //!
 //! Invariant: a delay ends in time for the request's deadline.
 

@@ -145,8 +145,8 @@ impl Hints {
         }
         hinted.resolved_up_to = number;
         hinted.overlays.clear();
-        let marks: Dots = [Dot { origin: self.origin, number }].into_iter().collect();
-        hinted.holdings.prune(&marks).into_iter().for_each(|dot| journal.handed(group, dot));
+        let resolved: Dots = [Dot { origin: self.origin, number }].into_iter().collect();
+        hinted.holdings.prune(&resolved).into_iter().for_each(|dot| journal.handed(group, dot));
         true
     }
 
@@ -434,11 +434,11 @@ impl Tentative {
 pub(super) fn report_resolved(
     group: GroupId,
     hinters: &mut SmallMap<Origin, u64>,
-    marks: &Dots,
+    resolved: &Dots,
     outbox: &mut Outbox,
 ) {
     for (origin, told) in hinters {
-        let number = marks.of(*origin);
+        let number = resolved.of(*origin);
         if number > *told {
             *told = number;
             outbox.send(origin.node, Message::HintsTaken { group, origin: *origin, number });

@@ -13,7 +13,7 @@ use proto::lifetime::ValuesReport;
 use proto::peer::Message;
 use proto::tentative::{Operation, Origin};
 use shard::arbitration::Supply;
-use shard::arbitration::overlay::Held;
+use shard::arbitration::overlay::OverlayWrite;
 use shard::{Followed, ShardMachine};
 use worker::memory::Memory;
 
@@ -36,7 +36,7 @@ impl Shard {
     }
 
     /// The durable unresolved writes of a key, in the order of their stamps.
-    pub fn writes_of(&self, machine: &ShardMachine, key: &Bytes) -> Vec<Held<'_>> {
+    pub fn writes_of(&self, machine: &ShardMachine, key: &Bytes) -> Vec<OverlayWrite<'_>> {
         self.holdings.visible(key, machine.resolved(), None)
     }
 

@@ -46,7 +46,7 @@ struct Early {
 /// The leader's current view of the origins and the cluster.
 pub(super) struct Present<'a> {
     pub(super) leader_state: &'a LeaderState,
-    pub(super) marks: &'a Dots,
+    pub(super) resolved: &'a Dots,
     /// Whether all members can be reached.
     pub(super) is_all_there: bool,
     /// Whether there is no other member.
@@ -55,7 +55,7 @@ pub(super) struct Present<'a> {
 
 impl Present<'_> {
     fn newest(&self, origin: Origin) -> u64 {
-        self.leader_state.newest_tentative(origin, self.marks)
+        self.leader_state.newest_tentative(origin, self.resolved)
     }
 
     fn lacks(&self, held: &Dot) -> bool {
@@ -147,14 +147,14 @@ mod tests {
 
     /// Resends a write until the leader drops its missing predecessors. Returns the number of
     /// sends.
-    fn tries(too_early: &mut TooEarly, sent: &Operation, marks: &Dots, is_all_there: bool) -> Option<u32> {
+    fn tries(too_early: &mut TooEarly, sent: &Operation, resolved: &Dots, is_all_there: bool) -> Option<u32> {
         let leader_state = &LeaderState::default();
         (1..=3 * TRIES).find(|_| {
             let mut operation = sent.clone();
             too_early.record_arrival(
                 &mut operation,
                 true,
-                &Present { leader_state, marks, is_all_there, is_alone: false },
+                &Present { leader_state, resolved, is_all_there, is_alone: false },
             );
             operation != *sent
         })
@@ -162,48 +162,48 @@ mod tests {
 
     #[test]
     fn a_write_proceeds_without_lost_predecessors() {
-        let marks: Dots = [dot(1, 4), dot(2, 7)].into_iter().collect();
+        let resolved: Dots = [dot(1, 4), dot(2, 7)].into_iter().collect();
         let (mut too_early, sent) = (TooEarly::default(), operation(9, 6, &[dot(2, 8), dot(3, 1)]));
-        assert_eq!(tries(&mut too_early, &sent, &marks, false), None, "another node may have it");
-        assert_eq!(tries(&mut too_early, &sent, &marks, true), Some(TRIES));
+        assert_eq!(tries(&mut too_early, &sent, &resolved, false), None, "another node may have it");
+        assert_eq!(tries(&mut too_early, &sent, &resolved, true), Some(TRIES));
         let mut next = operation(10, 4, &[dot(2, 8), dot(3, 1)]);
         let leader_state = &LeaderState::default();
         too_early.record_arrival(
             &mut next,
             false,
-            &Present { leader_state, marks: &marks, is_all_there: true, is_alone: false },
+            &Present { leader_state, resolved: &resolved, is_all_there: true, is_alone: false },
         );
         assert_eq!((next.held.of(dot(2, 0).origin), next.held.of(dot(3, 0).origin)), (7, 0), "at once");
     }
 
     #[test]
     fn a_write_waits_for_predecessors_that_are_still_held() {
-        let (mut too_early, marks) = (TooEarly::default(), Dots::NONE);
+        let (mut too_early, resolved) = (TooEarly::default(), Dots::NONE);
         let earlier = Operation { dot: dot(2, 5), ..operation(5, 3, &[]) };
         let later = operation(9, 0, &[dot(2, 8)]);
         for _ in 1..TRIES {
-            assert_eq!(tries_once(&mut too_early, &earlier, &marks), earlier);
-            assert_eq!(tries_once(&mut too_early, &later, &marks), later);
+            assert_eq!(tries_once(&mut too_early, &earlier, &resolved), earlier);
+            assert_eq!(tries_once(&mut too_early, &later, &resolved), later);
         }
-        assert_eq!(tries_once(&mut too_early, &later, &marks), later, "the earlier write is still held");
-        assert_eq!(tries_once(&mut too_early, &earlier, &marks).predecessor, 0);
+        assert_eq!(tries_once(&mut too_early, &later, &resolved), later, "the earlier write is still held");
+        assert_eq!(tries_once(&mut too_early, &earlier, &resolved).predecessor, 0);
     }
 
     #[test]
     fn a_write_waits_while_its_predecessors_make_progress() {
         let (mut too_early, later) = (TooEarly::default(), operation(9, 0, &[dot(2, 99)]));
         for number in 1..3 * u64::from(TRIES) {
-            let marks: Dots = [dot(2, number)].into_iter().collect();
-            assert_eq!(tries_once(&mut too_early, &later, &marks), later);
+            let resolved: Dots = [dot(2, number)].into_iter().collect();
+            assert_eq!(tries_once(&mut too_early, &later, &resolved), later);
         }
     }
 
-    fn tries_once(too_early: &mut TooEarly, sent: &Operation, marks: &Dots) -> Operation {
+    fn tries_once(too_early: &mut TooEarly, sent: &Operation, resolved: &Dots) -> Operation {
         let (leader_state, mut operation) = (&LeaderState::default(), sent.clone());
         too_early.record_arrival(
             &mut operation,
             true,
-            &Present { leader_state, marks, is_all_there: true, is_alone: false },
+            &Present { leader_state, resolved, is_all_there: true, is_alone: false },
         );
         operation
     }

@@ -13,8 +13,8 @@
 //! * `drafts` tries a client's write on its key's view, which `overlays` caches.
 //! * `at_cut` and `stable_views` show a request only the node's cut.
 //! * `request_queue` retries waiting requests; `withheld` keeps those on busy keys from starving.
-//! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
-//!   log.
+//! * `renewals`, `kept_values` and `value_copies` carry values and their writes through expiry in
+//!   the log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for origins that are absent or behind.
 //! * `shared_origin` and `shares` let a node's workers number their writes as one origin.
@@ -39,7 +39,6 @@ mod accept;
 mod at_cut;
 mod closed_origins;
 mod context;
-mod copies;
 mod delayed_replies;
 mod drafts;
 mod gc_floor;
@@ -65,6 +64,7 @@ mod shares;
 mod stable_views;
 mod streams;
 mod unresolved;
+mod value_copies;
 mod weak_reads;
 mod weak_requests;
 mod withheld;
@@ -173,9 +173,9 @@ pub struct Shard {
     kept: kept_values::KeptValues,
     overlays: overlays::Overlays,
     stable_views: stable_views::StableViews,
-    copies: copies::Copies,
+    copies: value_copies::ValueCopies,
     /// A leader's request for this origin's copies.
-    deferred_copies: Option<copies::DeferredRequest>,
+    deferred_copies: Option<value_copies::DeferredRequest>,
     /// The memory of all these, as last added to the node's.
     counted_bytes: u64,
     /// Waiting causal and eventual requests.
@@ -219,13 +219,13 @@ impl Tentative {
         let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
         for group in groups {
             let shard = shards.get_or_insert_with(*group, Default::default);
-            let Some((marks, last)) = resolved(*group) else {
+            let Some((resolved_dots, last)) = resolved(*group) else {
                 own.await_time(*group);
                 continue;
             };
-            newest = newest.max(marks.of(origin));
+            newest = newest.max(resolved_dots.of(origin));
             own.saw(last);
-            marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
+            resolved_dots.iter().for_each(|mark| shard.holdings.recover_resolved(mark));
         }
         let mut tentative = Tentative {
             origin,
@@ -261,15 +261,16 @@ impl Tentative {
                     if dot.origin == origin {
                         tentative.newest = tentative.newest.max(dot.number);
                     }
-                    let marks = resolved(group).map(|(marks, _)| marks).unwrap_or_default();
-                    if dot.number <= marks.of(dot.origin) {
+                    let resolved_dots =
+                        resolved(group).map(|(resolved_dots, _)| resolved_dots).unwrap_or_default();
+                    if dot.number <= resolved_dots.of(dot.origin) {
                         // The recovered snapshot contains its resolution.
                         tentative.journal.mark_resolved(group, dot, LogIndex(0));
                     } else if dot.origin == origin {
                         tentative.own.took(dot.number);
                         tentative.own.durable(group, dot.number);
                     }
-                    shard.holdings.recover(operation, at, &marks);
+                    shard.holdings.recover(operation, at, &resolved_dots);
                 }
                 JournalEntry::Promise(group, heard) if !groups.contains(&group) => {
                     tentative.hint_floors.record(group, heard);
@@ -452,12 +453,12 @@ impl Tentative {
         self.hints.taken_by(at)
     }
 
-    /// Drops the writes that a state with these `marks` has resolved. It has applied entries up to
+    /// Drops the writes that `resolved` covers. Its state has applied entries up to
     /// `index`, at time `last`. Returns whether there were any.
-    fn prune(&mut self, group: GroupId, marks: &Dots, last: Timestamp, index: LogIndex) -> bool {
+    fn prune(&mut self, group: GroupId, resolved: &Dots, last: Timestamp, index: LogIndex) -> bool {
         let Some(shard) = self.shards.get_mut(&group) else { return false };
-        shard.copies.prune(marks);
-        let dropped = shard.holdings.prune(marks);
+        shard.copies.prune(resolved);
+        let dropped = shard.holdings.prune(resolved);
         for dot in &dropped {
             self.journal.mark_resolved(group, *dot, index);
             if dot.origin == self.origin {
@@ -470,10 +471,10 @@ impl Tentative {
     /// The dots of other origins of which a shard lacks no write. An origin's messages cover only
     /// the shards in which it writes; its watermarks cover the rest.
     pub(crate) fn coverage(&self, id: GroupId, machine: &ShardMachine) -> Dots {
-        let marks = machine.resolved();
+        let resolved = machine.resolved();
         let mut covered =
-            self.shards.get(&id).map(|shard| shard.holdings.complete(marks)).unwrap_or_default();
-        covered.join(marks);
+            self.shards.get(&id).map(|shard| shard.holdings.complete(resolved)).unwrap_or_default();
+        covered.join(resolved);
         for watermark in self.watermarks.newest_by(machine.last()) {
             covered.add(Dot { origin: watermark.origin, number: watermark.number });
         }
@@ -494,8 +495,8 @@ impl Tentative {
 
 impl UnresolvedWrites for Tentative {
     fn is_settled(&self, group: GroupId, dots: &Dots, machine: &ShardMachine) -> bool {
-        let (marks, origins) = (machine.resolved(), machine.origins());
-        let settles = |shard: &Shard| shard.holdings.is_settled(dots, marks, origins, self.own());
+        let (resolved, origins) = (machine.resolved(), machine.origins());
+        let settles = |shard: &Shard| shard.holdings.is_settled(dots, resolved, origins, self.own());
         dots.is_empty() || self.shards.get(&group).is_some_and(settles)
     }
 
@@ -544,7 +545,7 @@ impl Tentative {
 
     /// Each unresolved write is live in the journal, and holds back the watermark if it is this
     /// origin's.
-    pub fn check_held_writes(&self) {
+    pub fn check_unresolved_writes(&self) {
         self.journal.check_invariants(self.held());
         self.hints.check_invariants(&self.journal);
         let mut own = Vec::new();

@@ -20,7 +20,7 @@ use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Dots, Operation, Origin};
 use proto::time::Mono;
-use shard::arbitration::overlay::Held;
+use shard::arbitration::overlay::OverlayWrite;
 use shard::arbitration::{KeyView, Supply};
 use shard::{Followed, ShardMachine};
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ impl Source<'_> {
     }
 
     /// The writes of a key after these dots that a viewer sees, in the order of their stamps.
-    fn visible(&self, key: &Bytes, after: &Dots, viewer: Viewer) -> Vec<Held<'_>> {
+    fn visible(&self, key: &Bytes, after: &Dots, viewer: Viewer) -> Vec<OverlayWrite<'_>> {
         let last_of = |origin| self.withheld.map_or(u64::MAX, |withheld| withheld.last_visible(origin));
         self.holdings.visible_up_to(key, after, self.unsure(viewer), last_of)
     }

@@ -296,11 +296,11 @@ fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
 /// The final watermarks of removed nodes, for all numbers. Each is complete once every shard has
 /// closed the origin.
 fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<PendingWatermark> {
-    let marks = ctx.groups.shards().flat_map(|machine| machine.resolved().iter());
+    let resolved = ctx.groups.shards().flat_map(|machine| machine.resolved().iter());
     let is_open = |origin: &Origin| {
         !origin.is_hints() && ctx.routing.is_former(origin.node) && known.newest_of(*origin) < LAST_NUMBER
     };
-    let former: BTreeSet<Origin> = marks.map(|mark| mark.origin).filter(is_open).collect();
+    let former: BTreeSet<Origin> = resolved.map(|mark| mark.origin).filter(is_open).collect();
     let shards = || ctx.routing.map().shards.iter().map(|place| (place.shard.group(), LAST_NUMBER)).collect();
     let last = |origin| Watermark { origin, number: LAST_NUMBER, at: Timestamp::ZERO };
     former

@@ -10,9 +10,9 @@
 //!
 //! `replicate` and `retransmit` deliver the writes to the leader.
 
-use super::copies::{LaterWrites, Proposer};
 use super::lost_writes::Present;
 use super::replicate::{invalid_write_message, is_valid};
+use super::value_copies::{LaterWrites, Proposer};
 use super::{Shard, Tentative, TentativeContext};
 use group::UnresolvedWrites;
 use proto::hlc::Timestamp;
@@ -21,7 +21,7 @@ use proto::wire::SharedOperation;
 
 impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
-    pub(super) fn propose_held(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    pub(super) fn propose_unresolved(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
         shard.copies.follow_snapshots(|node| ctx.groups.needs_snapshot(id, node));
         let unsent = self.first_unsent_to_quorum(ctx, id);
@@ -31,7 +31,7 @@ impl Tentative {
             return;
         };
         let holdings = &*holdings;
-        let (marks, wall_ms, own) = (machine.resolved(), ctx.now.wall_ms, self.origin);
+        let (resolved, wall_ms, own) = (machine.resolved(), ctx.now.wall_ms, self.origin);
         let (replicas, at) = (ctx.routing.replicas(id), ctx.clock.peek(wall_ms));
         let mut proposer = Proposer {
             group: id,
@@ -47,17 +47,17 @@ impl Tentative {
         let mut moved = true;
         while std::mem::take(&mut moved) {
             for origin in holdings.origins() {
-                while let Some(held) = holdings.next(origin, leader_state.newest_tentative(origin, marks))
+                while let Some(held) = holdings.next(origin, leader_state.newest_tentative(origin, resolved))
                     // A write of another origin was durable there before it was sent.
                     && (origin != own || held.is_durable && held.operation.dot.number < unsent)
-                    && leader_state.takes_tentative(&held.operation, marks)
+                    && leader_state.takes_tentative(&held.operation, resolved)
                     && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
                     && let Some(operation) = copies.complete(&mut proposer, holdings.current(&held.operation), &mut || {
                         Box::new(holdings.following(held.operation.dot))
                     })
                     && let Some(time) = ctx.clock.admit_operation(operation.time, wall_ms)
                 {
-                    leader_state.accept_tentative(with_time(operation, time), marks);
+                    leader_state.accept_tentative(with_time(operation, time), resolved);
                     ctx.dirty.insert(id);
                     moved = true;
                 }
@@ -103,7 +103,7 @@ impl Tentative {
         else {
             return;
         };
-        let marks = machine.resolved();
+        let resolved = machine.resolved();
         let mut too_early = machine.rebuilds().was_force_recovered().then_some(too_early);
         let is_all_there =
             too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
@@ -134,13 +134,13 @@ impl Tentative {
                     place == 0,
                     &Present {
                         leader_state,
-                        marks,
+                        resolved,
                         is_all_there,
                         is_alone: ctx.routing.members().len() == 1,
                     },
                 );
             }
-            if leader_state.takes_tentative(&operation, marks) {
+            if leader_state.takes_tentative(&operation, resolved) {
                 let later = &mut || -> LaterWrites<'_> {
                     Box::new(
                         operations[place + 1..].iter().filter(|it| is_valid(it, id, ctx.routing)).cloned(),
@@ -149,10 +149,10 @@ impl Tentative {
                 let Some(completed) = copies.complete(&mut proposer, operation, later) else { break };
                 operation = completed;
             }
-            leader_state.accept_tentative(operation, marks);
+            leader_state.accept_tentative(operation, resolved);
         }
         ctx.dirty.insert(id);
-        self.propose_held(ctx, id);
+        self.propose_unresolved(ctx, id);
     }
 }
 

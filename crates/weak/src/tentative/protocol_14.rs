@@ -2,7 +2,8 @@
 //! version can delete this file.
 //!
 //! Such a write carries no `Heard`, so it loses to every strong write that it has not seen, and a
-//! hint is blind (`arbitration::defeats`). Two short waits avoid the most common of these losses.
+//! hint is blind (`arbitration::conflict_rules`). Two short waits avoid the most common of these
+//! losses.
 
 use super::TentativeContext;
 use super::weak_requests::{Weak, WeakRequest};

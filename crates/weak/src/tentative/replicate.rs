@@ -101,7 +101,7 @@ impl Tentative {
         }
         self.send_streams(ctx);
         for group in own {
-            self.propose_held(ctx, group);
+            self.propose_unresolved(ctx, group);
         }
 
         self.send_ready_replies(ctx);
@@ -132,7 +132,7 @@ impl Tentative {
                     || required <= ctx.routing.committed_copies(waiting.group) && is_resolved()
                     || holdings.is_some_and(|holdings| holdings.replica_count(dot.number) >= required));
             if !is_ready && waiting.required_replicas > 1 {
-                reached(Mark::AnswerAwaitsCopies);
+                reached(Mark::ReplyAwaitsReplicas);
             }
             if is_ready {
                 delayed_replies.send(ctx, waiting.clone(), resolved);
@@ -150,7 +150,7 @@ impl Tentative {
     /// Sends as many of them as the windows allow.
     pub fn send_unsent(&mut self, ctx: &mut TentativeContext<'_>) {
         for group in self.send_streams(ctx) {
-            self.propose_held(ctx, group);
+            self.propose_unresolved(ctx, group);
         }
         if self.hints.wait_for_room {
             self.resend_hints(ctx);
@@ -201,7 +201,7 @@ impl Tentative {
                     reached(Mark::PassedOnForAnother);
                     Dot { origin, number: holdings.covered(origin) }
                 };
-                ctx.outbox.send_bulk(next, held(group, covered, operations, holdings, &Dots::NONE));
+                ctx.outbox.send_bulk(next, replication(group, covered, operations, holdings, &Dots::NONE));
                 groups.push(group);
             }
         }
@@ -241,7 +241,7 @@ impl Tentative {
             return self.request_predecessors(ctx, from, id);
         }
         let is_complete = self.hold(ctx, from, id, (origin, here), operations);
-        self.propose_held(ctx, id);
+        self.propose_unresolved(ctx, id);
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
         shard.holdings.reach(origin, reached);
@@ -327,7 +327,7 @@ impl Tentative {
                 && shard.holdings.run(origin, has.of(origin)).next().is_none()
                 && let Some(machine) = ctx.groups.shard(id)
             {
-                ctx.outbox.send(from, held(id, dot, Vec::new(), &shard.holdings, machine.resolved()));
+                ctx.outbox.send(from, replication(id, dot, Vec::new(), &shard.holdings, machine.resolved()));
             }
         }
     }
@@ -354,11 +354,11 @@ impl Tentative {
         self.follow_log(ctx, id);
         self.send_deferred_copies(ctx, id);
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
-        let marks = machine.resolved();
+        let resolved = machine.resolved();
         if let Some(shard) = self.shards.get_mut(&id) {
-            hints::report_resolved(id, &mut shard.hinters, marks, ctx.outbox);
+            hints::report_resolved(id, &mut shard.hinters, resolved, ctx.outbox);
         }
-        if self.prune(id, marks, machine.last(), view.applied) {
+        if self.prune(id, resolved, machine.last(), view.applied) {
             ctx.memory.note_resolved();
             self.send_ready_replies(ctx);
             if ctx.config.planted.is(Planted::WatermarkCoversUnresolved) {
@@ -374,7 +374,7 @@ impl Tentative {
         });
         peers.into_iter().for_each(|peer| self.report_missing(ctx, peer, id));
         if ctx.groups.led(id).is_some_and(|(_, leader_state)| leader_state.take_tentative_room()) {
-            self.propose_held(ctx, id);
+            self.propose_unresolved(ctx, id);
         }
     }
 
@@ -410,18 +410,18 @@ pub(super) fn invalid_write_message(id: GroupId) -> String {
 }
 
 /// Builds the message that carries writes of one origin, with the number that the receiver must
-/// have and the number up to which it is then covered. If there are no writes, `marks` account for
-/// those that were resolved and never held here.
-fn held(
+/// have and the number up to which it is then covered. If there are no writes, the `resolved` dots
+/// account for those that were resolved and never held here.
+fn replication(
     group: GroupId,
     covered: Dot,
     operations: Vec<SharedOperation>,
     holdings: &Unresolved,
-    marks: &Dots,
+    resolved: &Dots,
 ) -> Message {
     let after = match operations.first() {
         Some(first) => first.predecessor,
-        None => holdings.last_number(covered.origin).max(marks.of(covered.origin)),
+        None => holdings.last_number(covered.origin).max(resolved.of(covered.origin)),
     };
     // If more writes follow, coverage ends at the last write in this message.
     let is_all = operations.last().is_none_or(|last| {

@@ -104,7 +104,7 @@ impl Tentative {
             self.close_lost_origins(ctx, id);
             self.drop_overdue(ctx, id);
             self.wake_streams(ctx, id);
-            self.propose_held(ctx, id);
+            self.propose_unresolved(ctx, id);
             self.probe_overdue(ctx, id);
             let shard = &self.shards[&id];
             if (!shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(id)) && shard.query.is_due(now) {
@@ -207,7 +207,7 @@ impl Tentative {
             let Some(shard) = self.shards.get(&id) else { continue };
             for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
                 if shard.holdings.acknowledged(peer) < number {
-                    reached(Mark::CopiesAskedForAgain);
+                    reached(Mark::AcknowledgementsAskedForAgain);
                     ctx.outbox.send(peer, probe(id, self.origin, number));
                 }
             }

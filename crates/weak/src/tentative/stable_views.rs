@@ -17,7 +17,7 @@ use proto::log_entry::ClientRequestId;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation};
 use shard::Committed;
-use shard::arbitration::overlay::Held;
+use shard::arbitration::overlay::OverlayWrite;
 use shard::arbitration::{KeptValue, KeyView, Supply, attached_copy, is_duplicate};
 use std::collections::BTreeMap;
 
@@ -56,18 +56,23 @@ impl StableView {
 
 impl<'a> StableSource<'a> {
     /// The writes of a key that were resolved after this time.
-    fn resolved_after(self, key: &'a Bytes, time: Timestamp) -> impl Iterator<Item = (Held<'a>, Timestamp)> {
+    fn resolved_after(
+        self,
+        key: &'a Bytes,
+        time: Timestamp,
+    ) -> impl Iterator<Item = (OverlayWrite<'a>, Timestamp)> {
         let is_omitted = self.committed.arbitration.planted().is(Planted::ResolvedWritesOmitted);
-        let images = self.newest.machine.images().filter(|_| !is_omitted);
-        images.into_iter().flat_map(move |images| images.writes_after(key, time))
+        let versions = self.newest.machine.earlier_versions().filter(|_| !is_omitted);
+        versions.into_iter().flat_map(move |versions| versions.writes_after(key, time))
     }
 
     /// The writes of a key beyond `progress` that the lens shows, in the order of their stamps.
-    fn examine(self, key: &'a Bytes, viewer: Viewer, progress: &mut Progress) -> Vec<Held<'a>> {
+    fn examine(self, key: &'a Bytes, viewer: Viewer, progress: &mut Progress) -> Vec<OverlayWrite<'a>> {
         let (Source { machine, holdings, .. }, lens) = (self.newest, self.lens);
         let mut shown = Vec::new();
         let mut after = progress.dots.clone();
-        for (write @ Held { operation, .. }, at) in self.resolved_after(key, lens.time().max(progress.as_of))
+        for (write @ OverlayWrite { operation, .. }, at) in
+            self.resolved_after(key, lens.time().max(progress.as_of))
         {
             if operation.dot.number > after.of(operation.dot.origin) {
                 progress.count += 1;
@@ -112,7 +117,7 @@ impl<'a> StableSource<'a> {
         writes.retain(|it| it.operation.dot.number <= held.of(it.operation.dot.origin));
         writes.retain(|it| !is_duplicate(self.committed, it.operation));
         let (mut includes, mut hides_resolved) = (machine.resolved().clone(), false);
-        for (Held { operation: later, .. }, _) in self.resolved_after(key, time) {
+        for (OverlayWrite { operation: later, .. }, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);
             let Dot { origin, number } = later.dot;
             if number <= includes.of(origin) {

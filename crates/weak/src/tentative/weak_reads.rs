@@ -20,7 +20,7 @@ use proto::peer::Message;
 use proto::session::Session;
 use proto::tentative::{Dots, Operation};
 use shard::ShardMachine;
-use shard::arbitration::overlay::{self, Held};
+use shard::arbitration::overlay::{self, OverlayWrite};
 use shard::query::{self, ReadResult};
 
 /// The keys of a read, each once. `None` for a read of the key space.
@@ -176,9 +176,9 @@ impl Tentative {
         keys: Option<&[&Bytes]>,
         session: &Session,
     ) -> bool {
-        let (Some(shard), marks) = (self.shards.get(&id), machine.resolved()) else { return false };
+        let (Some(shard), resolved) = (self.shards.get(&id), machine.resolved()) else { return false };
         session.dots.iter().any(|dot| {
-            let mark = marks.of(dot.origin);
+            let mark = resolved.of(dot.origin);
             let has_write = |key: &&Bytes| {
                 let mut writes = shard.holdings.of_origin(key, dot.origin, mark, dot.number);
                 writes.any(|held| may_depend_on(session, &held.operation))
@@ -204,10 +204,11 @@ fn resolved_after(
     session: &Session,
     time: Timestamp,
 ) -> Option<Timestamp> {
-    let images = machine.images().filter(|_| !session.dots.is_empty())?;
-    let matters = |(write, at): (Held<'_>, Timestamp)| may_depend_on(session, write.operation).then_some(at);
+    let versions = machine.earlier_versions().filter(|_| !session.dots.is_empty())?;
+    let matters =
+        |(write, at): (OverlayWrite<'_>, Timestamp)| may_depend_on(session, write.operation).then_some(at);
     match keys {
-        Some(keys) => keys.iter().flat_map(|key| images.writes_after(key, time)).filter_map(matters).max(),
-        None => images.all_writes_after(time).filter_map(matters).max(),
+        Some(keys) => keys.iter().flat_map(|key| versions.writes_after(key, time)).filter_map(matters).max(),
+        None => versions.all_writes_after(time).filter_map(matters).max(),
     }
 }

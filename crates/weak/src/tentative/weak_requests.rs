@@ -10,8 +10,8 @@
 //! wait if the overlay contains only assignments of whole keys, because such a result depends on
 //! nothing else. If the wait lasts, the writes that cause it are hidden (`withheld`).
 //!
-//! With stable reads, the causal requests of this node's clients and its mates' see the shard
-//! through a lens (`at_cut`). Each may wait once, briefly, for the cut to advance.
+//! With stable reads, the causal requests of this node's clients and its region peers' see the
+//! shard through a lens (`at_cut`). Each may wait once, briefly, for the cut to advance.
 //!
 //! Invariant: no reply comes from a state that lacks a dependency of its session.
 
@@ -262,8 +262,9 @@ pub(super) fn is_wait_query(what: &Weak) -> bool {
 /// very shard, which can come from an origin whose listing is not applied here yet, or be a hint,
 /// whose origin is never listed.
 fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
-    let marks = machine.resolved();
-    dots.iter().all(|dot| dot.number <= marks.of(dot.origin) || machine.origins().get(dot.origin).is_some())
+    let resolved = machine.resolved();
+    dots.iter()
+        .all(|dot| dot.number <= resolved.of(dot.origin) || machine.origins().get(dot.origin).is_some())
 }
 
 impl Tentative {
@@ -279,11 +280,11 @@ impl Tentative {
         if dots.is_empty() {
             return Ok(());
         }
-        let (marks, origins) = (machine.resolved(), machine.origins());
+        let (resolved, origins) = (machine.resolved(), machine.origins());
         let unstable = lens.map(|lens| lens.unstable(dots));
         let dots = unstable.as_ref().unwrap_or(dots);
         let has_all =
-            |own| self.shards.get(&id).is_some_and(|it| it.holdings.has_all(dots, marks, origins, own));
+            |own| self.shards.get(&id).is_some_and(|it| it.holdings.has_all(dots, resolved, origins, own));
         match has_all(own) {
             true => Ok(()),
             false if has_all(Dot { number: u64::MAX, ..own }) => Err(MissingDependency::Release),

@@ -38,16 +38,16 @@ impl Tentative {
     pub(super) fn withheld(&self, id: GroupId, machine: &ShardMachine) -> Withheld {
         let mut withheld = Withheld::default();
         let Some(holdings) = self.shard(id).map(|shard| &shard.holdings) else { return withheld };
-        let (marks, safe, own) = (machine.resolved(), machine.safe_time(), self.own());
+        let (resolved, safe, own) = (machine.resolved(), machine.safe_time(), self.own());
         let others = holdings.origins().filter(|origin| *origin != own.origin);
-        let oldest = |origin| holdings.run(origin, marks.of(origin)).take(MAX_EXAMINED_WRITES);
+        let oldest = |origin| holdings.run(origin, resolved.of(origin)).take(MAX_EXAMINED_WRITES);
         let mut writes: Vec<&Operation> = others.flat_map(oldest).map(|it| &**it).collect();
         // In this order, a write follows its dependencies.
         writes.sort_by_key(|write| write.stamp());
         let has_dependencies = |write: &Operation| {
             let mut dots = write.dots.clone();
             self.watermarks.fold_until(&mut dots, Some(safe));
-            write.dep_hlc <= safe && holdings.has_all(&dots, marks, machine.origins(), own)
+            write.dep_hlc <= safe && holdings.has_all(&dots, resolved, machine.origins(), own)
         };
         for write in writes {
             if write.dot.number <= withheld.last_visible(write.dot.origin)

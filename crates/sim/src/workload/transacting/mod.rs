@@ -9,7 +9,7 @@
 //! * `requests`: builds requests with their checks.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
-//! Not here: plain commands wrapped in transactions (`together`).
+//! Not here: plain commands wrapped in transactions (`atomic`).
 
 mod cache;
 mod contention;

@@ -30,7 +30,7 @@ use proto::ops::single_key;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Now;
 use proto::wire::SharedOperation;
-use shard::arbitration::overlay::Held;
+use shard::arbitration::overlay::OverlayWrite;
 use shard::arbitration::{KeptValue, is_duplicate};
 use shard::{OriginFilters, ShardMachine};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +68,8 @@ impl Kept {
     }
 
     /// The state before the last of these writes that began a value.
-    fn before_any(writes: &[Held<'_>]) -> Option<Kept> {
-        writes.iter().rev().find_map(|Held { operation, .. }| {
+    fn before_any(writes: &[OverlayWrite<'_>]) -> Option<Kept> {
+        writes.iter().rev().find_map(|OverlayWrite { operation, .. }| {
             Some(Kept { only: Some(operation.dot.origin), ..Kept::new(KeptValue::before(operation)?, true) })
         })
     }
@@ -109,7 +109,7 @@ impl Kept {
 }
 
 /// Those of these writes that this state has not resolved, and whose request IDs it has used.
-fn future_duplicates(machine: &ShardMachine, writes: &[Held<'_>]) -> impl Iterator<Item = Dot> {
+fn future_duplicates(machine: &ShardMachine, writes: &[OverlayWrite<'_>]) -> impl Iterator<Item = Dot> {
     let is_future_duplicate = move |it: &&Operation| {
         it.dot.number > machine.resolved().of(it.dot.origin) && is_duplicate(machine, it)
     };
@@ -174,8 +174,8 @@ impl Keeper<'_> {
     }
 
     /// Whether this origin's first renewal of a key after these marks can restore this value.
-    fn can_restore(&self, key: &Bytes, kept: &Kept, marks: &Dots) -> bool {
-        let mut own = self.holdings.first_attempts(key, self.own, marks.of(self.own), u64::MAX);
+    fn can_restore(&self, key: &Bytes, kept: &Kept, resolved: &Dots) -> bool {
+        let mut own = self.holdings.first_attempts(key, self.own, resolved.of(self.own), u64::MAX);
         let found = own.find(|held| held.operation.is_renewal()).and_then(|held| held.operation.found());
         found.is_some_and(|found| Some(found.born_ms) == kept.born_ms())
             && kept.value.bytes(key) <= MAX_COPY_BYTES
@@ -394,14 +394,14 @@ impl KeptValues {
     }
 
     /// Handles applied entries: the values that they have expired, and the writes that a state with
-    /// these `marks` has resolved, of which the sorted `duplicates` had no effect. Call it before
-    /// those writes are dropped.
+    /// these `resolved_dots` has resolved, of which the sorted `duplicates` had no effect. Call it
+    /// before those writes are dropped.
     pub(super) fn follow(
         &mut self,
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         expired: Vec<(Bytes, KeptValue)>,
-        (marks, duplicates): (&Dots, &[Dot]),
+        (resolved_dots, duplicates): (&Dots, &[Dot]),
     ) {
         let holdings = keeper.holdings;
         if self.by_key.is_empty() && !holdings.has_expiring() {
@@ -419,13 +419,13 @@ impl KeptValues {
             }
         }
         let resolved: BTreeSet<&Bytes> =
-            holdings.resolved_by(marks).filter_map(|it| single_key(&it.write)).collect();
+            holdings.resolved_by(resolved_dots).filter_map(|it| single_key(&it.write)).collect();
         for key in resolved {
             let is_replay = machine.is_some_and(|machine| self.is_later(key, machine.last()));
-            if is_replay && holdings.has_key_after(key, marks) {
+            if is_replay && holdings.has_key_after(key, resolved_dots) {
                 continue;
             }
-            if !self.resolve(keeper, machine, key, (marks, duplicates)) {
+            if !self.resolve(keeper, machine, key, (resolved_dots, duplicates)) {
                 self.changed.remove(key);
                 keeper.journal.release_value(keeper.group, key);
             }
@@ -439,7 +439,7 @@ impl KeptValues {
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         key: &Bytes,
-        (marks, duplicates): (&Dots, &[Dot]),
+        (resolved_dots, duplicates): (&Dots, &[Dot]),
     ) -> bool {
         let holdings = keeper.holdings;
         let committed = machine.and_then(|machine| machine.state().stored(key));
@@ -447,27 +447,28 @@ impl KeptValues {
         // resolved them, this replica has never had their value. Only the elements of a collection
         // show whether a later value has their effects.
         let unapplied = || {
-            let is_needed = committed.is_none() && holdings.continues(key, marks, keeper.now.wall_ms);
+            let is_needed = committed.is_none() && holdings.continues(key, resolved_dots, keeper.now.wall_ms);
             let is_string = committed.is_some_and(|item| item.value.text().is_some());
-            let kept = (!is_string).then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten();
+            let kept =
+                (!is_string).then(|| Kept::before_any(&holdings.covered_by(key, resolved_dots))).flatten();
             kept.filter(|_| is_needed || machine.is_some_and(|machine| keeper.has_late_renewal(machine, key)))
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
         let has_duplicate = !duplicates.is_empty() && {
-            let resolved = holdings.covered_by(key, marks).into_iter().map(|held| held.operation.dot);
+            let resolved = holdings.covered_by(key, resolved_dots).into_iter().map(|held| held.operation.dot);
             kept.value.exclude(resolved.filter(|dot| duplicates.binary_search(dot).is_ok()))
         };
-        for ended in kept.add(key, machine, holdings, marks) {
+        for ended in kept.add(key, machine, holdings, resolved_dots) {
             if let Some(machine) = machine.filter(|_| !std::mem::take(&mut kept.is_recorded)) {
                 keeper.record_ended(machine, key, &ended);
             }
         }
         let is_back = committed.is_some_and(|item| Some(item.past.born_ms()) == kept.born_ms());
-        let is_needed = !is_back && holdings.has_key_after(key, marks);
+        let is_needed = !is_back && holdings.has_key_after(key, resolved_dots);
         let is_current = is_needed && machine.is_some_and(|machine| kept.value.update_time(machine, key));
         // A renewal that was committed as a partition began has expired since, but that is no loss
         // while a later one can restore the value.
-        let may_return = is_current && keeper.can_restore(key, &kept, marks);
+        let may_return = is_current && keeper.can_restore(key, &kept, resolved_dots);
         kept.may_be_lost |= may_return;
         if let Some(machine) = machine.filter(|_| !may_return && (kept.may_be_lost || !is_back)) {
             record_loss(
@@ -475,7 +476,7 @@ impl KeptValues {
                 machine,
                 key,
                 &mut kept,
-                if is_back { u64::MAX } else { marks.of(keeper.own) },
+                if is_back { u64::MAX } else { resolved_dots.of(keeper.own) },
             );
         }
         if is_current {
@@ -483,7 +484,7 @@ impl KeptValues {
         }
         match machine {
             _ if is_needed => self.insert(key, kept),
-            Some(machine) if holdings.has_key_after(key, marks) => self.await_expiry(machine, key),
+            Some(machine) if holdings.has_key_after(key, resolved_dots) => self.await_expiry(machine, key),
             _ => {}
         }
         // After a restart from a snapshot, the journaled value would get the duplicate.

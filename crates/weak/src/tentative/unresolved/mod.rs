@@ -27,7 +27,7 @@ use proto::time::Mono;
 use proto::wire::SharedOperation;
 use retries::Retries;
 use shard::Origins;
-use shard::arbitration::overlay::Held;
+use shard::arbitration::overlay::OverlayWrite;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -153,16 +153,16 @@ impl Unresolved {
         }
     }
 
-    /// Restores a write from the journal at startup, for a state with these `marks`.
-    pub(super) fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
+    /// Restores a write from the journal at startup, for a state with these `resolved` dots.
+    pub(super) fn recover(&mut self, operation: Operation, at: LogIndex, resolved: &Dots) {
         let dot = operation.dot;
         let writes = self.by_origin.entry(dot.origin).or_default();
-        if operation.predecessor > writes.last.max(marks.of(dot.origin)) {
+        if operation.predecessor > writes.last.max(resolved.of(dot.origin)) {
             writes.bridged = operation.predecessor;
         }
         writes.last = writes.last.max(dot.number);
         self.cover(dot.origin, dot.number);
-        if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
+        if dot.number > resolved.of(dot.origin) && self.get(dot).is_none() {
             self.insert(operation.into(), at, Mono(0), true);
         }
     }
@@ -234,7 +234,7 @@ impl Unresolved {
     }
 
     /// Records that the recovered state has resolved everything up to this dot.
-    pub(super) fn recover_mark(&mut self, mark: Dot) {
+    pub(super) fn recover_resolved(&mut self, mark: Dot) {
         self.cover(mark.origin, mark.number);
         let writes = self.by_origin.entry(mark.origin).or_default();
         writes.last = writes.last.max(mark.number);
@@ -274,9 +274,9 @@ impl Unresolved {
         self.origins().map(|origin| Dot { origin, number: self.covered(origin) }).collect()
     }
 
-    /// The part of that which holds for a state with these `marks`.
-    pub(super) fn complete(&self, marks: &Dots) -> Dots {
-        let whole = self.by_origin.iter().filter(|(origin, writes)| marks.of(**origin) >= writes.bridged);
+    /// The part of that which holds for a state with these `resolved` dots.
+    pub(super) fn complete(&self, resolved: &Dots) -> Dots {
+        let whole = self.by_origin.iter().filter(|(origin, writes)| resolved.of(**origin) >= writes.bridged);
         whole.map(|(origin, writes)| Dot { origin: *origin, number: writes.covered }).collect()
     }
 
@@ -334,10 +334,10 @@ impl Unresolved {
         }
     }
 
-    /// The writes that a state with these `marks` has resolved.
-    pub(super) fn resolved_by<'a>(&'a self, marks: &'a Dots) -> impl Iterator<Item = &'a Operation> {
+    /// The writes that `resolved` covers.
+    pub(super) fn resolved_by<'a>(&'a self, resolved: &'a Dots) -> impl Iterator<Item = &'a Operation> {
         let of_origin =
-            |(origin, writes): (&Origin, &'a OriginWrites)| writes.operations.range(..=marks.of(*origin));
+            |(origin, writes): (&Origin, &'a OriginWrites)| writes.operations.range(..=resolved.of(*origin));
         self.by_origin.iter().flat_map(of_origin).map(|(_, held)| &*held.operation)
     }
 
@@ -351,35 +351,36 @@ impl Unresolved {
     }
 
     /// The newest durable or resolved write of each origin except `but`.
-    pub(super) fn newest(&self, but: Origin, marks: &Dots) -> Dots {
+    pub(super) fn newest(&self, but: Origin, resolved: &Dots) -> Dots {
         let held = self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, writes)| {
             let newest = writes.operations.iter().rev().find(|(_, held)| held.is_durable);
             let number = newest.map_or(0, |(number, _)| *number);
             Dot { origin: *origin, number }
         });
         let mut all: Dots = held.collect();
-        all.join(marks);
+        all.join(resolved);
         all.retain(|dot| dot.origin != but);
         all
     }
 
     /// Whether everything of this shard that these dots cover is resolved, and applied by a state
-    /// with these `marks` that lists these `origins`. `own` is this node's origin with its newest
-    /// durable number.
-    pub(super) fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
+    /// with these `resolved` dots that lists these `origins`. `own` is this node's origin with its
+    /// newest durable number.
+    pub(super) fn is_settled(&self, dots: &Dots, resolved: &Dots, origins: &Origins, own: Dot) -> bool {
         dots.iter().all(|dot| {
             let mut unresolved = self.numbered(dot.origin, ..=dot.number);
-            self.has(dot, marks, origins, own) && unresolved.all(|it| it.dot.number <= marks.of(dot.origin))
+            self.has(dot, resolved, origins, own)
+                && unresolved.all(|it| it.dot.number <= resolved.of(dot.origin))
         })
     }
 
     /// Whether no write of this shard that these dots cover is missing here.
-    pub(super) fn has_all(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
-        dots.iter().all(|dot| self.has(dot, marks, origins, own))
+    pub(super) fn has_all(&self, dots: &Dots, resolved: &Dots, origins: &Origins, own: Dot) -> bool {
+        dots.iter().all(|dot| self.has(dot, resolved, origins, own))
     }
 
-    fn has(&self, dot: Dot, marks: &Dots, origins: &Origins, own: Dot) -> bool {
-        let mark = marks.of(dot.origin);
+    fn has(&self, dot: Dot, resolved: &Dots, origins: &Origins, own: Dot) -> bool {
+        let mark = resolved.of(dot.origin);
         let covered = match self.by_origin.get(&dot.origin) {
             _ if dot.origin == own.origin => own.number,
             Some(writes) if mark >= writes.bridged => writes.covered,
@@ -445,19 +446,19 @@ impl Unresolved {
     }
 
     /// The predecessor of the next write of this origin.
-    pub(super) fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
+    pub(super) fn newest_of(&self, origin: Origin, resolved: &Dots) -> u64 {
         let held = self.by_origin.get(&origin).and_then(|writes| writes.operations.keys().next_back());
-        marks.of(origin).max(held.copied().unwrap_or(0))
+        resolved.of(origin).max(held.copied().unwrap_or(0))
     }
 
     /// Drops the resolved writes, and returns their dots.
-    pub(super) fn prune(&mut self, marks: &Dots) -> Vec<Dot> {
+    pub(super) fn prune(&mut self, resolved: &Dots) -> Vec<Dot> {
         let mut dropped = Vec::new();
         if self.count == 0 {
             return dropped;
         }
         for (origin, writes) in &mut self.by_origin {
-            let mark = marks.of(*origin);
+            let mark = resolved.of(*origin);
             while let Some(first) = writes.operations.first_entry().filter(|first| *first.key() <= mark) {
                 let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
@@ -535,20 +536,20 @@ impl Unresolved {
                 || self.retries.earlier(write).any(is_attempt))
     }
 
-    fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<Held<'a>> {
-        let with_lifetime = |held: &'a UnresolvedWrite| Held {
+    fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<OverlayWrite<'a>> {
+        let with_lifetime = |held: &'a UnresolvedWrite| OverlayWrite {
             operation: &held.operation,
             lifetime: self.lifetime_of(&held.operation),
             took_effect: false,
         };
-        let mut writes: Vec<Held<'a>> = writes.map(with_lifetime).collect();
+        let mut writes: Vec<OverlayWrite<'a>> = writes.map(with_lifetime).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
         writes
     }
 
     /// The durable writes of a key that these dots do not cover, in the order of their stamps.
     /// Those of the origin `unsure` count even if they are not durable yet.
-    pub(super) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
+    pub(super) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<OverlayWrite<'_>> {
         self.visible_up_to(key, after, unsure, |_| u64::MAX)
     }
 
@@ -559,7 +560,7 @@ impl Unresolved {
         after: &Dots,
         unsure: Option<Origin>,
         last_of: impl Fn(Origin) -> u64,
-    ) -> Vec<Held<'_>> {
+    ) -> Vec<OverlayWrite<'_>> {
         if self.count == 0 {
             return Vec::new();
         }
@@ -570,7 +571,7 @@ impl Unresolved {
     }
 
     /// The writes of a key that these dots cover, in the order of their stamps.
-    pub(super) fn covered_by(&self, key: &Bytes, dots: &Dots) -> Vec<Held<'_>> {
+    pub(super) fn covered_by(&self, key: &Bytes, dots: &Dots) -> Vec<OverlayWrite<'_>> {
         self.in_order(dots.iter().flat_map(|dot| self.of_origin(key, dot.origin, 0, dot.number)))
     }
 

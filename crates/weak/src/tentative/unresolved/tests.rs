@@ -39,19 +39,19 @@ fn only_durable_unresolved_writes_are_visible() {
     let (mut holdings, key) = (Unresolved::default(), Bytes::from_static(b"k"));
     holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
     holdings.insert(operation(2, 7, 4).into(), LogIndex(2), Mono(0), false);
-    let shown = |holdings: &Unresolved, marks: &Dots, unsure: Option<Origin>| {
-        let held = holdings.visible(&key, marks, unsure);
+    let shown = |holdings: &Unresolved, resolved: &Dots, unsure: Option<Origin>| {
+        let held = holdings.visible(&key, resolved, unsure);
         held.iter().map(|held| held.operation.dot.number).collect::<Vec<_>>()
     };
     assert_eq!(shown(&holdings, &Dots::NONE, None), [4]);
     assert_eq!(shown(&holdings, &Dots::NONE, Some(origin(2))), [4, 7]);
     holdings.durable(dot(2, 7));
-    let marks = dots(&[dot(2, 4)]);
-    assert_eq!(shown(&holdings, &marks, None), [7], "the state has the other");
+    let resolved = dots(&[dot(2, 4)]);
+    assert_eq!(shown(&holdings, &resolved, None), [7], "the state has the other");
     assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(4)));
-    assert_eq!(holdings.prune(&marks), [dot(2, 4)]);
+    assert_eq!(holdings.prune(&resolved), [dot(2, 4)]);
     assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(7)));
-    assert_eq!((holdings.len(), holdings.newest_of(origin(2), &marks)), (1, 7));
+    assert_eq!((holdings.len(), holdings.newest_of(origin(2), &resolved)), (1, 7));
 }
 
 #[test]

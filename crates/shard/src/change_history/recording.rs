@@ -109,14 +109,16 @@ impl ShardMachine {
                 self.record_scopes(scopes, at, *max_bytes)
             }
             // Forced recovery: a watcher may have received changes that are now lost.
-            Some(LogEntry::Admitted { replica, nonce, .. }) if *nonce == replica.0 => self.history = None,
+            Some(LogEntry::Admitted { replica, nonce, .. }) if *nonce == replica.0 => {
+                self.change_history = None
+            }
             _ => {}
         }
-        self.history.take_if(|history| history.expire(at));
+        self.change_history.take_if(|history| history.expire(at));
     }
 
     fn record_scopes(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
-        let history = self.history.get_or_insert_with(|| Box::new(ChangeHistory::beginning_at(at)));
+        let history = self.change_history.get_or_insert_with(|| Box::new(ChangeHistory::beginning_at(at)));
         if self.quota.is_some() {
             history.use_accounts();
         }
@@ -125,7 +127,7 @@ impl ShardMachine {
 
     /// Records an expiry or an eviction.
     pub(crate) fn record_removal(&mut self, key: &[u8], event: &'static str) {
-        if let Some(history) = self.history.as_mut().filter(|history| history.records(key)) {
+        if let Some(history) = self.change_history.as_mut().filter(|history| history.records(key)) {
             history.push(change_of(&self.state, key, event));
         }
     }
@@ -133,7 +135,7 @@ impl ShardMachine {
     /// Moves the changes of a transaction without a sequencer to its commit time. Its part has
     /// locked all keys, so the only other changes since then are expiries, which it has seen.
     pub(crate) fn backdate_changes(&mut self, committed: Timestamp) {
-        let Some(history) = &mut self.history else { return };
+        let Some(history) = &mut self.change_history else { return };
         for mut entry in history.take_after(committed) {
             entry.change.at = committed;
             history.push_again(entry);
@@ -193,16 +195,16 @@ impl ShardMachine {
         let mut trial = Trial::new(self, prepared);
         // Protocol 13 finds a write by its key's version, which may be the batch's time already.
         for key in prepared.locks.named().iter().filter(|_| history.rules == Rules::OneQueue) {
-            if let Some(item) = trial.copies.get(key).filter(|item| item.version == part.time) {
+            if let Some(item) = trial.scratch.get(key).filter(|item| item.version == part.time) {
                 let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
-                trial.copies.put(key, earlier);
+                trial.scratch.put(key, earlier);
             }
         }
         let effects = part.effects.iter().map(|effect| (&effect.write, Some(effect)));
         for (write, effect) in
             effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
         {
-            let (before, mut report) = (history.before(&trial.copies, write), Report::new(true));
+            let (before, mut report) = (history.before(&trial.scratch, write), Report::new(true));
             match effect {
                 Some(effect) => trial.effect_reporting(effect, &mut report),
                 None => drop(trial.write_reporting(write, &mut report)),
@@ -210,7 +212,8 @@ impl ShardMachine {
             let cause = effect.and_then(|effect| effect.cause.as_deref());
             cause.into_iter().for_each(|command| report.attribute_to(command));
             let times = Some((committed, self.state.last()));
-            let keys = history.record_write(&trial.copies, (&before, &report), cause.unwrap_or(write), times);
+            let keys =
+                history.record_write(&trial.scratch, (&before, &report), cause.unwrap_or(write), times);
             changed.extend(keys.into_iter().cloned());
         }
         changed

@@ -2,9 +2,9 @@
 //!
 //! A history is either in the sorted index or in the queue (`history_queue`).
 //!
-//! Invariants of [`Marks`]: `order` has each key of the index once. Keys without dots come first,
-//! and in both groups the key that changed longest ago. `weight` counts those keys and the marks of
-//! their elements, and `bytes` the memory of all histories.
+//! Invariants of [`KeyHistories`]: `order` has each key of the index once. Keys without dots come
+//! first, and in both groups the key that changed longest ago. `weight` counts those keys and the
+//! marks of their elements, and `bytes` the memory of all histories.
 
 use super::element_marks::ElementMarks;
 use super::history_queue::{HistoryQueue, Place};
@@ -150,12 +150,12 @@ pub(super) enum Located {
 }
 
 /// A key with both parts of its history.
-type StoredHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>);
+type StoredChangeHistory<'a> = (Cow<'a, [u8]>, Cow<'a, KeyHistory>, Cow<'a, LaterHistory>);
 
 /// The snapshot encoding of what histories have gained with protocol 15.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StoredQueue<'a> {
-    queued: Vec<StoredHistory<'a>>,
+    queued: Vec<StoredChangeHistory<'a>>,
     /// For each history of the index in the order of the keys, and then for each queued one.
     strong_marks: Vec<Option<Cow<'a, StrongMarks>>>,
 }
@@ -163,7 +163,7 @@ pub(super) struct StoredQueue<'a> {
 /// All histories of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(from = "Vec<(Bytes, KeyHistory)>")]
-pub(super) struct Marks {
+pub(super) struct KeyHistories {
     keys: BTreeMap<Name, Box<KeyHistory>>,
     order: BTreeSet<(bool, Timestamp, Name)>,
     queue: HistoryQueue,
@@ -171,7 +171,7 @@ pub(super) struct Marks {
     bytes: usize,
 }
 
-impl Marks {
+impl KeyHistories {
     pub(super) fn len(&self) -> usize {
         self.keys.len() + self.queue.len()
     }
@@ -195,7 +195,7 @@ impl Marks {
     }
 
     pub(super) fn clear(&mut self) {
-        *self = Marks { queue: HistoryQueue::new(self.seed()), ..Marks::default() };
+        *self = KeyHistories { queue: HistoryQueue::new(self.seed()), ..KeyHistories::default() };
     }
 
     /// The number of keys with a history and of elements with a mark, where long names count as
@@ -292,7 +292,7 @@ impl Marks {
 
     #[inline]
     fn change_queued(&mut self, key: &[u8], place: Place, change: impl FnOnce(&mut KeyHistory)) {
-        let history = self.queue.history_mut(place);
+        let history = self.queue.change_history_mut(place);
         self.bytes -= history.bytes(key);
         change(history);
         self.bytes += history.bytes(key);
@@ -415,22 +415,22 @@ impl Marks {
     }
 }
 
-impl From<Vec<(Bytes, KeyHistory)>> for Marks {
-    fn from(pairs: Vec<(Bytes, KeyHistory)>) -> Marks {
-        let mut marks = Marks::default();
+impl From<Vec<(Bytes, KeyHistory)>> for KeyHistories {
+    fn from(pairs: Vec<(Bytes, KeyHistory)>) -> KeyHistories {
+        let mut marks = KeyHistories::default();
         pairs.into_iter().for_each(|(key, mark)| marks.put(&key, mark));
         marks
     }
 }
 
-impl Serialize for Marks {
+impl Serialize for KeyHistories {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.keys.iter().map(|(key, mark)| (key.as_slice(), mark)))
     }
 }
 
 #[cfg(debug_assertions)]
-impl Marks {
+impl KeyHistories {
     pub(super) fn check_invariants(&self, check_dots: &dyn Fn(&Dots)) {
         let mut weight = 0;
         for (key, history) in &self.keys {
@@ -456,7 +456,7 @@ mod tests {
 
     #[test]
     fn marks_without_dots_are_forgotten_first_and_each_kind_from_the_oldest() {
-        let mut marks = Marks::default();
+        let mut marks = KeyHistories::default();
         let at = |at: u64, dotted: bool| {
             let mut mark = KeyHistory::strongly(Timestamp(at));
             if dotted {
@@ -470,7 +470,7 @@ mod tests {
         marks.put(b"new", at(9, false));
         marks.put(b"new", at(2, false));
         let bytes = postcard::to_stdvec(&marks).expect("encoding to memory cannot fail");
-        assert_eq!(postcard::from_bytes::<Marks>(&bytes), Ok(marks.clone()));
+        assert_eq!(postcard::from_bytes::<KeyHistories>(&bytes), Ok(marks.clone()));
         assert_eq!(marks.dotted(None, 9).len(), 2);
         let first = marks.dotted(None, 1).pop().map(|(at, key)| (at, Bytes::copy_from_slice(&key)));
         assert_eq!(marks.dotted(first, 9), [(Timestamp(4), Name::from_slice(b"new with dots"))]);

@@ -75,7 +75,7 @@ struct Request {
 
 /// The copies that a shard's leader waits for or has received.
 #[derive(Debug, Default)]
-pub(super) struct Copies {
+pub(super) struct ValueCopies {
     requests: SmallMap<Origin, Request>,
     received: BTreeMap<Dot, Supplied>,
 }
@@ -199,7 +199,7 @@ fn with_copy(mut operation: SharedOperation, copy: Supplied) -> SharedOperation 
     operation
 }
 
-impl Copies {
+impl ValueCopies {
     /// The write as the leader can propose it. `None` if it must wait for a copy. `later` has the
     /// origin's following writes.
     pub(super) fn complete<'a>(
@@ -295,8 +295,8 @@ impl Copies {
     }
 
     /// Drops what belongs to resolved writes.
-    pub(super) fn prune(&mut self, marks: &Dots) {
-        let is_open = |dot: &Dot| dot.number > marks.of(dot.origin);
+    pub(super) fn prune(&mut self, resolved: &Dots) {
+        let is_open = |dot: &Dot| dot.number > resolved.of(dot.origin);
         self.received.retain(|dot, _| is_open(dot));
         self.requests.retain(|_, request| request.dots.last().is_some_and(is_open));
     }
@@ -391,6 +391,6 @@ impl Tentative {
             shard.copies.requests.remove(&origin);
         }
         shard.copies.received.extend(copies);
-        self.propose_held(ctx, id);
+        self.propose_unresolved(ctx, id);
     }
 }

@@ -1,5 +1,5 @@
 //! A shard's recent changes under the watched scopes. It is replicated state, except for its
-//! `backlog`; `recording` fills it.
+//! `watch_backlog`; `recording` fills it.
 //!
 //! Snapshots and digests have the encoding of protocol 13. A shard with a quota stores the changes'
 //! accounts apart from it, at the end of its tables.
@@ -9,23 +9,23 @@
 //! change after its `readable_after`. Changes up to the scope's safe time are final, except that
 //! the oldest are dropped.
 
-mod backlog;
 mod changes;
 mod recording;
 mod scopes;
 #[cfg(test)]
 mod tests;
+mod watch_backlog;
 
 pub(crate) use changes::Account;
 pub(crate) use scopes::Recording;
 
-use backlog::BacklogLimits;
 use changes::{Changes, Entry};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::watch::{Scope, StoredChange};
 use scopes::Scopes;
 use serde::{Deserialize, Serialize, Serializer};
+use watch_backlog::WatchBacklogLimits;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
@@ -52,7 +52,7 @@ pub struct ChangeHistory {
     checksum: u64,
     /// This replica has every recorded change after this time.
     lost_up_to: Timestamp,
-    backlog: BacklogLimits,
+    backlog: WatchBacklogLimits,
 }
 
 impl ChangeHistory {
@@ -205,7 +205,7 @@ impl ChangeHistory {
 
 /// A decoded history.
 #[derive(Debug, Deserialize)]
-pub(crate) struct StoredHistory {
+pub(crate) struct StoredChangeHistory {
     scopes: Scopes,
     max_bytes: u64,
     /// It is counted again.
@@ -221,11 +221,11 @@ impl Serialize for ChangeHistory {
     }
 }
 
-impl StoredHistory {
+impl StoredChangeHistory {
     /// `accounts` is `None` in a shard without a quota. Returns `None` if they do not fit the
     /// changes.
     pub(crate) fn restore(self, accounts: Option<Vec<Account>>) -> Option<ChangeHistory> {
-        let StoredHistory { mut scopes, max_bytes, checksum, changes: stored, .. } = self;
+        let StoredChangeHistory { mut scopes, max_bytes, checksum, changes: stored, .. } = self;
         let rules = if accounts.is_some() { Rules::Accounts } else { Rules::OneQueue };
         let accounts = accounts.unwrap_or_else(|| vec![Account::default(); stored.len()]);
         if accounts.len() != stored.len() {

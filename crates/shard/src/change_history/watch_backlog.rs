@@ -14,16 +14,16 @@ use std::time::Duration;
 const PERIOD: Duration = Duration::from_millis(WATCH_BACKLOG_MS);
 
 #[derive(Debug)]
-pub(super) struct BacklogLimits {
+pub(super) struct WatchBacklogLimits {
     /// The size of the backlog without its largest commit.
     max_bytes: u64,
     /// At this moment, the backlog up to this commit time is forgotten.
     release: Option<(Mono, Timestamp)>,
 }
 
-impl Default for BacklogLimits {
-    fn default() -> BacklogLimits {
-        BacklogLimits { max_bytes: MAX_WATCH_BACKLOG_BYTES, release: None }
+impl Default for WatchBacklogLimits {
+    fn default() -> WatchBacklogLimits {
+        WatchBacklogLimits { max_bytes: MAX_WATCH_BACKLOG_BYTES, release: None }
     }
 }
 

@@ -1,8 +1,8 @@
-//! A shard's committed keys as of an earlier time, made from its `images`.
+//! A shard's committed keys as of an earlier time, made from its `earlier_versions`.
 
+use super::EarlierVersion;
 use crate::ShardMachine;
 use crate::arbitration::Arbitration;
-use crate::images::Image;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::slots::slot_of;
@@ -35,23 +35,23 @@ pub struct PastState {
     arbitration: Arbitration,
 }
 
-/// The item of an image, as a read at this time finds it.
-fn item_of(image: &Image, time: Timestamp) -> Option<Item> {
-    let item = image.item.clone()?;
-    match delaying_lock_end(image, item.expires_at_ms(), time) {
+/// The item of an earlier version, as a read at this time finds it.
+fn item_of(earlier: &EarlierVersion, time: Timestamp) -> Option<Item> {
+    let item = earlier.item.clone()?;
+    match delaying_lock_end(earlier, item.expires_at_ms(), time) {
         Some(_) => Some(with_expiry(item, Some(time.wall_ms() + 1))),
         None => Some(item),
     }
 }
 
-/// The end of an image's lock, if at this time it delays an expiry at `expiry_ms`.
-fn delaying_lock_end(image: &Image, expiry_ms: Option<u64>, time: Timestamp) -> Option<Timestamp> {
-    let ((since, until), expiry_ms) = (image.lock?, expiry_ms?);
+/// The end of an earlier version's lock, if at this time it delays an expiry at `expiry_ms`.
+fn delaying_lock_end(earlier: &EarlierVersion, expiry_ms: Option<u64>, time: Timestamp) -> Option<Timestamp> {
+    let ((since, until), expiry_ms) = (earlier.lock?, expiry_ms?);
     (time < until && since.wall_ms() < expiry_ms && expiry_ms <= time.wall_ms()).then_some(until)
 }
 
-fn is_locked_at(image: &Image, time: Timestamp) -> bool {
-    image.lock.is_some_and(|(_, until)| time < until)
+fn is_locked_at(earlier: &EarlierVersion, time: Timestamp) -> bool {
+    earlier.lock.is_some_and(|(_, until)| time < until)
 }
 
 fn with_expiry(item: Item, expires_at_ms: Option<u64>) -> Item {
@@ -71,7 +71,7 @@ impl ShardMachine {
 
     /// Whether a key, or its version, may have been different at this time.
     pub fn has_changed_after(&self, key: &[u8], time: Timestamp) -> bool {
-        self.images().is_some_and(|images| images.after(key, time).is_some())
+        self.earlier_versions().is_some_and(|versions| versions.after(key, time).is_some())
             || self.is_absent_since_after(key, time)
     }
 
@@ -83,24 +83,26 @@ impl ShardMachine {
     /// If at this time a lock delays the expiry of one of these keys, of any key, or of a field:
     /// when that ends. Until then, the key fits no strong state in which other keys have expired.
     pub fn expiry_delayed_until(&self, keys: Option<&[&Bytes]>, time: Timestamp) -> Option<Timestamp> {
-        let images = self.images()?;
-        let end = |image: &Image| delaying_lock_end(image, image.item.as_ref()?.view().changes_at_ms(), time);
+        let versions = self.earlier_versions()?;
+        let end = |earlier: &EarlierVersion| {
+            delaying_lock_end(earlier, earlier.item.as_ref()?.view().changes_at_ms(), time)
+        };
         match keys {
-            Some(keys) => keys.iter().filter_map(|key| images.at(key, time)).filter_map(end).max(),
-            None => images.all_at(time).filter_map(end).max(),
+            Some(keys) => keys.iter().filter_map(|key| versions.at(key, time)).filter_map(end).max(),
+            None => versions.all_at(time).filter_map(end).max(),
         }
     }
 
     /// The version of a key that was absent at this time.
     fn deletion_at(&self, key: &[u8], time: Timestamp) -> Timestamp {
         let slot = slot_of(key);
-        let earlier = || self.images().and_then(|images| images.deletion_at(key, time));
+        let earlier = || self.earlier_versions().and_then(|versions| versions.deletion_at(key, time));
         Some(self.state.newest_deletion(slot)).filter(|at| *at <= time).or_else(earlier).unwrap_or(time)
     }
 
     /// The version that a key had at this time, if it has changed since.
-    pub fn earlier_version(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
-        let item = self.images()?.at(key, time)?.item.as_ref();
+    pub fn version_at(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+        let item = self.earlier_versions()?.at(key, time)?.item.as_ref();
         let item =
             item.filter(|item| item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(time)));
         Some(item.map_or_else(|| self.deletion_at(key, time), |item| item.version))
@@ -117,11 +119,11 @@ impl ShardMachine {
         state.hold_expiry(self.state.holds_expiry());
         let mut is_locked = false;
         for key in keys {
-            let image = self.images().and_then(|images| images.at(key, time));
-            is_locked |= image.is_some_and(|image| is_locked_at(image, time));
-            arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
+            let earlier = self.earlier_versions().and_then(|versions| versions.at(key, time));
+            is_locked |= earlier.is_some_and(|earlier| is_locked_at(earlier, time));
+            arbitration.copy_key(&self.arbitration, key, earlier.map(|earlier| &earlier.history));
             state.note_deletion(key, self.deletion_at(key, time));
-            if let Some(item) = image
+            if let Some(item) = earlier
                 .map_or_else(|| self.state.stored(key).map(|item| item.to_item()), |it| item_of(it, time))
             {
                 state.put_with_past(key, item);
@@ -136,24 +138,24 @@ impl ShardMachine {
 
     /// The key space at such a time, for listing and counting. `None` if no key has changed since.
     pub fn past_keyspace(&self, time: Timestamp) -> Option<PastState> {
-        let mut images = self.images()?.all_at(time).peekable();
-        if images.peek().is_none() && self.state.overdue_len() == 0 {
+        let mut versions = self.earlier_versions()?.all_at(time).peekable();
+        if versions.peek().is_none() && self.state.overdue_len() == 0 {
             return None;
         }
         let mut state = self.state.overlay_before(time);
-        for image in images {
-            state.discard(&image.key);
-            let Some(item) = item_of(image, time) else { continue };
+        for earlier in versions {
+            state.discard(&earlier.key);
+            let Some(item) = item_of(earlier, time) else { continue };
             match item.expires_at_ms() {
                 Some(ms) if ms <= self.state.expired_by_ms(time) => {}
                 // With this expiry, each page of a listing would wait for the cut.
                 Some(ms) if ms <= self.state.last().wall_ms() => {
-                    state.put_with_past(&image.key, with_expiry(item, None));
+                    state.put_with_past(&earlier.key, with_expiry(item, None));
                 }
-                _ => state.put_with_past(&image.key, item),
+                _ => state.put_with_past(&earlier.key, item),
             }
-            if !is_locked_at(image, time) {
-                state.sweep_fields_of(&image.key);
+            if !is_locked_at(earlier, time) {
+                state.sweep_fields_of(&earlier.key);
             }
         }
         Some(PastState { state, arbitration: self.arbitration.without_keys() })
@@ -164,7 +166,7 @@ impl ShardMachine {
 mod tests {
     use super::*;
     use crate::StateMachine;
-    use crate::arbitration::overlay::Held;
+    use crate::arbitration::overlay::OverlayWrite;
     use crate::arbitration::{KeyView, Supply, is_there};
     use proto::batch::{BatchId, BatchPart};
     use proto::command::Command;
@@ -195,8 +197,8 @@ mod tests {
             self.0.as_shard().unwrap()
         }
 
-        fn begin_images(&mut self) {
-            self.0.begin_images(Origin::first_of(NodeId(1)), 0);
+        fn begin_versions(&mut self) {
+            self.0.begin_versions(Origin::first_of(NodeId(1)), 0);
         }
 
         fn prepare(&mut self, ms: u64, lines: &[&str]) {
@@ -241,7 +243,7 @@ mod tests {
         let (mut log, proposed) = (Log::with(&["HSET k old 1"]), at(4));
         log.0.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 7 }));
         log.0.apply_decoded(Some(&mut LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS }));
-        log.begin_images();
+        log.begin_versions();
         for (ms, line) in [(10, "HDEL k followed"), (20, "HDEL k rival"), (30, "HDEL k later")] {
             log.prepare(ms, &[line]);
             log.commit(ms + 1, ms + 3);
@@ -263,7 +265,7 @@ mod tests {
             )
         };
         let past = log.shard().past_of(&[&KEY], at(25));
-        let writes = [Held::of(&operation)];
+        let writes = [OverlayWrite::of(&operation)];
         let view = KeyView::new(log.shard().committed_at(at(25), Some(&past)), &KEY, 25, &writes, &|_| {
             Supply::Nothing
         });
@@ -279,7 +281,7 @@ mod tests {
         {
             for expires_before_outcome in [false, true] {
                 let mut log = Log::with(&["SADD k a", "PEXPIREAT k 30"]);
-                log.begin_images();
+                log.begin_versions();
                 log.prepare(10, &[line]);
                 if expires_before_outcome {
                     log.expire(35, 9);
@@ -293,12 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_delays_an_expiry_that_preceded_the_first_image() {
+    fn a_lock_delays_an_expiry_that_preceded_the_first_earlier_version() {
         for (line, swept) in [("SCARD k", 9), ("SCARD k", 0), ("SREM k b", 9), ("SADD k b", 9)] {
             let mut log = Log::with(&["SADD k a", "PEXPIREAT k 15"]);
             log.prepare(10, &[line]);
             log.expire(20, swept);
-            log.begin_images();
+            log.begin_versions();
             log.commit(30, 40);
             assert_eq!([25, 35].map(|ms| log.had_key(ms)), [true, false], "{line}");
             assert_eq!(log.shard().expiry_delayed_until(Some(&[&KEY]), at(25)), Some(at(30)), "{line}");
@@ -309,7 +311,7 @@ mod tests {
     fn an_earlier_key_space_does_not_depend_on_which_items_were_swept() {
         for swept in 0..4 {
             let mut log = Log::with(&["SET k v PXAT 10", "SET {k}2 v PXAT 20", "SET {k}3 v PXAT 30"]);
-            log.begin_images();
+            log.begin_versions();
             log.expire(40, swept);
             assert_eq!([5, 10, 25, 35].map(|ms| log.keys_at(ms)), [3, 2, 1, 0], "{swept}");
         }
@@ -319,7 +321,7 @@ mod tests {
     fn a_hash_leaves_an_earlier_key_space_with_its_last_field() {
         let mut log =
             Log::with(&["HSET k f 1 g 2", "HPEXPIREAT k 10 FIELDS 1 f", "HPEXPIREAT k 20 FIELDS 1 g"]);
-        log.begin_images();
+        log.begin_versions();
         log.expire(40, 0);
         assert_eq!([15, 25].map(|ms| (log.had_key(ms), log.keys_at(ms))), [(true, 1), (false, 0)]);
     }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(from = "Vec<(u16, Timestamp, Dots)>")]
-pub(super) struct SlotMarks {
+pub(super) struct SlotDependencies {
     /// Dots that left the histories were resolved by then.
     folded: BTreeMap<u16, Timestamp>,
     /// Dots of histories that were dropped while they still had some.
@@ -20,7 +20,7 @@ pub(super) struct SlotMarks {
 
 static NO_DOTS: Dots = Dots::NONE;
 
-impl SlotMarks {
+impl SlotDependencies {
     pub(super) fn is_empty(&self) -> bool {
         self.folded.is_empty()
     }
@@ -60,22 +60,22 @@ impl SlotMarks {
     }
 }
 
-impl From<Vec<(u16, Timestamp, Dots)>> for SlotMarks {
-    fn from(slots: Vec<(u16, Timestamp, Dots)>) -> SlotMarks {
-        let mut marks = SlotMarks::default();
+impl From<Vec<(u16, Timestamp, Dots)>> for SlotDependencies {
+    fn from(slots: Vec<(u16, Timestamp, Dots)>) -> SlotDependencies {
+        let mut marks = SlotDependencies::default();
         slots.into_iter().for_each(|(slot, folded, dots)| marks.join(slot, &dots, folded));
         marks
     }
 }
 
-impl Serialize for SlotMarks {
+impl Serialize for SlotDependencies {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.folded.iter().map(|(slot, folded)| (slot, folded, self.dots_of(*slot))))
     }
 }
 
 #[cfg(debug_assertions)]
-impl SlotMarks {
+impl SlotDependencies {
     pub(super) fn check_invariants(&self, check_dots: &dyn Fn(&Dots)) {
         for (slot, dots) in &self.dots {
             assert!(self.folded.contains_key(slot), "readers and snapshots would miss a slot's dots");
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn in_snapshots_each_slot_has_its_time_and_then_its_dots() {
         let stored = [2, 3, 40, 0, 5, 0, 1, 2, 0, 1, 7];
-        let mut marks = SlotMarks::default();
+        let mut marks = SlotDependencies::default();
         marks.join(
             5,
             &Dots::from_iter([Dot { origin: Origin::first_of(NodeId(2)), number: 7 }]),

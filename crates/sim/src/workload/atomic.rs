@@ -36,7 +36,7 @@ enum RequestForm {
 
 /// The requests that are in flight in another form than their clients asked for.
 #[derive(Debug, Default)]
-pub(crate) struct Together {
+pub(crate) struct AtomicWrapper {
     wrapped: BTreeMap<(SocketId, RequestId), RequestForm>,
     /// The strings with a cross-shard write that may still take effect, and its request. Two such
     /// writes could share a batch, and so a version, which the history checkers do not allow.
@@ -79,7 +79,7 @@ fn take_from(list: &[u8], shards: u32, moves: bool) -> Call {
     })
 }
 
-impl Together {
+impl AtomicWrapper {
     /// The request as it is sent. Every attempt of an idempotent write is wrapped the same way,
     /// because any of them may receive the first one's reply.
     pub(crate) fn wrap(&mut self, connection: SocketId, request: RequestId, call: Call, shards: u32) -> Call {

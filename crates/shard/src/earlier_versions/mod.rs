@@ -1,19 +1,25 @@
 //! The earlier versions of a shard's keys, for reads at the node's cut (`weak::stable`).
 //!
-//! An *image* is a key as it was before an entry changed, expired or evicted it, or resolved a
-//! tentative write of it. A key's state at a time is its first image after that time, or else its
-//! current state. `imaging` takes the images, and `past` reads them.
+//! An *earlier version* is a key as it was before an entry changed, expired or evicted it, or
+//! resolved a tentative write of it. A key's state at a time is its first saved version after that
+//! time, or else its current state. `saving` adds them, and `past` reads them.
 //!
 //! This is not replicated state. A restart rebuilds it from the log.
 //!
 //! Invariants:
-//! * Every change after the later of `base` and `dropped` has an image.
-//! * The times of one key's images do not decrease.
+//! * Every change after the later of `base` and `dropped` has an earlier version.
+//! * The times of one key's earlier versions do not decrease.
+
+mod deletions;
+mod past;
+mod saving;
+
+pub use past::{Committed, PastState};
 
 use crate::arbitration::SavedHistory;
-use crate::arbitration::overlay::Held;
-use crate::earlier_deletions::EarlierDeletions;
+use crate::arbitration::overlay::OverlayWrite;
 use bytes::Bytes;
+use deletions::EarlierDeletions;
 use maps::IdMap;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -27,34 +33,34 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A key before one entry.
 #[derive(Debug)]
-pub(super) struct Image {
-    pub(super) key: Bytes,
+struct EarlierVersion {
+    key: Bytes,
     /// The time of the change. For the part of a batch, this is the batch's commit time.
-    pub(super) at: Timestamp,
+    at: Timestamp,
     /// The item, even if it was overdue.
-    pub(super) item: Option<Item>,
-    pub(super) history: SavedHistory,
+    item: Option<Item>,
+    history: SavedHistory,
     /// If a batch had locked the key: from when until when. The key does not expire meanwhile.
-    pub(super) lock: Option<(Timestamp, Timestamp)>,
+    lock: Option<(Timestamp, Timestamp)>,
     /// The tentative write that the entry resolved, and whether it took effect.
-    pub(super) write: Option<Box<(Operation, bool)>>,
+    write: Option<Box<(Operation, bool)>>,
     /// The hash of the request ID that the entry consumed.
-    pub(super) id: Option<u64>,
-    /// About how much memory only this image keeps alive.
-    pub(super) bytes: u64,
+    id: Option<u64>,
+    /// About how much memory only this saved version keeps alive.
+    bytes: u64,
 }
 
-impl Image {
+impl EarlierVersion {
     /// The tentative write that the entry resolved, and the time of that.
-    fn resolved(&self) -> Option<(Held<'_>, Timestamp)> {
+    fn resolved(&self) -> Option<(OverlayWrite<'_>, Timestamp)> {
         let (operation, took_effect) = self.write.as_deref()?;
-        Some((Held { took_effect: *took_effect, ..Held::of(operation) }, self.at))
+        Some((OverlayWrite { took_effect: *took_effect, ..OverlayWrite::of(operation) }, self.at))
     }
 }
 
-/// The images of one key.
+/// The earlier versions of one key.
 #[derive(Debug, Default)]
-pub struct KeyImages {
+pub struct KeyVersions {
     /// Their numbers, and the numbers of those that have a write.
     numbers: VecDeque<u64>,
     writes: VecDeque<u64>,
@@ -66,9 +72,9 @@ pub struct KeyImages {
     pub own_needs: Session,
 }
 
-/// The images of one shard.
+/// The earlier versions of one shard.
 #[derive(Debug)]
-pub struct Images {
+pub struct EarlierVersions {
     own: Origin,
     /// Keys the hashes of keys and request IDs, which clients choose.
     seed: u64,
@@ -78,27 +84,27 @@ pub struct Images {
     base_dots: Dots,
     /// The cut has reached this time.
     dropped: Timestamp,
-    queue: VecDeque<Image>,
-    /// The number of the first image in `queue`.
+    queue: VecDeque<EarlierVersion>,
+    /// The number of the first saved version in `queue`.
     first: u64,
-    by_key: IdMap<u64, KeyImages>,
+    by_key: IdMap<u64, KeyVersions>,
     /// When each request ID was consumed.
     ids: IdMap<u64, Timestamp>,
-    pub(super) deletions: EarlierDeletions<Slot>,
+    deletions: EarlierDeletions<Slot>,
     batch_deletions: EarlierDeletions<u64>,
-    /// The images that were taken of locked keys since the lock began.
+    /// The earlier versions that were taken of locked keys since the lock began.
     under_lock: Vec<u64>,
     /// While an outcome is applied: those of these keys on which the batch's writes had no effect.
-    pub(super) unchanged: BTreeSet<Bytes>,
-    /// The writes of the images before this number have stable dots.
+    unchanged: BTreeSet<Bytes>,
+    /// The writes of the earlier versions before this number have stable dots.
     checked: u64,
     bytes: u64,
 }
 
-impl Images {
-    /// No images yet. `base` and `base_dots` describe the present state.
-    pub(super) fn new(own: Origin, seed: u64, base: Timestamp, base_dots: Dots) -> Images {
-        Images {
+impl EarlierVersions {
+    /// No earlier versions yet. `base` and `base_dots` describe the present state.
+    fn new(own: Origin, seed: u64, base: Timestamp, base_dots: Dots) -> EarlierVersions {
+        EarlierVersions {
             own,
             seed,
             base,
@@ -117,19 +123,23 @@ impl Images {
         }
     }
 
-    /// Starts again from the present state, after a change that images cannot undo.
-    pub(super) fn rebase(&mut self, base: Timestamp, base_dots: Dots, remains: &mut LazyFree) {
+    /// Starts again from the present state, after a change that earlier versions cannot undo.
+    fn rebase(&mut self, base: Timestamp, base_dots: Dots, remains: &mut LazyFree) {
         let (first, dropped) = (self.taken(), self.dropped);
-        let new =
-            Images { first, checked: first, dropped, ..Images::new(self.own, self.seed, base, base_dots) };
+        let new = EarlierVersions {
+            first,
+            checked: first,
+            dropped,
+            ..EarlierVersions::new(self.own, self.seed, base, base_dots)
+        };
         std::mem::replace(self, new).free(remains);
     }
 
-    /// Frees all images, large values incrementally.
-    pub(super) fn free(self, remains: &mut LazyFree) {
+    /// Frees all earlier versions, large values incrementally.
+    fn free(self, remains: &mut LazyFree) {
         self.queue
             .into_iter()
-            .filter_map(|image| image.item)
+            .filter_map(|earlier| earlier.item)
             .for_each(|item| remains.take_value(&item.value));
     }
 
@@ -138,8 +148,8 @@ impl Images {
         self.base
     }
 
-    /// Whether a change at this time needs an image.
-    pub(super) fn are_needed_at(&self, at: Timestamp) -> bool {
+    /// Whether a change at this time needs an earlier version.
+    fn are_needed_at(&self, at: Timestamp) -> bool {
         at > self.dropped
     }
 
@@ -148,12 +158,12 @@ impl Images {
         self.bytes + self.deletions.bytes() + self.batch_deletions.bytes()
     }
 
-    /// How many images were ever taken.
+    /// How many earlier versions were ever taken.
     pub fn taken(&self) -> u64 {
         self.first + self.queue.len() as u64
     }
 
-    fn get(&self, number: u64) -> &Image {
+    fn get(&self, number: u64) -> &EarlierVersion {
         &self.queue[(number - self.first) as usize]
     }
 
@@ -161,55 +171,57 @@ impl Images {
         xxh3_64_with_seed(key, self.seed)
     }
 
-    pub(super) fn hash_of_id(&self, id: &ClientRequestId) -> u64 {
+    fn hash_of_id(&self, id: &ClientRequestId) -> u64 {
         xxh3_64_with_seed(&id.client, self.seed ^ id.number)
     }
 
-    /// The key of the newest image, if it is this one. The images of a busy key can share it.
-    pub(super) fn newest_key(&self, key: &[u8]) -> Option<Bytes> {
-        self.queue.back().map(|image| &image.key).filter(|newest| *newest == key).cloned()
+    /// The key of the newest saved version, if it is this one. The earlier versions of a busy key
+    /// can share it.
+    fn newest_key(&self, key: &[u8]) -> Option<Bytes> {
+        self.queue.back().map(|earlier| &earlier.key).filter(|newest| *newest == key).cloned()
     }
 
-    pub(super) fn push(&mut self, image: Image) {
-        let (number, hash) = (self.taken(), self.hash(&image.key));
+    fn push(&mut self, earlier: EarlierVersion) {
+        let (number, hash) = (self.taken(), self.hash(&earlier.key));
         let of_key = self.by_key.entry(hash).or_default();
         of_key.numbers.push_back(number);
-        match image.write.as_deref() {
+        match earlier.write.as_deref() {
             Some((write, true)) if write.dot.origin == self.own => {
                 of_key.own_needs.see(write.dep_hlc);
                 of_key.own_needs.dots.join(&write.dots);
                 of_key.own_needs.dots.add(write.dot);
             }
-            Some(_) => of_key.foreign_at = of_key.foreign_at.max(image.at),
+            Some(_) => of_key.foreign_at = of_key.foreign_at.max(earlier.at),
             None => {
-                of_key.strong_at = of_key.strong_at.max(image.at);
-                of_key.foreign_at = of_key.foreign_at.max(image.at);
+                of_key.strong_at = of_key.strong_at.max(earlier.at);
+                of_key.foreign_at = of_key.foreign_at.max(earlier.at);
             }
         }
-        of_key.writes.extend(image.write.as_ref().map(|_| number));
-        self.ids.extend(image.id.map(|id| (id, image.at)));
-        if image.lock.is_some_and(|(_, until)| until == Timestamp(u64::MAX)) {
+        of_key.writes.extend(earlier.write.as_ref().map(|_| number));
+        self.ids.extend(earlier.id.map(|id| (id, earlier.at)));
+        if earlier.lock.is_some_and(|(_, until)| until == Timestamp(u64::MAX)) {
             self.under_lock.push(number);
         }
-        self.bytes += image.bytes;
-        self.queue.push_back(image);
+        self.bytes += earlier.bytes;
+        self.queue.push_back(earlier);
     }
 
-    /// Whether a key has an image from under the present lock.
-    pub(super) fn has_under_lock(&self, key: &[u8]) -> bool {
+    /// Whether a key has an earlier version from under the present lock.
+    fn has_under_lock(&self, key: &[u8]) -> bool {
         let newest = self.by_key.get(&self.hash(key)).and_then(|of_key| of_key.numbers.back());
         newest.is_some_and(|number| self.under_lock.binary_search(number).is_ok())
     }
 
-    /// Dates the images of the keys that have expired under a lock, which ends at `until`. An
-    /// expiry counts no earlier than that, and a key that the batch has `entries` changes then.
-    pub(super) fn unlock(&mut self, until: Timestamp, written: impl Fn(&[u8]) -> bool) {
+    /// Dates the earlier versions of the keys that have expired under a lock, which ends at
+    /// `until`. An expiry counts no earlier than that, and a key that the batch has `entries`
+    /// changes then.
+    fn unlock(&mut self, until: Timestamp, written: impl Fn(&[u8]) -> bool) {
         for number in std::mem::take(&mut self.under_lock) {
             let Some(place) = number.checked_sub(self.first) else { continue };
-            let image = &mut self.queue[place as usize];
-            image.at = if written(&image.key) { until } else { image.at.max(until) };
-            image.lock = image.lock.map(|(since, _)| (since, until));
-            let (at, hash) = (image.at, xxh3_64_with_seed(&image.key, self.seed));
+            let earlier = &mut self.queue[place as usize];
+            earlier.at = if written(&earlier.key) { until } else { earlier.at.max(until) };
+            earlier.lock = earlier.lock.map(|(since, _)| (since, until));
+            let (at, hash) = (earlier.at, xxh3_64_with_seed(&earlier.key, self.seed));
             if let Some(of_key) = self.by_key.get_mut(&hash) {
                 (of_key.strong_at, of_key.foreign_at) = (of_key.strong_at.max(at), of_key.foreign_at.max(at));
             }
@@ -217,34 +229,34 @@ impl Images {
     }
 
     /// Records that a key which existed for a batch is absent after the outcome at this time.
-    pub(super) fn keep_batch_deletion(&mut self, key: &[u8], committed: Timestamp, at: Timestamp) {
+    fn keep_batch_deletion(&mut self, key: &[u8], committed: Timestamp, at: Timestamp) {
         self.batch_deletions.keep(self.hash(key), committed, at);
     }
 
     /// The version that an absent key had at this time, if a later deletion has replaced it.
-    pub(super) fn deletion_at(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+    fn deletion_at(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
         let of_slot = self.deletions.newest_by(slot_of(key), time)?;
         Some(self.batch_deletions.newest_by(self.hash(key), time).map_or(of_slot, |at| at.max(of_slot)))
     }
 
-    /// Drops the images that the cut has reached.
-    pub(super) fn drop_up_to(&mut self, cut: Timestamp, remains: &mut LazyFree) {
+    /// Drops the earlier versions that the cut has reached.
+    fn drop_up_to(&mut self, cut: Timestamp, remains: &mut LazyFree) {
         self.dropped = self.dropped.max(cut);
         self.deletions.drop_up_to(cut);
         self.batch_deletions.drop_up_to(cut);
-        while let Some(image) = self.queue.pop_front_if(|image| image.at <= cut) {
-            let hash = self.hash(&image.key);
-            let of_key = self.by_key.get_mut(&hash).expect("each image is indexed");
+        while let Some(earlier) = self.queue.pop_front_if(|earlier| earlier.at <= cut) {
+            let hash = self.hash(&earlier.key);
+            let of_key = self.by_key.get_mut(&hash).expect("each saved version is indexed");
             of_key.numbers.pop_front();
             of_key.writes.pop_front_if(|number| *number == self.first);
             if of_key.numbers.is_empty() {
                 self.by_key.swap_remove(&hash);
             }
-            if let Some(id) = image.id.filter(|id| self.ids.get(id) == Some(&image.at)) {
+            if let Some(id) = earlier.id.filter(|id| self.ids.get(id) == Some(&earlier.at)) {
                 self.ids.swap_remove(&id);
             }
-            image.item.iter().for_each(|item| remains.take_value(&item.value));
-            (self.first, self.bytes) = (self.first + 1, self.bytes - image.bytes);
+            earlier.item.iter().for_each(|item| remains.take_value(&item.value));
+            (self.first, self.bytes) = (self.first + 1, self.bytes - earlier.bytes);
         }
         if self.queue.is_empty() {
             self.queue.shrink_to(KEPT_CAPACITY);
@@ -255,26 +267,26 @@ impl Images {
 
     /// The latest time up to which the state depends only on dots for which `are_stable` holds.
     /// `None` if there is no such limit.
-    pub(super) fn stable_until(&mut self, are_stable: impl Fn(&Dots) -> bool) -> Option<Timestamp> {
+    fn stable_until(&mut self, are_stable: impl Fn(&Dots) -> bool) -> Option<Timestamp> {
         if !are_stable(&self.base_dots) {
             return Some(Timestamp::ZERO);
         }
         self.base_dots = Dots::NONE;
         self.checked = self.checked.max(self.first);
         while self.checked < self.taken() {
-            let image = self.get(self.checked);
-            if let Some((write, _)) = image.write.as_deref()
+            let earlier = self.get(self.checked);
+            if let Some((write, _)) = earlier.write.as_deref()
                 && !(are_stable(&write.dots) && are_stable(&[write.dot].into_iter().collect()))
             {
-                return Some(Timestamp(image.at.0 - 1));
+                return Some(Timestamp(earlier.at.0 - 1));
             }
             self.checked += 1;
         }
         None
     }
 
-    /// The images of a key, if it has changed after this time.
-    pub fn after(&self, key: &[u8], time: Timestamp) -> Option<&KeyImages> {
+    /// The earlier versions of a key, if it has changed after this time.
+    pub fn after(&self, key: &[u8], time: Timestamp) -> Option<&KeyVersions> {
         if self.queue.is_empty() {
             return None;
         }
@@ -283,18 +295,22 @@ impl Images {
             .filter(|it| it.numbers.back().is_some_and(|last| self.get(*last).at > time))
     }
 
-    fn later<'a>(&'a self, numbers: &'a VecDeque<u64>, time: Timestamp) -> impl Iterator<Item = &'a Image> {
+    fn later<'a>(
+        &'a self,
+        numbers: &'a VecDeque<u64>,
+        time: Timestamp,
+    ) -> impl Iterator<Item = &'a EarlierVersion> {
         let first = numbers.partition_point(|number| self.get(*number).at <= time);
         numbers.range(first..).map(|number| self.get(*number))
     }
 
-    /// The image that has a key's state at this time, unless the current state has it.
-    pub(super) fn at(&self, key: &[u8], time: Timestamp) -> Option<&Image> {
-        self.later(&self.after(key, time)?.numbers, time).find(|image| image.key == key)
+    /// The earlier version that has a key's state at this time, unless the current state has it.
+    fn at(&self, key: &[u8], time: Timestamp) -> Option<&EarlierVersion> {
+        self.later(&self.after(key, time)?.numbers, time).find(|earlier| earlier.key == key)
     }
 
-    /// That image for every key that has changed after this time.
-    pub(super) fn all_at(&self, time: Timestamp) -> impl Iterator<Item = &Image> {
+    /// That saved version for every key that has changed after this time.
+    fn all_at(&self, time: Timestamp) -> impl Iterator<Item = &EarlierVersion> {
         self.by_key.values().filter_map(move |of_key| self.later(&of_key.numbers, time).next())
     }
 
@@ -304,14 +320,14 @@ impl Images {
         &'a self,
         key: &'a [u8],
         time: Timestamp,
-    ) -> impl Iterator<Item = (Held<'a>, Timestamp)> {
-        let images = self.after(key, time).into_iter().flat_map(move |it| self.later(&it.writes, time));
-        images.filter(move |it| it.key == key).filter_map(Image::resolved)
+    ) -> impl Iterator<Item = (OverlayWrite<'a>, Timestamp)> {
+        let versions = self.after(key, time).into_iter().flat_map(move |it| self.later(&it.writes, time));
+        versions.filter(move |it| it.key == key).filter_map(EarlierVersion::resolved)
     }
 
     /// The same for all keys.
-    pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (Held<'_>, Timestamp)> {
-        self.queue.iter().filter(move |it| it.at > time).filter_map(Image::resolved)
+    pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (OverlayWrite<'_>, Timestamp)> {
+        self.queue.iter().filter(move |it| it.at > time).filter_map(EarlierVersion::resolved)
     }
 
     /// Whether an entry after this time has consumed a request ID.
@@ -320,21 +336,29 @@ impl Images {
     }
 }
 
-/// The tables keep room for this many images while they are empty.
+/// The tables keep room for this many earlier versions while they are empty.
 const KEPT_CAPACITY: usize = 64;
 
 #[cfg(debug_assertions)]
-impl Images {
+impl EarlierVersions {
     pub(super) fn check_invariants(&self) {
-        assert_eq!(self.bytes, self.queue.iter().map(|image| image.bytes).sum(), "images are miscounted");
+        assert_eq!(
+            self.bytes,
+            self.queue.iter().map(|earlier| earlier.bytes).sum(),
+            "earlier versions are miscounted"
+        );
         let indexed: usize = self.by_key.values().map(|of_key| of_key.numbers.len()).sum();
-        assert_eq!(indexed, self.queue.len(), "an image cannot be found, or would never be dropped");
+        assert_eq!(
+            indexed,
+            self.queue.len(),
+            "an earlier version cannot be found, or would never be dropped"
+        );
         for of_key in self.by_key.values() {
             let times = of_key.numbers.iter().map(|number| self.get(*number).at);
-            assert!(times.is_sorted(), "the images of a key are out of order");
+            assert!(times.is_sorted(), "the earlier versions of a key are out of order");
             assert!(of_key.strong_at <= of_key.foreign_at, "a strong write could pass for an own one");
         }
-        assert!(self.unchanged.is_empty(), "the next batch would lose an image");
+        assert!(self.unchanged.is_empty(), "the next batch would lose an earlier version");
         assert!(self.ids.len() <= self.queue.len(), "a request ID would never be dropped");
     }
 }

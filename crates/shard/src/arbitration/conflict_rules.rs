@@ -10,7 +10,7 @@
 
 use super::Arbitration;
 use super::elements::is_there;
-use super::marks::{KeyHistory, Winner};
+use super::key_histories::{KeyHistory, Winner};
 use super::rules::Context;
 use crate::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
@@ -70,7 +70,7 @@ impl Known {
 
 /// Why a write loses, and whether nothing of it remains.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Defeat {
+pub(super) struct Supersession {
     pub(super) why: SupersedeReason,
     pub(super) is_whole: bool,
 }
@@ -249,11 +249,11 @@ impl Contest<'_> {
     }
 
     /// Whether a write would lose now, in whole or in part.
-    pub(super) fn defeat_of(&self, write: &Write) -> Option<Defeat> {
-        let whole = |why| Defeat { why, is_whole: true };
+    pub(super) fn supersession_of(&self, write: &Write) -> Option<Supersession> {
+        let whole = |why| Supersession { why, is_whole: true };
         let of_elements = |names: &[&Bytes], loses: &dyn Fn(&[u8]) -> Option<SupersedeReason>| {
             let why = names.iter().find_map(|name| loses(name))?;
-            Some(Defeat { why, is_whole: names.iter().all(|name| loses(name).is_some()) })
+            Some(Supersession { why, is_whole: names.iter().all(|name| loses(name).is_some()) })
         };
         let assigned = |names: &[&Bytes], yields_to_newer| {
             let of_each = || of_elements(names, &|name| self.element_loses(name, yields_to_newer));
