@@ -18,7 +18,7 @@
 //! * A joint change begins only if the new configuration could lose one more of its responding
 //!   replicas.
 //!
-//! The core chooses the target configuration and deletes replicas (`node/members/replica_changes.rs`).
+//! The core chooses the target configuration and deletes replicas (`node/core/members.rs`).
 
 use crate::{Group, GroupContext};
 use consensus::{Reconfiguration, Replica};
