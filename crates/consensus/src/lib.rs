@@ -18,7 +18,6 @@ mod compaction;
 mod differential;
 mod election;
 mod forced_recovery;
-mod idle;
 mod replication;
 mod startup;
 mod tail;
@@ -522,5 +521,12 @@ impl Replica {
         if let Some(raft) = &self.raft {
             raft.store().check_invariants();
         }
+    }
+}
+
+/// The library's own state is too long to read.
+impl std::fmt::Debug for Replica {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.view().fmt(f)
     }
 }

@@ -5,17 +5,21 @@
 
 use crate::applied_entry::{AppliedEntry, KeyAfterEntry};
 use crate::state_digests::EVERY_ENTRIES;
-use crate::{Group, GroupContext};
+use crate::{Group, GroupContext, reading};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::changed_keys::{Cause, Touched};
 use proto::entry_run;
-use proto::ids::{LogIndex, Term};
+use proto::ids::{CoordinatorId, LogIndex, Term};
 use proto::log_entry::LogEntry;
-use proto::peer::{ConsensusEntry, EntryKind};
+use proto::outcome::Lookups;
+use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
+use proto::two_phase::TwoPhaseStep;
 use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
 use std::ops::Range;
+use worker::config::Config;
+use worker::outcomes::served_by;
 
 /// The work after which a group pauses (`datatypes::replay_cost`). That is long enough for the
 /// driver to report the worker as busy, so that requests behind the entries do not time out.
@@ -39,8 +43,7 @@ impl Group {
         if committed.is_empty() {
             return;
         }
-        let superseded =
-            |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration().superseded());
+        let superseded = |group: &Group| group.shard().map_or(0, |shard| shard.arbitration().superseded());
         let superseded_before = superseded(self);
         self.machine.set_key_events(ctx.key_events);
         self.machine.follow(ctx.tentative.interest_in(self.id));
@@ -49,11 +52,11 @@ impl Group {
         for index in committed {
             // A node must not serve an older state than before its restart.
             if self.applied_work - work_before > WORK_PER_FLUSH && index > self.committed_at_start.0 {
-                self.replica.0.pause_applying(LogIndex(index));
+                self.replica.pause_applying(LogIndex(index));
                 self.postponed = true;
                 break;
             }
-            let entry = self.replica.0.entries(index..index + 1).next().expect("the range has one entry");
+            let entry = self.replica.entries(index..index + 1).next().expect("the range has one entry");
             let (index, term) = (entry.index, entry.term);
             let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
             let source = if change.is_none() { entry.data.clone() } else { Bytes::new() };
@@ -67,10 +70,10 @@ impl Group {
                 shard.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
             }
             if let Some(change) = change {
-                self.replica.0.apply_configuration_change(&change);
+                self.replica.apply_configuration_change(&change);
             }
             if index.0.is_multiple_of(EVERY_ENTRIES) {
-                self.hashed.push((index, self.machine.digest()));
+                self.results.hashed.push((index, self.machine.digest()));
             }
             last = (index, term);
         }
@@ -78,16 +81,16 @@ impl Group {
         let mut tally = self.machine.take_tally();
         ctx.conflict_records.append(&mut tally.conflict_records);
         if self.led.is_some() {
-            ctx.memory.dropped_replies += tally.dropped_replies;
-            self.expired_keys += tally.expired_keys;
-            ctx.memory.evicted_keys += tally.evicted_keys;
-            self.superseded_writes += superseded(self).saturating_sub(superseded_before);
+            ctx.removals.dropped_replies += tally.dropped_replies;
+            ctx.removals.expired_keys += tally.expired_keys;
+            ctx.removals.evicted_keys += tally.evicted_keys;
+            ctx.removals.superseded_writes += superseded(self).saturating_sub(superseded_before);
         }
         self.growing.applied(Some(last.0), ctx.memory);
         self.growing.count(self.machine.allocated_bytes(), ctx.memory);
         self.count_for_followers(ctx.memory);
         ctx.clock.merge_committed(self.machine.last());
-        self.replica.0.applied(last.0, last.1);
+        self.replica.applied(last.0, last.1);
     }
 
     /// At startup, takes the next entries from the WAL, and applies and drops the committed ones.
@@ -95,20 +98,19 @@ impl Group {
         if let Some(recorded) = self.recorded.as_mut().filter(|recorded| recorded.is_empty()) {
             recorded.push(AppliedEntry::restored(self.id, self.applied.0, self.applied.1));
         }
-        let committed = self.replica.0.replay(entries);
+        let committed = self.replica.replay(entries);
         self.apply(committed, ctx);
-        self.replica.0.compact(self.view().applied);
+        self.replica.compact(self.view().applied);
     }
 
     /// Ends the replay. `rest` are the remaining entries in the WAL.
     pub fn finish_replay(&mut self, rest: Vec<ConsensusEntry>) {
-        self.replica.0.finish_replay(self.applied, rest);
+        self.replica.finish_replay(self.applied, rest);
         assert_eq!(self.view().last, self.durable_last, "a replica must start with its whole log");
     }
 
     /// Applies one entry of a run, which is used up.
     fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
-        self.applied_count += 1;
         // An entry with another shard's key counts as one that does not decode.
         entry.take_if(|entry| !self.machine.owns_entry(entry));
         if place.offset == 1 {
@@ -141,7 +143,7 @@ impl Group {
         }
         // The leader of an earlier term may already have published the messages of its own entries.
         if let Some(published) = self.machine.take_published().filter(|_| self.led == Some(place.term)) {
-            self.published.extend(published);
+            self.results.published.extend(published);
         }
         if is_capture_late {
             self.capture_point_in_time(place.index, entry.as_deref(), ctx);
@@ -176,5 +178,72 @@ impl Group {
             ctx.changed.complete(self.id, self.machine.safe_time());
         }
         self.waiting_pops.touched(touched);
+    }
+
+    /// Starts a record of the applied entries, if the configuration asks for one.
+    pub fn record_applied(&mut self, config: &Config) {
+        self.recorded = config.record_applied.then(Vec::new);
+    }
+
+    /// Takes the recorded entries.
+    pub fn take_applied(&mut self) -> Vec<AppliedEntry> {
+        self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+}
+
+impl Group {
+    /// Sends the result of an applied entry.
+    pub(super) fn notify(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
+        let me = ctx.outbox.me();
+        // After a restart, the log is full of requests for which no coordinator waits.
+        let is_awaited_here = |coordinator: CoordinatorId, incarnation| {
+            coordinator.node() == me && incarnation == ctx.incarnation
+        };
+        match applied {
+            Applied::Write { position, outcome, dots, .. }
+                if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
+            {
+                let answer = Message::WriteReply {
+                    group: self.id,
+                    incarnation: position.incarnation,
+                    number: position.number,
+                    outcome: served_by(outcome, me),
+                    dots,
+                    lookups: Lookups::default(),
+                };
+                ctx.outbox.answer(position.coordinator, answer);
+            }
+            Applied::Finished { id, outcome, dots } if id.decider != self.id => {
+                let participant = self.id;
+                if self.led.is_some() {
+                    self.results.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));
+                }
+                if self.led.is_some() || id.coordinator.node() == me {
+                    let outcome = outcome.map(|outcome| served_by(outcome, me));
+                    let step = TwoPhaseStep::Answered { id, participant, outcome, dots };
+                    ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
+                }
+            }
+            Applied::Read { position, read }
+                if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
+            {
+                let StateMachine::Shard(shard) = &self.machine else { return };
+                if let Some(answer) = reading::serve_at_entry(self.id, shard, position, &read, me) {
+                    ctx.outbox.answer(position.coordinator, answer);
+                }
+            }
+            Applied::Gap { position, mark } if self.led.is_some() => {
+                let message = Message::NotTaken {
+                    group: self.id,
+                    incarnation: position.incarnation,
+                    what: RejectedRequest::Write(position.number),
+                    why: RejectReason::Gap { after: mark },
+                };
+                ctx.outbox.answer(position.coordinator, message);
+            }
+            Applied::Batch(progress) => self.batch_progressed(progress, ctx),
+            Applied::Tentative { verdict, .. } => self.leader_state.tentative_applied(verdict),
+            _ => {}
+        }
     }
 }

@@ -31,7 +31,7 @@ impl Group {
         // A quorum was sent the earlier writes of a committed entry.
         let up_to =
             if would_overtake(self.id, &self.leader_state, node, ctx) { view.committed } else { view.last };
-        let replica = &mut self.replica.0;
+        let replica = &mut self.replica;
         if let Some((append, bytes)) = replica.catch_up(node, up_to, ctx.outbox.bulk_room(node)) {
             reached(Mark::FollowerCatchesUp);
             ctx.outbox.count_bulk(node, bytes);

@@ -104,7 +104,7 @@ pub struct LeaderState {
     /// Cross-shard transactions without a sequencer.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
-    pub reads: Reads,
+    pub(crate) reads: Reads,
 }
 
 impl LeaderState {

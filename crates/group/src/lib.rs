@@ -3,7 +3,7 @@
 //!
 //! The core pumps a group in each flush in which it is dirty. The pump proposes the queued writes
 //! (`propose`), starts a read round (`reading`), executes the Raft library's work (`persist`),
-//! applies committed entries (`apply`) and replies to coordinators (`notify`).
+//! and applies committed entries and replies to their coordinators (`apply`).
 //!
 //! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, and `batch` takes part in
 //! cross-shard requests. `snapshots` takes snapshots, and `snapshot_transfer` sends and receives
@@ -37,8 +37,6 @@ pub mod watch_source;
 
 mod admission;
 mod apply;
-mod idle;
-pub mod notify;
 mod persist;
 mod propose;
 pub mod reading;
@@ -61,8 +59,10 @@ use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use crate::waiting_pops::WaitingPops;
 use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
+use proto::blocking::WaitingStep;
 use proto::conflict_record::ConflictRecord;
-use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
 use proto::script::Interpreter;
@@ -72,6 +72,7 @@ use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use shard::{Interest, ShardMachine, StateMachine};
 use std::collections::VecDeque;
+use std::time::Duration;
 use storage::log::HardState;
 use worker::batch_stats::BatchStats;
 use worker::changed_keys::ChangedKeys;
@@ -150,6 +151,8 @@ pub struct GroupContext<'a> {
     pub key_events: KeyEvents,
     /// Changed keys, for client-side caching.
     pub changed: &'a mut ChangedKeys,
+    /// Counts what the entries of local leaders remove.
+    pub removals: &'a mut Removals,
     /// For the waits for locks.
     pub batch_stats: &'a mut BatchStats,
     /// A planted bug, to prove that a checker finds it.
@@ -158,45 +161,58 @@ pub struct GroupContext<'a> {
     pub stepped_at: Mono,
 }
 
+/// What entries have removed while this worker led their shards.
+#[derive(Debug, Default)]
+pub struct Removals {
+    /// Keys that have expired.
+    pub expired_keys: u64,
+    /// Keys that were evicted.
+    pub evicted_keys: u64,
+    /// Tentative writes that were superseded.
+    pub superseded_writes: u64,
+    /// Replies of request IDs that were dropped for a quota.
+    pub dropped_replies: u64,
+}
+
+/// What a group has produced for other parts of the node.
+#[derive(Debug, Default)]
+pub struct PumpResults {
+    /// Followers that need a snapshot, with the state for it. The core offers it to them.
+    pub snapshots_wanted: Vec<WantedSnapshot>,
+    /// State digests at the indexes at which every replica computes one.
+    pub hashed: Vec<(LogIndex, u128)>,
+    /// Pub/Sub messages of applied transactions, if this replica is the leader.
+    pub published: Vec<Publication>,
+    /// Cross-shard transaction messages for the leaders of other groups.
+    pub steps: Vec<(GroupId, TwoPhaseStep)>,
+}
+
 /// One group on this node.
 #[derive(Debug)]
 pub struct Group {
     id: GroupId,
     /// The state machine.
-    pub machine: StateMachine,
+    machine: StateMachine,
     /// The volatile state of a leader.
-    pub leader_state: LeaderState,
+    leader_state: LeaderState,
     /// Sequential reads that wait here. Any replica may serve them.
-    pub safe_reads: SafeReads,
-    /// Followers that need a snapshot, with the state for it. The core offers it to them.
-    pub snapshots_wanted: Vec<WantedSnapshot>,
-    /// State digests at the indexes at which every replica computes one.
-    pub hashed: Vec<(LogIndex, u128)>,
+    safe_reads: SafeReads,
     /// A received snapshot that was offered to the library.
-    pub received: Option<CompleteSnapshot>,
+    received: Option<CompleteSnapshot>,
     /// A received snapshot whose log entry is durable. The core installs its content.
-    pub restored: Option<SnapshotPoint>,
-    /// Entries applied since this node started, for the status.
-    pub applied_count: u64,
-    /// Keys that have expired while this replica led, for `INFO`.
-    pub expired_keys: u64,
-    /// Tentative writes that were superseded while this replica led.
-    pub superseded_writes: u64,
+    restored: Option<SnapshotPoint>,
     /// Entries applied since the simulator last took them; `None` outside of it.
-    pub recorded: Option<Vec<AppliedEntry>>,
+    recorded: Option<Vec<AppliedEntry>>,
     /// The point-in-time snapshots that backups have requested.
-    pub point_in_time_snapshots: Vec<point_in_time::PointInTimeSnapshot>,
+    point_in_time_snapshots: Vec<point_in_time::PointInTimeSnapshot>,
     /// The blocked clients, if this replica is the leader.
-    pub waiting_pops: WaitingPops,
-    /// Pub/Sub messages of applied transactions, if this replica is the leader.
-    pub published: Vec<Publication>,
-    /// Cross-shard transaction messages for the leaders of other groups.
-    pub steps: Vec<(GroupId, TwoPhaseStep)>,
+    waiting_pops: WaitingPops,
+    results: PumpResults,
     batch_leader: BatchLeader,
     growing: GroupGrowth,
     /// Whether large reads or slow entries wait for the next flush.
-    pub postponed: bool,
-    replica: ReplicaBox,
+    postponed: bool,
+    replica: Replica,
     unpersisted: VecDeque<Unpersisted>,
     durable_hard_state: HardState,
     /// The commit index that `log_applied` has last logged.
@@ -223,15 +239,6 @@ pub enum Logged {
     Urgent,
 }
 
-/// Gives the replica a short `Debug`. The library's own state is too long to read.
-pub struct ReplicaBox(pub Replica);
-
-impl std::fmt::Debug for ReplicaBox {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.view().fmt(f)
-    }
-}
-
 impl Group {
     /// Creates a group from its durable state.
     pub fn new(
@@ -247,22 +254,16 @@ impl Group {
             machine,
             leader_state: LeaderState::default(),
             safe_reads: SafeReads::default(),
-            snapshots_wanted: Vec::new(),
-            hashed: Vec::new(),
             received: None,
             restored: None,
-            applied_count: 0,
-            expired_keys: 0,
-            superseded_writes: 0,
             recorded: None,
             point_in_time_snapshots: Vec::new(),
             waiting_pops: WaitingPops::default(),
-            published: Vec::new(),
-            steps: Vec::new(),
             batch_leader: BatchLeader::default(),
             growing: GroupGrowth::default(),
             postponed: false,
-            replica: ReplicaBox(replica),
+            results: PumpResults::default(),
+            replica,
             unpersisted: VecDeque::new(),
             durable_hard_state,
             logged_applied: LogIndex(0),
@@ -281,17 +282,51 @@ impl Group {
 
     /// The state of the replica, as the library reports it.
     pub fn view(&self) -> View {
-        self.replica.0.view()
+        self.replica.view()
     }
 
     /// The replica.
     pub fn replica(&mut self) -> &mut Replica {
-        &mut self.replica.0
+        &mut self.replica
     }
 
     /// The replica, read-only.
     pub fn replica_ref(&self) -> &Replica {
-        &self.replica.0
+        &self.replica
+    }
+
+    /// The state machine.
+    #[inline]
+    pub fn machine(&self) -> &StateMachine {
+        &self.machine
+    }
+
+    /// The same, for changing what is not replicated.
+    #[inline]
+    pub fn machine_mut(&mut self) -> &mut StateMachine {
+        &mut self.machine
+    }
+
+    /// Stops the replica.
+    pub fn into_machine(self) -> StateMachine {
+        self.machine
+    }
+
+    /// The state machine of a shard; `None` for the cluster metadata.
+    #[inline]
+    pub fn shard(&self) -> Option<&ShardMachine> {
+        self.machine.as_shard()
+    }
+
+    /// Where proposals are queued. The caller has checked that the replica leads.
+    #[inline]
+    pub fn leader(&mut self) -> &mut LeaderState {
+        &mut self.leader_state
+    }
+
+    /// The shard and its queue of proposals, if the replica leads and serves it.
+    pub fn led_shard(&mut self) -> Option<(&ShardMachine, &mut LeaderState)> {
+        Some((self.machine.as_shard().filter(|_| self.view().serves)?, &mut self.leader_state))
     }
 
     /// The last entry that the state machine has applied.
@@ -304,7 +339,7 @@ impl Group {
         SnapshotPoint {
             index: self.applied.0,
             term: self.applied.1,
-            configuration: self.replica.0.configuration(),
+            configuration: self.replica.configuration(),
         }
     }
 
@@ -319,17 +354,17 @@ impl Group {
         if ctx.planted.is(Planted::VoteCountedTwice) {
             self.count_vote_twice(from, message);
         }
-        if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.0.configuration().has(from) {
+        if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.configuration().has(from) {
             return false;
         }
         if !ctx.takes_entries && message.kind == ConsensusKind::Append && needs_space(message) {
             return false; // the leader sends it again when there is space
         }
         // Even a reply to an empty append would make the leader send the entries again.
-        if ctx.memory.nodes.declines_data(self.id) && message.kind == ConsensusKind::Append {
+        if ctx.memory.nodes().declines_data(self.id) && message.kind == ConsensusKind::Append {
             return false;
         }
-        let Err(why) = self.replica.0.step_in_place(from, message) else { return false };
+        let Err(why) = self.replica.step_in_place(from, message) else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);
         ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
         why == Inadmissible::Forgotten
@@ -337,16 +372,16 @@ impl Group {
 
     /// The planted bug: one vote counts for another replica too.
     fn count_vote_twice(&mut self, from: ReplicaId, message: &ConsensusMessage) {
-        let (me, voters) = (self.replica.0.id(), self.replica.0.configuration().voters);
+        let (me, voters) = (self.replica.id(), self.replica.configuration().voters);
         let other = voters.into_iter().find(|voter| *voter != from && *voter != me);
         if let Some(other) = other.filter(|_| message.kind == ConsensusKind::RequestVoteResponse) {
-            let _ = self.replica.0.step(other, message.clone());
+            let _ = self.replica.step(other, message.clone());
         }
     }
 
-    /// Advances the timers of the replica and of its linearizable reads by one tick.
-    pub fn tick(&mut self, now: Mono, config: &Config, lease: LeaseTerms, outbox: &Outbox) {
-        let replica = &mut self.replica.0;
+    /// Advances the timers of the replica and of its reads by one tick.
+    pub fn tick(&mut self, now: Mono, config: &Config, lease: LeaseTerms, outbox: &Outbox, clock: &Clock) {
+        let replica = &mut self.replica;
         replica.adapt_timeout(config.tick, outbox);
         replica.tick();
         let span = |ticks: usize| config.tick * u32::try_from(ticks).unwrap_or(u32::MAX);
@@ -359,6 +394,16 @@ impl Group {
             let heartbeat = span(config.pace.heartbeat_ticks);
             reads.keep_lease(now, lease.span.saturating_sub(round_trip + 2 * heartbeat).max(heartbeat));
         }
+        self.safe_reads.drop_overdue(now);
+        // Sessions never read the cluster metadata.
+        if self.view().serves && self.id != GroupId::METADATA {
+            self.leader_state.keep_up(
+                self.machine.last(),
+                clock.newest_seen(),
+                now,
+                config.safe_time_interval,
+            );
+        }
     }
 
     /// Does everything that can be done now. Returns the most urgent work that was queued for the
@@ -369,19 +414,19 @@ impl Group {
             self.notice_leadership(ctx);
             self.answer_safe_reads(ctx);
             let view = self.view();
-            if view.serves && !self.replica.0.frozen() {
+            if view.serves && !self.replica.frozen() {
                 if ctx.takes_entries && ctx.knows_time {
                     self.propose(ctx);
                 }
                 self.begin_reads(view, ctx);
             }
             let mut worked = false;
-            while self.replica.0.has_work() {
+            while self.replica.has_work() {
                 let mut work = Work::default();
                 let may_stream = |node, is_in_quorum| {
                     catch_up::may_stream((self.id, &self.leader_state), node, is_in_quorum, ctx)
                 };
-                worked = self.replica.0.take_work(may_stream, &mut work);
+                worked = self.replica.take_work(may_stream, &mut work);
                 if worked {
                     logged = logged.max(self.execute_work(&mut work, ctx));
                 }
@@ -398,6 +443,25 @@ impl Group {
         }
         self.notice_poison(ctx);
         logged
+    }
+
+    /// Takes what the pumps have produced, if anything.
+    #[inline]
+    pub fn take_results(&mut self) -> Option<PumpResults> {
+        let PumpResults { snapshots_wanted, hashed, published, steps } = &self.results;
+        let count = snapshots_wanted.len() + hashed.len() + published.len() + steps.len();
+        (count > 0).then(|| std::mem::take(&mut self.results))
+    }
+
+    /// Whether the last pump has left large reads or slow entries for the next flush.
+    #[inline]
+    pub fn take_postponed(&mut self) -> bool {
+        std::mem::take(&mut self.postponed)
+    }
+
+    /// Handles a message about a blocked client, and returns the reply.
+    pub fn step_waiting(&mut self, from: CoordinatorId, step: WaitingStep) -> Option<WaitingStep> {
+        self.waiting_pops.step(from, step)
     }
 
     /// Whether the replica was the leader when it was last pumped.
@@ -448,7 +512,7 @@ impl Group {
 
     #[inline]
     fn count_for_followers(&self, memory: &mut Memory) {
-        if memory.nodes.is_active() && self.view().leads && self.applied.1 == self.view().term {
+        if memory.nodes().is_active() && self.view().leads && self.applied.1 == self.view().term {
             self.growing.count_as_leader(self.id, memory);
         }
     }
@@ -457,14 +521,14 @@ impl Group {
     /// (`docs/internals/consensus.md`, rule 13). The replica is restarted once everything queued
     /// for the WAL is durable.
     fn notice_poison(&mut self, ctx: &mut GroupContext<'_>) {
-        let Some(why) = self.replica.0.poisoned() else { return };
+        let Some(why) = self.replica.poisoned() else { return };
         if self.leader_state.note_poison() {
             ctx.events.push(Event::GroupPoisoned { group: self.id, why: why.to_owned() });
             self.send_back(NodeId(0), ctx);
         }
         if self.unpersisted.is_empty() {
             let (index, term) = self.applied;
-            self.replica.0.rebuild(self.durable_hard_state, self.durable_last, index, term);
+            self.replica.rebuild(self.durable_hard_state, self.durable_last, index, term);
             self.leader_state.begin_leadership();
             self.batch_leader = BatchLeader::default();
         }
@@ -480,7 +544,7 @@ impl Group {
 
     /// Checks everything except the entries and the state machine.
     pub fn check_invariants(&self) {
-        let (id, replica) = (self.id, &self.replica.0);
+        let (id, replica) = (self.id, &self.replica);
         if replica.poisoned().is_some() {
             return;
         }
@@ -500,5 +564,33 @@ impl Group {
             assert!(self.leader_state.reads.is_empty(), "a follower of group {id} holds linearizable reads");
             assert!(self.waiting_pops.is_empty(), "a follower of group {id} holds blocked clients");
         }
+    }
+}
+
+impl Group {
+    /// Whether nothing waits in it, and no timer of it is due within the `horizon`. `newest` is the
+    /// time that its leader must keep up with.
+    pub fn is_idle(&self, now: Now, newest: Timestamp, horizon: Duration, outbox: &Outbox) -> bool {
+        // A key whose expiry is long past stays only if no client waits for its removal.
+        let is_near = |at_ms: u64| Duration::from_millis(at_ms.abs_diff(now.wall_ms)) <= horizon;
+        let reads = &self.leader_state.reads;
+        self.replica.is_idle()
+            && self.unpersisted.is_empty()
+            && !self.leader_state.proposals_wait()
+            && !self.leader_state.has_deferred()
+            && reads.is_empty()
+            && !(reads.is_lease_in_use(now.mono)
+                && outbox.round_trips().farthest() >= RENEWAL_FROM_ROUND_TRIP)
+            && self.safe_reads.is_empty()
+            && self.waiting_pops.is_empty()
+            && self.point_in_time_snapshots.is_empty()
+            && self.machine.as_shard().is_none_or(|shard| {
+                (newest <= shard.last() || !self.view().leads)
+                    && shard.change_history().is_none()
+                    && shard.two_phase().is_empty()
+                    && shard.batches().prepared().is_none()
+                    && !shard.state().next_expiry_ms().is_some_and(is_near)
+                    && !shard.state().next_field_expiry_ms().is_some_and(is_near)
+            })
     }
 }

@@ -5,7 +5,7 @@
 //! before them is durable.
 
 use crate::applied_entry::AppliedEntry;
-use crate::snapshot_transfer::WantedSnapshot;
+use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use crate::{Group, GroupContext, Logged};
 use consensus::{Acknowledgement, LibraryWork, Work};
 use instruments::Planted;
@@ -35,7 +35,7 @@ impl Group {
             None => Vec::new(),
         };
         for append in &work.appends {
-            let entries = self.replica.0.entries(append.entries.clone());
+            let entries = self.replica.entries(append.entries.clone());
             // A follower that needs entries again may have dropped their values.
             let is_new = work.entries.contains(&append.entries.start);
             if is_new && entries.clone().any(may_abridge) {
@@ -46,14 +46,14 @@ impl Group {
             } else {
                 ctx.outbox.send_consensus(
                     self.id,
-                    (self.replica.0.id(), append.to),
+                    (self.replica.id(), append.to),
                     &append.message(),
                     entries,
                 );
             }
         }
         if !work.entries.is_empty() {
-            ctx.log.push_entries(self.id, self.replica.0.entries(work.entries.clone()));
+            ctx.log.push_entries(self.id, self.replica.entries(work.entries.clone()));
         }
         if let Some(state) = work.hard_state {
             let vote = if ctx.planted.is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
@@ -72,7 +72,7 @@ impl Group {
             self.send_responses(&mut unpersisted, ctx);
         }
         match is_durable {
-            true => self.replica.0.persisted(work.number),
+            true => self.replica.persisted(work.number),
             false => self.unpersisted.push_back(unpersisted),
         }
         self.apply(work.committed.clone(), ctx);
@@ -114,7 +114,7 @@ impl Group {
             let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
             let content =
                 if lacks_table { self.machine.freeze_without_dedup() } else { self.machine.freeze() };
-            self.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });
+            self.results.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });
         }
         if let Some(SnapshotPoint { index, term, .. }) = work.restore {
             ctx.log.push(Record::SnapshotMark { group: self.id, index, term, reset: true });
@@ -142,7 +142,7 @@ impl Group {
         let has_only_entries =
             (state.term, state.vote) == (known.term, known.vote) && work.restore().is_none();
         let least = if has_only_entries { Logged::Deferred } else { Logged::Awaited };
-        self.replica.0.entries(work.entries.clone()).map(of_entry).fold(least, Logged::max)
+        self.replica.entries(work.entries.clone()).map(of_entry).fold(least, Logged::max)
     }
 
     /// Whether a message may be sent before earlier work is durable. A heartbeat response promises
@@ -164,7 +164,7 @@ impl Group {
         ctx: &mut GroupContext<'_>,
     ) {
         for (to, message) in messages {
-            ctx.outbox.send_consensus(self.id, (self.replica.0.id(), to), &message, message.entries.iter());
+            ctx.outbox.send_consensus(self.id, (self.replica.id(), to), &message, message.entries.iter());
         }
     }
 
@@ -174,7 +174,7 @@ impl Group {
             self.send_all(library.after_persist.drain(..), ctx);
         }
         if let Some(acknowledgement) = work.acknowledgement.take() {
-            let replicas = (self.replica.0.id(), acknowledgement.to);
+            let replicas = (self.replica.id(), acknowledgement.to);
             ctx.outbox.send_consensus(self.id, replicas, &acknowledgement.message(), [].iter());
         }
     }
@@ -193,7 +193,7 @@ impl Group {
                 self.durable_last = last;
             }
             self.send_responses(&mut work, ctx);
-            self.replica.0.persisted(work.number);
+            self.replica.persisted(work.number);
             if let Some(point) = work.library.and_then(|library| library.restore) {
                 self.durable_last = self.durable_last.max(point.index);
                 self.applied = (point.index, point.term);
@@ -208,6 +208,39 @@ impl Group {
     /// The number of the newest work that was queued for the WAL.
     pub fn newest_in_log(&self) -> Option<u64> {
         self.unpersisted.iter().rev().find(|work| work.in_log).map(|work| work.number)
+    }
+
+    /// Offers a received snapshot to the library. Either the next pump restores it, or the replica
+    /// no longer needs one.
+    pub fn offer_snapshot(&mut self, complete: CompleteSnapshot) {
+        self.replica.offer_snapshot(complete.leader(), complete.term, &complete.point);
+        self.received = Some(complete);
+    }
+
+    /// Takes back the offered snapshot if that pump has not accepted it.
+    pub fn take_unused_snapshot(&mut self) -> Option<CompleteSnapshot> {
+        self.received.take_if(|_| !self.replica.frozen())
+    }
+
+    /// Whether an offered snapshot is not installed yet.
+    pub fn has_offered_snapshot(&self) -> bool {
+        self.received.is_some()
+    }
+
+    /// Whether it is durable, and the library has restored it.
+    pub fn can_install_snapshot(&self) -> bool {
+        self.restored.is_some()
+    }
+
+    /// Replaces the state by that snapshot, and returns it without its content.
+    pub fn install_snapshot(&mut self) -> Option<CompleteSnapshot> {
+        let point = self.restored.take()?;
+        let mut complete = self.received.take().expect("a restoration follows a received snapshot");
+        assert_eq!(complete.point.index, point.index, "the Raft library restored a different snapshot");
+        let restored = self.machine.restore_loaded(complete.state.take().map(|it| *it), &complete.tables);
+        assert!(restored, "the tables of an offered snapshot are invalid");
+        self.miss_point_in_time();
+        Some(complete)
     }
 }
 

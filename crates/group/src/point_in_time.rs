@@ -21,6 +21,7 @@ use shard::arbitration::{Verdict, keys_of};
 use shard::{Applied, BatchProgress, Frozen};
 use std::fmt::Debug;
 use std::sync::Arc;
+use storage::state::LazyFree;
 
 /// The progress of a point-in-time snapshot.
 #[derive(Clone, Debug)]
@@ -192,6 +193,28 @@ impl Group {
         for snapshot in &mut self.point_in_time_snapshots {
             if !matches!(snapshot, PointInTimeSnapshot::Kept(_)) {
                 *snapshot = PointInTimeSnapshot::Missed(snapshot.at());
+            }
+        }
+    }
+
+    /// The snapshots that backups have requested.
+    pub fn points_in_time(&self) -> &[PointInTimeSnapshot] {
+        &self.point_in_time_snapshots
+    }
+
+    /// Replaces the snapshot of this time by its file.
+    pub fn store_point_in_time(&mut self, at: Timestamp, file: Arc<dyn StoredFile>, remains: &mut LazyFree) {
+        let snapshot = self.point_in_time_snapshots.iter_mut().find(|snapshot| snapshot.at() == at);
+        if let Some(PointInTimeSnapshot::Kept(kept)) = snapshot {
+            kept.store(file).slots.into_iter().for_each(|(_, slot)| remains.take_slot(slot));
+        }
+    }
+
+    /// Drops the snapshot of this time.
+    pub fn release_point_in_time(&mut self, at: Timestamp, remains: &mut LazyFree) {
+        for snapshot in self.point_in_time_snapshots.extract_if(.., |snapshot| snapshot.at() == at) {
+            if let PointInTimeSnapshot::Kept(kept) = snapshot {
+                kept.content.slots.into_iter().for_each(|(_, slot)| remains.take_slot(slot));
             }
         }
     }

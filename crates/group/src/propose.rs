@@ -63,7 +63,7 @@ impl Group {
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.
         if self.leader_state.proposals_wait()
-            && (ctx.memory.is_short() || ctx.memory.nodes.awaits_eviction(self.id))
+            && (ctx.memory.is_short() || ctx.memory.nodes().awaits_eviction(self.id))
         {
             self.leader_state.promote_evictions();
         }
@@ -72,7 +72,7 @@ impl Group {
                 self.resume_deferred(ctx.now.mono, ctx.outbox.excused());
             }
             if !(self.leader_state.proposals_wait()
-                && self.replica.0.accepts_proposals()
+                && self.replica.accepts_proposals()
                 && self.propose_batch(ctx))
             {
                 break;
@@ -130,7 +130,7 @@ impl Group {
         }
         self.batch_leader.locks = locks;
         // Only a poisoned replica rejects them now, and that ends the leadership.
-        if entries.is_empty() || !self.replica.0.propose(entries) {
+        if entries.is_empty() || !self.replica.propose(entries) {
             return false;
         }
         self.growing.proposed(self.view().last);

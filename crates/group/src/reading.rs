@@ -8,7 +8,7 @@
 //! `tentative` serves causal and eventual reads, which also see tentative writes.
 
 use super::{Group, GroupContext};
-use crate::leader_reads::PendingRead;
+use crate::leader_reads::{PendingRead, Reads};
 use consensus::View;
 use datatypes::effort::effort;
 use instruments::Planted;
@@ -55,7 +55,7 @@ impl Group {
     pub fn is_newest_at(&self, now: Mono) -> bool {
         let view = self.view();
         view.serves
-            && !self.replica.0.frozen()
+            && !self.replica.frozen()
             && self.applied.0 >= view.committed
             && self.leader_state.reads.has_lease(now, view.term)
     }
@@ -76,7 +76,7 @@ impl Group {
             if ctx.planted.is(Planted::ReadWithoutRound) {
                 reads.proven(number, view.committed, view.term, ctx.lease);
             }
-            self.replica.0.read_index(number);
+            self.replica.read_index(number);
         }
     }
 
@@ -218,6 +218,31 @@ impl Group {
         } else if view.leader.0 != 0 && !view.leads {
             ctx.outbox.send(view.leader.node(), Message::TimeWanted { group: self.id, at });
         }
+    }
+
+    /// Queues a linearizable read at the leader.
+    pub fn add_leader_read(&mut self, read: PendingRead) {
+        self.machine.track_watches(&read.read);
+        let is_slow = self.is_slow(&read.read);
+        self.leader_state.reads.add(PendingRead { is_slow, ..read });
+    }
+
+    /// Queues a sequential read until the safe time reaches `at`. The leader may be asked for an
+    /// entry of the time `ask_for`. Returns false if too many reads wait.
+    pub fn add_replica_read(&mut self, read: PendingRead, at: Timestamp, ask_for: Timestamp) -> bool {
+        let safe = self.shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
+        self.safe_reads.add(read, at, ask_for, safe)
+    }
+
+    /// The linearizable reads that wait.
+    #[inline]
+    pub fn leader_reads(&self) -> &Reads {
+        &self.leader_state.reads
+    }
+
+    /// Whether reads wait for the writes that their sessions' dots cover.
+    pub fn has_reads_with_dots(&self) -> bool {
+        self.safe_reads.has_dots() || self.leader_state.reads.has_dots()
     }
 }
 

@@ -14,7 +14,6 @@
 //! * Before it sends anything else, its new hard state is durable: the term of the leader that sent
 //!   the snapshot, and a vote for that leader in that term.
 
-use crate::applied_entry::AppliedEntry;
 use crate::snapshot_transfer::{CompleteSnapshot, Offer, SnapshotTransfers};
 use crate::snapshots::Snapshots;
 use crate::{Group, GroupContext, UnresolvedWrites};
@@ -244,7 +243,7 @@ impl RebuildingReplicas {
         };
         let mut group = Group::new(id, Replica::new(initial), machine, hard_state, index, (index, term));
         // For the simulator's checkers, a snapshot has replaced this replica's history.
-        group.recorded = config.record_applied.then(|| vec![AppliedEntry::restored(id, index, term)]);
+        group.record_applied(config);
         Some(RebuiltReplica { group, from: hard_state.vote, transfer, fetched_slots, kept_slots })
     }
 

@@ -94,11 +94,6 @@ impl SafeReads {
         self.waiting.iter().any(|waiting| !waiting.read.dots.is_empty())
     }
 
-    /// The number of reads that wait.
-    pub fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
     /// Takes the reads that the state may serve. `safe_time` gives the safe time of a read's keys,
     /// and `is_ready` checks its other conditions.
     pub fn take_answerable(
@@ -193,7 +188,7 @@ mod tests {
             assert!(reads.add(read(id), late, late, safe));
         }
         assert!(reads.add(read(3), late, late, safe));
-        assert_eq!(reads.len(), MAX_WAITING_READS);
+        assert_eq!(reads.waiting.len(), MAX_WAITING_READS);
         assert!(!reads.add(read(u64::MAX), late, late, safe));
         assert!(reads.add(read(u64::MAX), Timestamp(5), late, safe));
         assert_eq!(reads.take_answerable(|_| safe, Mono(0), |_| true).len(), 1);

@@ -188,7 +188,7 @@ impl Snapshots {
             let group = groups.get(&id)?;
             let durable = self.stored.get(&id).map_or(LogIndex(0), |stored| stored.index);
             let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > durable;
-            let is_staging = group.machine.as_shard().is_some_and(|shard| shard.is_staging());
+            let is_staging = group.shard().is_some_and(|shard| shard.is_staging());
             (may && !is_staging).then_some((id, group))
         });
         let Some((id, group)) = due else { return false };

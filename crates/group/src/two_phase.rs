@@ -62,7 +62,7 @@ impl Group {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
             let earliest = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard));
             let proposed = ctx.clock.next(ctx.now.wall_ms).max(earliest.unwrap_or_default());
-            if !self.replica.0.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
+            if !self.replica.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
             }
@@ -114,7 +114,7 @@ impl Group {
         if let Some((id, since)) = leader.waits
             && now - since >= OUTCOME_TIMEOUT
         {
-            self.steps.push((id.decider, TwoPhaseStep::OutcomeWanted { id, participant: self.id }));
+            self.results.steps.push((id.decider, TwoPhaseStep::OutcomeWanted { id, participant: self.id }));
         }
         let committed = shard.two_phase().committed();
         leader.finished.retain(|id, _| committed.contains_key(id));
@@ -135,7 +135,7 @@ impl Group {
             {
                 for participant in known.participants.iter().filter(|one| lacks(leader, id, one)) {
                     let step = TwoPhaseStep::Decided { id: *id, committed: Some(known.at) };
-                    self.steps.push((*participant, step));
+                    self.results.steps.push((*participant, step));
                 }
             }
         }
@@ -143,7 +143,7 @@ impl Group {
             return;
         }
         let proposed = ctx.clock.next(ctx.now.wall_ms);
-        if self.replica.0.propose([encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
+        if self.replica.propose([encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
             self.leader_state.two_phase.forgets.extend(ids);
         }
     }

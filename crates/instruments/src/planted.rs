@@ -335,7 +335,7 @@ planted! {
     /// A sequential read at the cut ignores the unresolved writes of its session.
     SequentialSkipsWrites,
     /// A sleeping feed is not woken when one of its keys is locked.
-    LookoutIgnoresLocks,
+    SharedPullIgnoresLocks,
     /// An origin sends no spare copy with a write whose value has expired in the log.
     NoSpareCopy,
     /// A second attempt of a request moves lifetimes, and stops later renewals.

@@ -50,10 +50,10 @@ impl Agenda {
     /// Notes what a pump has left to do.
     #[inline]
     pub(crate) fn note_pumped(&mut self, id: GroupId, group: &mut Group) {
-        if group.leader_state.reads.needs_lease_recheck() {
+        if group.leader_reads().needs_lease_recheck() {
             self.leased.insert(id);
         }
-        if std::mem::take(&mut group.postponed) {
+        if group.take_postponed() {
             self.postponed.insert(id);
         }
         if group.replica_ref().commit_unsent() {
@@ -96,7 +96,7 @@ impl Agenda {
     pub(crate) fn check_invariants(&self, env: &Env) {
         for (id, group) in env.groups.iter() {
             assert!(
-                !group.leader_state.reads.needs_lease_recheck() || self.leased.contains(*id),
+                !group.leader_reads().needs_lease_recheck() || self.leased.contains(*id),
                 "no flush will release the replies that group {id} has read under its lease"
             );
         }

@@ -42,19 +42,19 @@ impl Budgets {
         if env.routing.protocol() < Versions::MEMORY_REPORTS {
             return;
         }
-        let has_new_peer = env.memory.nodes.follow_reach(|node| env.outbox.may_hand_to(node));
+        let has_new_peer = env.memory.nodes_mut().follow_reach(|node| env.outbox.may_hand_to(node));
         if has_new_peer {
             self.complete_at = env.now.mono + 2 * REPEAT_INTERVAL;
         }
-        env.memory.nodes.expect_reports(env.now.mono < self.complete_at);
+        env.memory.nodes_mut().expect_reports(env.now.mono < self.complete_at);
         let repeats = has_new_peer || env.now.mono >= self.repeat_at;
         if env.layout.is_first() {
             let limit = self.own_limit(env);
             if std::mem::replace(&mut self.sent_limit, limit) != limit || repeats {
                 broadcast_memory(env, MemoryReport::Limit(limit));
             }
-            if repeats && !env.memory.nodes.is_active() {
-                memory_reported(env, env.me, &env.memory.nodes.erasure());
+            if repeats && !env.memory.nodes().is_active() {
+                memory_reported(env, env.me, &env.memory.nodes().erasure());
             }
         }
         if repeats {
@@ -70,9 +70,10 @@ impl Budgets {
     }
 
     fn own_limit(&mut self, env: &mut Env) -> Option<NodeLimit> {
-        let freed_bytes = env.memory.nodes.take_freed_bytes();
+        let freed_bytes = env.memory.nodes_mut().take_freed_bytes();
         let (limit_bytes, evicts) = (env.memory.limit_bytes()?, env.memory.has_victims());
-        let (used_bytes, needed_bytes) = (env.memory.node_committed_bytes(), env.memory.nodes.needed_bytes());
+        let (used_bytes, needed_bytes) =
+            (env.memory.node_committed_bytes(), env.memory.nodes().needed_bytes());
         let fill = Fill { limit_bytes, used_bytes, needed_bytes, freed_bytes, evicts };
         let round_trip = env.outbox.round_trips().farthest();
         let ceiling_bytes = self.ceiling.update(fill, env.now.mono, round_trip);
@@ -100,13 +101,13 @@ impl Budgets {
 
 pub(crate) fn report_sizes(env: &mut Env, is_complete: bool) {
     forget_lost_leaderships(env);
-    if let Some(report) = env.memory.nodes.take_report(is_complete) {
+    if let Some(report) = env.memory.nodes_mut().take_report(is_complete) {
         broadcast_memory(env, report);
     }
 }
 
 fn forget_lost_leaderships(env: &mut Env) {
-    env.memory.nodes.retain_led(|id| env.groups.get(&id).is_some_and(|group| group.view().leads));
+    env.memory.nodes_mut().retain_led(|id| env.groups.get(&id).is_some_and(|group| group.view().leads));
 }
 
 fn broadcast_memory(env: &mut Env, report: MemoryReport) {
@@ -117,11 +118,11 @@ fn broadcast_memory(env: &mut Env, report: MemoryReport) {
 }
 
 pub(crate) fn memory_reported(env: &mut Env, from: NodeId, report: &MemoryReport) {
-    if !env.memory.nodes.record(from, report) {
+    if !env.memory.nodes_mut().record(from, report) {
         return;
     }
     forget_lost_leaderships(env);
-    env.dirty.extend(env.memory.nodes.take_waiting());
+    env.dirty.extend(env.memory.nodes_mut().take_waiting());
     if env.layout.is_first() {
         let sender = CoordinatorId::of(from, CoreId::FIRST);
         env.outbox.post_to_all(|| WorkerMessage::Message(sender, Message::Memory(report.clone())));
@@ -133,12 +134,12 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
     let mut usage = WorkerUsage { ageing_steps: eviction.ageing_steps(), ..WorkerUsage::default() };
     if !env.layout.is_alone() {
         usage.journal_bytes = tentative.held_bytes();
-        for bytes in env.groups.values().map(|group| group.machine.bytes()) {
+        for bytes in env.groups.values().map(|group| group.machine().bytes()) {
             (usage.data_bytes, usage.largest_bytes) =
                 (usage.data_bytes + bytes, usage.largest_bytes.max(bytes));
         }
     }
-    for shard in env.groups.values().filter_map(|group| group.machine.as_shard()) {
+    for shard in env.groups.values().filter_map(|group| group.shard()) {
         usage.shards += 1;
         usage.keys += shard.state().len() as u64;
         if let Some(history) = shard.change_history() {
@@ -147,7 +148,7 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
             usage.backlog_bytes += history.backlog_bytes();
         }
     }
-    if env.memory.workers.set_own(usage) {
+    if env.memory.workers_mut().set_own(usage) {
         env.outbox.post_to_all(|| WorkerMessage::Usage(usage));
     }
 }
@@ -159,7 +160,8 @@ pub(crate) fn name_full_nodes(env: &mut Env) {
         if let Output::Answer { outcome: Outcome::Failed(failure), .. } = output
             && failure.kind == ErrorKind::OutOfMemory
         {
-            failure.message += names.get_or_insert_with(|| describe(env.memory.nodes.full_nodes())).as_str();
+            failure.message +=
+                names.get_or_insert_with(|| describe(env.memory.nodes().full_nodes())).as_str();
         }
     }
 }

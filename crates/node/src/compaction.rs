@@ -24,7 +24,7 @@ pub(crate) fn compact_memory(
     mut cursor: CompactionCursor,
     bytes: usize,
 ) -> Option<CompactionCursor> {
-    let mut shards = env.groups.iter_mut().filter_map(|(id, group)| match &mut group.machine {
+    let mut shards = env.groups.iter_mut().filter_map(|(id, group)| match group.machine_mut() {
         StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
         _ => None,
     });

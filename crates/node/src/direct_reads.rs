@@ -334,7 +334,7 @@ fn read_for_peer(
     group: GroupId,
     read: &PendingRead,
 ) -> Option<DirectReadResult> {
-    let shard = env.groups.get(&group)?.machine.as_shard()?;
+    let shard = env.groups.get(&group)?.shard()?;
     // The leader keeps track of the keys of a WATCH.
     let is_plain = env.config.fast_paths.has(FastPath::DirectReads)
         && read.dots.is_empty()
@@ -355,7 +355,7 @@ fn read_directly(
     read: &Read,
 ) -> Option<DirectReadResult> {
     let group = env.groups.get(&id)?;
-    let shard = group.machine.as_shard()?;
+    let shard = group.shard()?;
     let is_stale = env.config.planted.is(Planted::LeaseByAnEarlierClock);
     let may_answer = match level {
         Level::Linearizable => group.is_newest_at(if is_stale { env.stepped_at } else { env.now.mono }),
@@ -436,9 +436,7 @@ fn answer_directly(
 pub(crate) fn forwarded_read(env: &mut Env, id: GroupId, read: PendingRead) {
     let view = env.groups.get(&id).map(Group::view);
     if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves) {
-        group.machine.track_watches(&read.read);
-        let is_slow = group.is_slow(&read.read);
-        group.leader_state.reads.add(PendingRead { is_slow, ..read });
+        group.add_leader_read(read);
         env.dirty.insert(id);
         return;
     }

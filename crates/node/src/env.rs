@@ -5,8 +5,8 @@
 
 use crate::disk::jobs::{DiskJobs, Purpose};
 use crate::members::local_metadata::LocalMetadata;
-use group::Group;
 use group::rebuild::RebuildingReplicas;
+use group::{Group, Removals};
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use metadata::state::Change;
@@ -56,6 +56,7 @@ pub(crate) struct Env {
     pub(crate) clock: Clock,
     pub(crate) log: SharedLog,
     pub(crate) memory: Memory,
+    pub(crate) removals: Removals,
     pub(crate) disk_health: DiskHealth,
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
     pub(crate) remains: LazyFree,
@@ -98,12 +99,12 @@ impl Env {
 
     /// The weight of the replicas of all workers.
     pub(crate) fn node_data_bytes(&self) -> u64 {
-        self.data_bytes() + self.memory.workers.elsewhere(|usage| usage.data_bytes)
+        self.data_bytes() + self.memory.workers().elsewhere(|usage| usage.data_bytes)
     }
 
     /// The state of this worker's replica of a shard.
     pub(crate) fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
-        self.groups.get(&group)?.machine.as_shard()
+        self.groups.get(&group)?.shard()
     }
 
     /// Whether a majority of the members in voter regions is reachable, including this node.
@@ -121,7 +122,7 @@ impl Env {
     /// The weight of the data of all local replicas, which stands in for the size of their
     /// snapshots.
     pub(crate) fn data_bytes(&self) -> u64 {
-        self.groups.values().map(|group| group.machine.bytes()).sum()
+        self.groups.values().map(|group| group.machine().bytes()).sum()
     }
 
     /// Bytes of the log entries that the local replicas keep in memory.

@@ -56,7 +56,7 @@ pub(crate) fn owns_keys(env: &Env, message: &Message) -> bool {
 }
 
 fn passes(env: &Env, group: &GroupId, check: impl FnOnce(&StateMachine) -> bool) -> bool {
-    env.groups.get(group).is_none_or(|group| check(&group.machine))
+    env.groups.get(group).is_none_or(|group| check(group.machine()))
 }
 
 /// Whether each step of a request for the sequencer names the shard of its keys.

@@ -76,14 +76,14 @@ pub(crate) fn trim_logs(env: &mut Env, transfers: &Transfers) {
     }
     for (id, bytes) in longest_logs(env) {
         // A snapshot is cheaper than a log that is larger than its shard.
-        let useful = env.groups[&id].machine.allocated_bytes().max(min.lag_bytes);
+        let useful = env.groups[&id].machine().allocated_bytes().max(min.lag_bytes);
         let excess = bytes.saturating_sub(useful).max(total.saturating_sub(limit(Demand::Present)));
         total -= trim_log(env, transfers, id, excess, Demand::Present);
     }
 }
 
 fn log_sizes(env: &Env) -> Sizes {
-    let shards = || env.groups.values().map(|group| group.machine.allocated_bytes());
+    let shards = || env.groups.values().map(|group| group.machine().allocated_bytes());
     Sizes {
         workers: env.layout.count() as u64,
         weights: (env.data_bytes(), env.node_data_bytes()),

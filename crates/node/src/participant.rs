@@ -122,7 +122,7 @@ impl Participant {
             }
             _ => {}
         }
-        let Some(shard) = group.machine.as_shard() else { return };
+        let Some(shard) = group.shard() else { return };
         if let Some(message) = self.key_source.receive(from, id, shard, message, &env.config, env.now.mono) {
             env.outbox.send(from, Message::Batch { group: HOME, message });
         }

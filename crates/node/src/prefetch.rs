@@ -50,7 +50,7 @@ pub(crate) fn prefetch_committed(env: &Env) {
 
 /// The state of a group, if prefetching its keys pays.
 fn large_state(group: &Group) -> Option<&ShardState> {
-    Some(group.machine.as_shard()?.state()).filter(|state| state.bytes() >= MIN_SHARD_BYTES)
+    Some(group.shard()?.state()).filter(|state| state.bytes() >= MIN_SHARD_BYTES)
 }
 
 fn key_of(read: &Read) -> Option<&[u8]> {

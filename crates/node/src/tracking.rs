@@ -46,7 +46,7 @@ impl Tracking {
     pub(crate) fn follow_changes(&mut self, env: &mut Env, core: CoreId, is_on: bool) {
         self.changed.set_follower(core, is_on);
         if is_on {
-            let here = env.groups.iter().map(|(id, group)| (*id, group.machine.last()));
+            let here = env.groups.iter().map(|(id, group)| (*id, group.machine().last()));
             let times = here.chain(self.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
             if core != env.layout.me {
                 env.outbox.post(core, WorkerMessage::FollowedSince(times.collect()));
@@ -111,7 +111,7 @@ impl Tracking {
 
     /// Invalidates all keys of a local replica whose state was replaced.
     pub(crate) fn state_replaced(&mut self, env: &Env, id: GroupId) {
-        let last = env.groups.get(&id).map(|group| group.machine.last());
+        let last = env.groups.get(&id).map(|group| group.machine().last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
             self.changed.note(id, all_keys_changed(at));
             self.changed.complete(id, at);
@@ -143,7 +143,7 @@ impl Tracking {
             return;
         }
         for (id, group) in env.groups.iter() {
-            let Some(shard) = group.machine.as_shard().filter(|_| self.changed.are_wanted(*id)) else {
+            let Some(shard) = group.shard().filter(|_| self.changed.are_wanted(*id)) else {
                 continue;
             };
             let is_due = shard.state().next_expiry_ms().is_some_and(|at| at <= env.now.wall_ms);

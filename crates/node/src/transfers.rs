@@ -36,11 +36,12 @@ pub(crate) struct Transfers {
     claims: Claims,
     /// Only the first worker uses it.
     turns: Turns,
+    received_bytes: u64,
 }
 
 impl Transfers {
     pub(crate) fn new(streams: SnapshotTransfers) -> Transfers {
-        Transfers { streams, claims: Claims::default(), turns: Turns::default() }
+        Transfers { streams, claims: Claims::default(), turns: Turns::default(), received_bytes: 0 }
     }
 
     /// Handles a leader's snapshot offer.
@@ -72,7 +73,7 @@ impl Transfers {
     fn is_installing(&self, env: &Env, id: GroupId) -> bool {
         self.streams.has_arrived(id)
             || env.rebuilding.has_received(id)
-            || env.groups.get(&id).is_some_and(|group| group.received.is_some())
+            || env.groups.get(&id).is_some_and(|group| group.has_offered_snapshot())
     }
 
     /// Accepts the offer of a claim that has its turn, or asks for a new one.
@@ -93,12 +94,12 @@ impl Transfers {
     /// Tells the first worker about a claim that is new, or whose priority has changed.
     fn request_turn(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
         // A full learner declines offers until its shards fit again.
-        if env.memory.nodes.declines_data(id) {
+        if env.memory.nodes().declines_data(id) {
             return;
         }
         let priority = self.snapshot_priority(env, id);
         if let Some(ticket) = self.claims.set_priority(id, priority) {
-            let bytes = env.groups.get(&id).map_or(0, |group| group.machine.allocated_bytes());
+            let bytes = env.groups.get(&id).map_or(0, |group| group.machine().allocated_bytes());
             self.send_turn_message(
                 env,
                 planner,
@@ -183,7 +184,7 @@ impl Transfers {
         let may_decline = env.routing.protocol() >= DECLINES_FROM_PROTOCOL;
         let decline_after = may_decline.then_some(env.config.decline_snapshot_after);
         for id in self.claims.groups() {
-            if env.memory.nodes.is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
+            if env.memory.nodes().is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
                 self.streams.abandon_incoming(id);
             }
             if self.is_claim_needed(env, id) && self.claims.tick(id, now, decline_after, &mut env.outbox) {
@@ -227,7 +228,7 @@ impl Transfers {
     ) {
         let now = env.now.mono;
         if let SnapshotStep::Piece { data, .. } = &step {
-            self.streams.received_bytes += data.len() as u64;
+            self.received_bytes += data.len() as u64;
         }
         match step {
             SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds } => {
@@ -278,7 +279,7 @@ impl Transfers {
         if group.replica_ref().frozen() || self.streams.follower(id, to).is_some() {
             return;
         }
-        let (term, point, content) = (group.view().term, group.point(), group.machine.freeze());
+        let (term, point, content) = (group.view().term, group.point(), group.machine().freeze());
         self.offer_snapshot(env, id, WantedSnapshot { to, term, point, content });
     }
 
@@ -378,12 +379,17 @@ impl Transfers {
         self.streams.check_invariants(&self.claims);
         self.turns.check_invariants();
     }
+
+    /// The bytes of all snapshot pieces that have arrived.
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received_bytes
+    }
 }
 
 /// The state of the local replica, if it needs this snapshot.
 fn state_to_replace<'a>(env: &'a Env, id: GroupId, offer: &Offer) -> Option<&'a StateMachine> {
     let Some(group) = env.groups.get(&id) else { return env.rebuilding.accepting(id, offer) };
-    (offer.term >= group.view().term && offer.point.index > group.view().applied).then_some(&group.machine)
+    (offer.term >= group.view().term && offer.point.index > group.view().applied).then_some(group.machine())
 }
 
 fn refuse_offer(env: &mut Env, id: GroupId, offer: &Offer) {

@@ -33,10 +33,10 @@ pub(crate) fn pull_arrived(
 /// The size of each history. The shards that have one share the memory of those that do not.
 fn history_bytes(env: &Env) -> u64 {
     let shards = env.routing.map().shards.len() as u64;
-    let local = env.groups.values().filter(|group| group.machine.as_shard().is_some()).count() as u64;
-    let watched = env.groups.values().filter_map(|group| group.machine.change_history()).count() as u64;
-    let local = local + env.memory.workers.elsewhere(|usage| usage.shards);
-    let watched = watched + env.memory.workers.elsewhere(|usage| usage.histories);
+    let local = env.groups.values().filter(|group| group.shard().is_some()).count() as u64;
+    let watched = env.groups.values().filter_map(|group| group.machine().change_history()).count() as u64;
+    let local = local + env.memory.workers().elsewhere(|usage| usage.shards);
+    let watched = watched + env.memory.workers().elsewhere(|usage| usage.histories);
     let share = |limit: u64| limit / MEMORY_DIVISOR / shards * local.max(1) / watched.max(1);
     let wanted = env.metadata.watch_history_bytes().unwrap_or(env.config.watch_history_bytes);
     env.memory.limit_bytes().map_or(wanted, |limit| share(limit).min(wanted))
@@ -45,25 +45,16 @@ fn history_bytes(env: &Env) -> u64 {
 /// Lets leaders adapt their histories to the setting and the memory limit, even without
 /// watchers.
 pub(crate) fn resize_histories(env: &mut Env, watch_sources: &mut Sources) {
-    let wanted = history_bytes(env);
-    watch_sources.history_bytes = Some(wanted);
-    for (id, group) in env.groups.iter_mut() {
-        if group.machine.change_history().is_some_and(|history| history.max_bytes() != wanted)
-            && group.view().serves
-        {
-            group.leader_state.propose_history_size(wanted);
-            env.dirty.insert(*id);
-        }
-    }
+    watch_sources.resize_histories(history_bytes(env), &mut env.groups, &mut env.dirty);
 }
 
 /// Keeps the backlogs within the budgets of the node and of this worker.
 pub(crate) fn limit_backlogs(env: &mut Env) {
-    let workers = &env.memory.workers;
+    let workers = env.memory.workers();
     let budget = env.memory.limit_bytes().map_or(u64::MAX, |limit| limit / MEMORY_DIVISOR);
     let (bytes, count) = (workers.total(|it| it.backlog_bytes), workers.total(|it| it.backlogs));
     let here = workers.own();
-    for history in env.groups.iter_mut().filter_map(|(_, group)| group.machine.change_history_mut()) {
+    for history in env.groups.iter_mut().filter_map(|(_, group)| group.machine_mut().change_history_mut()) {
         let own = history.backlog_bytes();
         let of_worker = elastic_share(env.config.watch_backlog_bytes, own, here.backlog_bytes, here.backlogs);
         history.limit_backlog(of_worker.min(elastic_share(budget, own, bytes, count)), env.now.mono);
@@ -75,13 +66,13 @@ pub(crate) fn has_oversized_history(env: &Env) -> bool {
     let wanted = history_bytes(env);
     env.groups
         .values()
-        .filter_map(|group| group.machine.change_history())
+        .filter_map(|group| group.machine().change_history())
         .any(|history| history.bytes() > wanted)
 }
 
 /// Serves the pulls of a group that was just pumped.
 pub(crate) fn serve_pulls(env: &mut Env, watch_sources: &mut Sources, id: GroupId) {
-    let history_bytes = watch_sources.history_bytes.unwrap_or_else(|| history_bytes(env));
+    let history_bytes = watch_sources.history_bytes().unwrap_or_else(|| history_bytes(env));
     let page_bytes = env.config.watch_page_bytes;
     let Some(group) = env.groups.get_mut(&id).filter(|_| env.time.is_known_for_logs()) else { return };
     let mut ctx = SourceContext {

@@ -21,10 +21,7 @@ use worker::siblings::messages::ShardCopy;
 /// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
 /// metadata may be old. A shard that still differs finds the copy of an overdue key not current.
 pub(crate) fn holds_expiry(groups: &GroupMap<Group>) -> bool {
-    groups
-        .get(&HOME)
-        .and_then(|group| group.machine.as_shard())
-        .is_some_and(|home| home.state().holds_expiry())
+    groups.get(&HOME).and_then(|group| group.shard()).is_some_and(|home| home.state().holds_expiry())
 }
 
 /// Where a copy comes from.
@@ -164,7 +161,7 @@ impl Copies {
         since: Timestamp,
         groups: &'a GroupMap<Group>,
     ) -> Option<LocalShard<'a>> {
-        let replica = groups.get(&group).and_then(|group| group.machine.as_shard()).map(LocalShard::Replica);
+        let replica = groups.get(&group).and_then(|group| group.shard()).map(LocalShard::Replica);
         let copy = || self.shards.get(&group).map(LocalShard::Copy);
         let is_new = |local: &LocalShard<'_>| local.as_of() >= since;
         replica.filter(is_new).or_else(|| copy().filter(is_new))

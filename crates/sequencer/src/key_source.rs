@@ -130,7 +130,7 @@ impl KeySource {
     fn answer_calls(&mut self, groups: &GroupMap<Group>, config: &Config, outbox: &mut Outbox) {
         self.calls.retain(|&id, (from, wanted)| {
             let leader = groups.get(&id).filter(|group| group.view().serves);
-            let Some(shard) = leader.and_then(|group| group.machine.as_shard()) else { return false };
+            let Some(shard) = leader.and_then(|group| group.shard()) else { return false };
             // An earlier batch may have written the keys, and has its replies already.
             let awaits_outcome = shard.batches().prepared().is_some_and(|prepared| {
                 let is_locked = |target: &Calls| prepared.locks.cover(target.key.as_ref().map(|key| [key]));
@@ -147,7 +147,7 @@ impl KeySource {
 
     fn share_shards(&mut self, groups: &GroupMap<Group>, outbox: &mut Outbox) {
         self.waiting.retain(|&group, &mut (to, since)| {
-            let shard = groups.get(&group).and_then(|group| group.machine.as_shard());
+            let shard = groups.get(&group).and_then(|group| group.shard());
             if shard.is_some_and(|shard| shard.last() < since) {
                 return true;
             }

@@ -120,7 +120,7 @@ pub struct SequencerContext<'a> {
 impl SequencerContext<'_> {
     /// This worker's replica of a shard.
     fn replica(&self, group: GroupId) -> Option<&ShardMachine> {
-        self.groups.get(&group)?.machine.as_shard()
+        self.groups.get(&group)?.shard()
     }
 
     /// Lets all nodes excuse the present time, as for a slow command.

@@ -91,8 +91,8 @@ pub struct WorkerMemory {
 /// The memory of all groups together.
 #[derive(Debug, Default)]
 pub struct Memory {
-    pub nodes: NodeLimits,
-    pub workers: Workers,
+    nodes: NodeLimits,
+    workers: Workers,
     limit_bytes: Option<u64>,
     /// Bytes of the groups' data and of unresolved tentative writes.
     used_bytes: u64,
@@ -125,10 +125,6 @@ pub struct Memory {
     reported_eviction: EvictionState,
     /// The one that each of them last reported.
     eviction_elsewhere: SmallMap<CoreId, EvictionState>,
-    /// Keys that were evicted in shards while this worker led them.
-    pub evicted_keys: u64,
-    /// Replies of request IDs that these shards dropped for their quota.
-    pub dropped_replies: u64,
 }
 
 impl Memory {
@@ -444,6 +440,30 @@ impl Memory {
             self.turns.remove(at);
             self.is_new = true;
         }
+    }
+
+    /// The limits and reports of all nodes.
+    #[inline]
+    pub fn nodes(&self) -> &NodeLimits {
+        &self.nodes
+    }
+
+    /// The same, for recording reports.
+    #[inline]
+    pub fn nodes_mut(&mut self) -> &mut NodeLimits {
+        &mut self.nodes
+    }
+
+    /// What the node's workers use of its budgets.
+    #[inline]
+    pub fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    /// The same, for recording reports.
+    #[inline]
+    pub fn workers_mut(&mut self) -> &mut Workers {
+        &mut self.workers
     }
 }
 

@@ -1,6 +1,7 @@
 //! The outcomes of requests that several components return.
 
 use proto::error::{ErrorKind, Failure};
+use proto::ids::NodeId;
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::returned::ReturnReason;
@@ -62,5 +63,15 @@ impl GrowthRejection {
             GrowthRejection::ForMemory => Failure::out_of_memory(),
             GrowthRejection::ForDisk => Failure::disk_full(),
         }
+    }
+}
+
+/// Fills in the serving node. Replicated outcomes omit it, so that replicas stay identical.
+pub fn served_by(outcome: Outcome, me: NodeId) -> Outcome {
+    match outcome {
+        Outcome::Done { reply, certificate } => {
+            Outcome::Done { reply, certificate: Certificate { served_by: me, ..certificate } }
+        }
+        failed @ Outcome::Failed(_) => failed,
     }
 }

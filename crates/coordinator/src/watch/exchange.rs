@@ -1,4 +1,4 @@
-//! The pulls of one feed, one probe or the lookouts that wait for replies: it sends them to the
+//! The pulls of one feed, one probe or all sleeping feeds that wait for replies: it sends them to the
 //! shards' leaders, repeats them, and notices a shard that stays silent.
 
 use maps::SmallMap;

@@ -6,10 +6,10 @@
 //!
 //! A feed pulls only while a request reads it, and only from shards whose last page is merged. So a
 //! slow client causes no buffering. In a shard that has no changes for it, a feed *sleeps*: it
-//! relies on the worker's lookout, and costs nothing until that wakes it.
+//! relies on the worker's shared pull, and costs nothing until that wakes it.
 
 use super::exchange::Exchange;
-use super::lookouts::Lookouts;
+use super::shared_pulls::SharedPulls;
 use super::{ReaderId, WatchContext};
 use instruments::Planted;
 use maps::SmallMap;
@@ -31,8 +31,8 @@ use worker::deadline::Excused;
 const PULL_BYTES: usize = 2 * 1024 * 1024;
 /// Merged changes that are kept for clients between two requests.
 const KEPT_BYTES: usize = 1024 * 1024;
-/// A feed that has waited this long for the lookouts pulls by itself, so that it can fail alone.
-const LOOKOUT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A feed that has waited this long for the shared pulls asks by itself, so that it can fail alone.
+const SHARED_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A change in its final position.
 #[derive(Debug)]
@@ -75,30 +75,30 @@ enum Activity {
     Quiet,
     /// It stays awake until the leader has held a pull in vain, because waking costs a round trip.
     Busy,
-    /// The lookout sees the changes of the scope only while its recording lasts.
+    /// The shared pull sees the changes of the scope only while its recording lasts.
     Asleep { renewed_ms: u64 },
 }
 
 impl ShardProgress {
-    /// The time up to which the lookout counts, if the feed sleeps.
+    /// The time up to which the shared pull counts, if the feed sleeps.
     fn sleeps_until(&self) -> Option<Timestamp> {
         let Activity::Asleep { renewed_ms } = self.activity else { return None };
         Some(Timestamp::from_wall_ms(renewed_ms.saturating_add(UNUSED_MS - 1)))
     }
 
-    fn follow(&mut self, group: GroupId, lookouts: &Lookouts) {
+    fn follow(&mut self, group: GroupId, shared_pulls: &SharedPulls) {
         if let Some(until) = self.sleeps_until() {
-            self.reached = self.reached.max(lookouts.reached(group).min(until));
+            self.reached = self.reached.max(shared_pulls.reached(group).min(until));
         }
     }
 
     /// Returns whether the feed slept.
-    fn wake(&mut self, group: GroupId, lookouts: &mut Lookouts) -> bool {
+    fn wake(&mut self, group: GroupId, shared_pulls: &mut SharedPulls) -> bool {
         let has_slept = self.sleeps_until().is_some();
         if has_slept {
-            self.follow(group, lookouts);
+            self.follow(group, shared_pulls);
             self.activity = Activity::Quiet;
-            lookouts.leave(group);
+            shared_pulls.leave(group);
         }
         has_slept
     }
@@ -118,7 +118,7 @@ pub(super) struct Feed {
     /// Its part of the worker's count of bytes.
     pub(super) counted_bytes: usize,
     exchange: Exchange,
-    /// Since when it waits for lookouts.
+    /// Since when it waits for shared pulls.
     waits_since: Option<Mono>,
     shards: SmallMap<GroupId, ShardProgress>,
     from: Timestamp,
@@ -175,7 +175,7 @@ impl Feed {
         self.shards.iter().filter(|(_, shard)| shard.sleeps_until().is_some()).map(|(group, _)| *group)
     }
 
-    /// Whether only a lookout or a reader can give it something to do.
+    /// Whether only a shared pull or a reader can give it something to do.
     pub(super) fn is_settled(&self) -> bool {
         !self.readers.is_empty() && self.exchange.len() == 0 && self.wanted <= self.up_to
     }
@@ -202,7 +202,7 @@ impl Feed {
     }
 
     /// Adds a page, if it is the shard's next one.
-    pub(super) fn receive(&mut self, group: GroupId, page: Page, lookouts: &mut Lookouts) {
+    pub(super) fn receive(&mut self, group: GroupId, page: Page, shared_pulls: &mut SharedPulls) {
         let is_next = self.position_in(group) == Some(page.after);
         let Some(shard) = self.shards.get_mut(&group).filter(|it| is_next && it.skip() as u64 == page.skip)
         else {
@@ -220,24 +220,24 @@ impl Feed {
             shard.activity = Activity::Busy;
         } else if let Some(renewed_ms) =
             page.renewed_ms.filter(|_| was_held || shard.activity == Activity::Quiet)
-            && lookouts.admit(group, shard.reached)
+            && shared_pulls.admit(group, shard.reached)
         {
             (shard.activity, shard.pending) = (Activity::Asleep { renewed_ms }, VecDeque::new());
             self.exchange.shrink();
         }
     }
 
-    /// Lets the feed pull from a shard again. Returns whether it slept there. If the lookout has
+    /// Lets the feed pull from a shard again. Returns whether it slept there. If the shared pull has
     /// brought changes, they are all that the shard has up to their time.
     pub(super) fn wake(
         &mut self,
         group: GroupId,
         (changes, up_to): (&[StoredChange], Timestamp),
-        lookouts: &mut Lookouts,
+        shared_pulls: &mut SharedPulls,
     ) -> bool {
         let Some(shard) = self.shards.get_mut(&group) else { return false };
         let Some(until) = shard.sleeps_until() else { return false };
-        shard.wake(group, lookouts);
+        shard.wake(group, shared_pulls);
         if !changes.is_empty() && up_to <= until {
             let after = shard.reached.max(self.from);
             let own = changes.iter().filter(|change| change.at > after && self.scope.contains(&change.key));
@@ -252,16 +252,16 @@ impl Feed {
     }
 
     /// Wakes it in the shards whose recordings are due for renewal. Returns their number.
-    pub(super) fn wake_for_renewal(&mut self, wall_ms: u64, lookouts: &mut Lookouts) -> usize {
+    pub(super) fn wake_for_renewal(&mut self, wall_ms: u64, shared_pulls: &mut SharedPulls) -> usize {
         let is_due = |activity| matches!(activity, Activity::Asleep { renewed_ms } if wall_ms > renewed_ms.saturating_add(RENEWAL_MS));
         let due = self.shards.iter_mut().filter(|(_, shard)| is_due(shard.activity));
-        due.map(|(group, shard)| usize::from(shard.wake(*group, lookouts))).sum()
+        due.map(|(group, shard)| usize::from(shard.wake(*group, shared_pulls))).sum()
     }
 
     /// Merges the changes that all shards have passed. Returns whether readers can make progress.
     /// They must have read all earlier changes.
-    pub(super) fn merge(&mut self, lookouts: &Lookouts, planted: Planted) -> bool {
-        self.shards.iter_mut().for_each(|(group, shard)| shard.follow(*group, lookouts));
+    pub(super) fn merge(&mut self, shared_pulls: &SharedPulls, planted: Planted) -> bool {
+        self.shards.iter_mut().for_each(|(group, shard)| shard.follow(*group, shared_pulls));
         let times = self.shards.values().map(|shard| shard.reached);
         let up_to = if planted.is(Planted::WatchSkipsSlowShard) { times.max() } else { times.min() };
         let Some(up_to) = up_to.filter(|up_to| *up_to > self.up_to) else { return false };
@@ -299,7 +299,7 @@ impl Feed {
     }
 
     /// Sends the pulls that the readers need. `number` is that of the feed.
-    pub(super) fn pull(&mut self, number: u64, lookouts: &mut Lookouts, ctx: &mut WatchContext<'_>) {
+    pub(super) fn pull(&mut self, number: u64, shared_pulls: &mut SharedPulls, ctx: &mut WatchContext<'_>) {
         let equal_bytes = (PULL_BYTES / self.shards.len()) as u32;
         let last_bytes: u64 = self.shards.values().map(|shard| u64::from(shard.last_page_bytes)).sum();
         let waited_since = self.waits_since.take();
@@ -309,12 +309,12 @@ impl Feed {
             if let Some(until) = shard.sleeps_until() {
                 let Some(wanted) = wanted else { continue };
                 since = waited_since.unwrap_or(since);
-                if wanted <= until && ctx.now - since < LOOKOUT_TIMEOUT {
+                if wanted <= until && ctx.now - since < SHARED_PULL_TIMEOUT {
                     self.waits_since = Some(since);
-                    lookouts.want(group, wanted, number);
+                    shared_pulls.want(group, wanted, number);
                     continue;
                 }
-                shard.wake(group, lookouts);
+                shard.wake(group, shared_pulls);
             }
             let (after, skip) = (shard.reached.max(self.from), shard.skip());
             // The pages of a busy shard double while the others leave room.

@@ -4,7 +4,7 @@
 //! check does not grow with the number of idle watches.
 
 use super::feed::Feed;
-use super::lookouts::Lookouts;
+use super::shared_pulls::SharedPulls;
 use super::{CHECK_INTERVAL, ReaderId, WatchContext};
 use crate::limits::{MAX_STARTING_WATCH_PULLS, MAX_WATCH_BUFFER_BYTES};
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub(super) struct Feeds {
     all: BTreeMap<u64, Feed>,
     /// The numbers of each scope's feeds, oldest first.
     by_scope: ScopeMap<Vec<u64>>,
-    lookouts: Lookouts,
+    shared_pulls: SharedPulls,
     /// Feeds that may have something to merge or send.
     dirty: BTreeSet<u64>,
     /// Feeds that the next check visits.
@@ -42,7 +42,7 @@ pub(super) struct Feeds {
 
 impl Feeds {
     pub(super) fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.lookouts.is_empty()
+        self.all.is_empty() && self.shared_pulls.is_empty()
     }
 
     /// The pairs of a feed and one of its shards.
@@ -87,7 +87,7 @@ impl Feeds {
         if !others.is_empty() {
             self.by_scope.insert(&feed.scope, others);
         }
-        feed.sleeps_in().for_each(|group| self.lookouts.leave(group));
+        feed.sleeps_in().for_each(|group| self.shared_pulls.leave(group));
         self.pulls -= feed.shard_count();
         self.bytes -= feed.counted_bytes;
         Some(feed.readers)
@@ -95,12 +95,12 @@ impl Feeds {
 
     pub(super) fn receive_page(&mut self, group: GroupId, number: u64, page: Page) {
         if let Some(feed) = self.all.get_mut(&number) {
-            feed.receive(group, page, &mut self.lookouts);
+            feed.receive(group, page, &mut self.shared_pulls);
             self.dirty.insert(number);
         }
     }
 
-    /// Handles the reply to a lookout. Without keys, it wakes every feed.
+    /// Handles the reply to a shared pull. Without keys, it wakes every feed.
     pub(super) fn receive_keys(
         &mut self,
         group: GroupId,
@@ -108,7 +108,7 @@ impl Feeds {
         keys: Option<&[Bytes]>,
         changes: &[StoredChange],
     ) {
-        if !self.lookouts.awaits(group, after) {
+        if !self.shared_pulls.awaits(group, after) {
             return;
         }
         let of_key = |key| self.by_scope.containing(key).flat_map(|(_, numbers)| numbers).copied();
@@ -120,34 +120,34 @@ impl Feeds {
             if self
                 .all
                 .get_mut(&number)
-                .is_some_and(|feed| feed.wake(group, (changes, up_to), &mut self.lookouts))
+                .is_some_and(|feed| feed.wake(group, (changes, up_to), &mut self.shared_pulls))
             {
                 self.dirty.insert(number);
             }
         }
-        self.dirty.extend(self.lookouts.advance(group, up_to));
+        self.dirty.extend(self.shared_pulls.advance(group, up_to));
     }
 
     /// Merges what has arrived, and reports each feed whose readers can make progress.
     pub(super) fn merge(&mut self, planted: Planted, mut progressed: impl FnMut(u64, &Feed)) {
         for number in &self.dirty {
             if let Some(feed) = self.all.get_mut(number)
-                && feed.merge(&self.lookouts, planted)
+                && feed.merge(&self.shared_pulls, planted)
             {
                 progressed(*number, feed);
             }
         }
     }
 
-    /// Sends the pulls of the feeds and of the lookouts.
+    /// Sends the pulls of the feeds and the shared pulls.
     pub(super) fn pull(&mut self, ctx: &mut WatchContext<'_>) {
         for number in take(&mut self.dirty) {
             if let Some(feed) = self.all.get_mut(&number) {
-                feed.pull(number, &mut self.lookouts, ctx);
+                feed.pull(number, &mut self.shared_pulls, ctx);
                 self.unsettled.insert(number);
             }
         }
-        self.lookouts.pull(ctx);
+        self.shared_pulls.pull(ctx);
     }
 
     /// Drops unused feeds, and lets lost pulls be repeated. Returns the readers of the feeds that
@@ -176,12 +176,12 @@ impl Feeds {
                 self.dirty.insert(number);
             }
         }
-        while let Some(group) = self.lookouts.check(now, excused) {
+        while let Some(group) = self.shared_pulls.check(now, excused) {
             let sleepers = self.all.iter().filter(|(_, feed)| feed.sleeps_in().any(|own| own == group));
             for number in sleepers.map(|(number, _)| *number).collect::<Vec<u64>>() {
                 failed.extend(self.close(number).into_iter().flatten().map(|reader| (reader, group)));
             }
-            self.lookouts.advance(group, Timestamp::ZERO);
+            self.shared_pulls.advance(group, Timestamp::ZERO);
         }
         if now >= self.next_renewal {
             self.next_renewal = now + RENEWAL_INTERVAL;
@@ -194,7 +194,7 @@ impl Feeds {
     fn renew(&mut self, wall_ms: u64) {
         let mut pulls = 0;
         for (&number, feed) in &mut self.all {
-            let woken = feed.wake_for_renewal(wall_ms, &mut self.lookouts);
+            let woken = feed.wake_for_renewal(wall_ms, &mut self.shared_pulls);
             self.dirty.extend((woken > 0).then_some(number));
             pulls += woken;
             if pulls >= MAX_STARTING_WATCH_PULLS {
@@ -221,7 +221,7 @@ impl Feeds {
         let indexed: usize = self.by_scope.iter().map(|(_, numbers)| numbers.len()).sum();
         assert_eq!(indexed, self.all.len(), "the index has a feed that has ended");
         assert_eq!((self.pulls, self.bytes), (pulls, bytes), "the feeds are miscounted for their limits");
-        self.lookouts.check_invariants(self.all.values().flat_map(Feed::sleeps_in));
+        self.shared_pulls.check_invariants(self.all.values().flat_map(Feed::sleeps_in));
         readers
     }
 }

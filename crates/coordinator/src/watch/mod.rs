@@ -3,7 +3,7 @@
 //! A request is a `watcher`, with one *reader* for each stream. A reader first waits for a `probe`
 //! if it needs the present time, and then reads a `feed`. Both get their data through an `exchange`
 //! with the shards' leaders, where `source` serves it from `shard::change_history`. Idle `feeds`
-//! leave that to the `lookouts`.
+//! leave that to the `shared_pulls`.
 //!
 //! This file attaches readers to probes and feeds. `coordinator::tasks` connects it to
 //! connections and sessions.
@@ -13,9 +13,9 @@
 mod exchange;
 mod feed;
 mod feeds;
-mod lookouts;
 mod pacing;
 mod probe;
+mod shared_pulls;
 pub(crate) mod watcher;
 
 use crate::limits::{MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS};
@@ -217,7 +217,7 @@ impl Watches {
             self.check(ctx);
         }
         self.time_out(ctx.now);
-        // A reader may want a time that the lookouts have reached already.
+        // A reader may want a time that the shared pulls have reached already.
         loop {
             self.feeds.merge(ctx.planted, |number, feed| {
                 self.pacing.end(number);

@@ -152,12 +152,12 @@ impl Eviction {
     /// Gives each replica the table that the policy needs, and reports accesses.
     pub fn tick(&mut self, ctx: &mut EvictionContext<'_>) {
         let order = self.settings.policy.map(|policy| policy.order);
-        let (epoch, mut accesses) = (ageing::epoch(&ctx.memory.workers), 0);
+        let (epoch, mut accesses) = (ageing::epoch(ctx.memory.workers()), 0);
         for group in ctx.groups.values_mut() {
             let StateMachine::Shard(shard) = &mut group.machine else { continue };
             accesses += shard.age_accesses(order, epoch);
         }
-        self.ageing.add(accesses, &ctx.memory.workers);
+        self.ageing.add(accesses, ctx.memory.workers());
         self.report_accesses(ctx);
     }
 
@@ -192,12 +192,12 @@ impl Eviction {
     fn is_spared(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
         let (Some((at, ranks)), now) = (&self.spared, ctx.now.mono) else { return false };
         match ctx.memory.is_short() {
-            true => self.threshold.await_siblings(&ctx.memory.workers, now),
+            true => self.threshold.await_siblings(ctx.memory.workers(), now),
             false => self.stalled_since = None,
         }
         now - *at < SPARED_INTERVAL
             && !(std::mem::take(&mut self.has_new_ranks)
-                && ranks.reach(self.threshold.find(ranks, &ctx.memory.workers, now).0))
+                && ranks.reach(self.threshold.find(ranks, ctx.memory.workers(), now).0))
     }
 
     fn sample(&mut self, wanted_bytes: u64, is_stalled: bool, ctx: &mut EvictionContext<'_>) {
@@ -206,7 +206,7 @@ impl Eviction {
             self.sampler.choose(&self.settings, wanted_bytes, &self.chosen, &self.threshold, ctx);
         ranks.has_progressed = std::mem::take(&mut self.has_progressed);
         let ranks = Arc::new(ranks);
-        if ranks.bytes > 0 || ctx.memory.workers.own().keys > 0 {
+        if ranks.bytes > 0 || ctx.memory.workers().own().keys > 0 {
             ctx.outbox.post_to_all(|| WorkerMessage::Ranks(Arc::clone(&ranks)));
         }
         self.spared = (found.is_empty() && self.chosen.is_empty() && ranks.bytes > 0).then_some((now, ranks));
@@ -233,7 +233,7 @@ impl Eviction {
     fn forget_removed(&mut self, groups: &GroupMap<Group>, now: Mono) {
         self.chosen.retain(|id, Chosen { victims, checked_at, resend, .. }| {
             let Some(group) = groups.get(id) else { return false };
-            let Some(shard) = group.machine.as_shard() else { return false };
+            let Some(shard) = group.shard() else { return false };
             let is_present = |(key, version): &(Bytes, Timestamp)| {
                 shard.state().get(key).is_some_and(|item| item.version == *version)
             };
@@ -265,7 +265,7 @@ impl Eviction {
 
     /// Proposes a node's victims at their leader. That node may have older settings than this one.
     pub fn propose(&self, group: &mut Group, mut victims: Victims) {
-        let Some(shard) = group.machine.as_shard().filter(|_| group.view().serves) else { return };
+        let Some(shard) = group.shard().filter(|_| group.view().serves) else { return };
         victims.keys.truncate(MAX_VICTIMS);
         prefetch(victims.keys.iter().map(|(key, _)| (shard.state(), &key[..])));
         victims.keys.retain(|(key, version)| {

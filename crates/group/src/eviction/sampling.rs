@@ -68,7 +68,7 @@ impl Sampler {
         threshold: &Threshold,
         ctx: &EvictionContext<'_>,
     ) -> (SmallMap<GroupId, Chosen>, Ranks) {
-        let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.machine.as_shard()?)));
+        let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.shard()?)));
         // A shard that is only slow stays in the sample. Better keys would otherwise take its turn.
         let is_stuck =
             |id: &GroupId| busy.get(id).is_some_and(|chosen| ctx.now.mono - chosen.since >= SPARING_TIMEOUT);
@@ -77,11 +77,11 @@ impl Sampler {
         let (shards, leaderless): (Vec<_>, Vec<_>) = eligible.partition(|(id, _)| has_leader(id));
         let (mut candidates, evictable_bytes) = self.sample(settings, &shards);
         self.is_exhausted &= leaderless.is_empty();
-        let ranks = match ctx.memory.workers.siblings().next() {
+        let ranks = match ctx.memory.workers().siblings().next() {
             Some(_) => Ranks::of(candidates.iter().map(|candidate| candidate.rank), evictable_bytes),
             None => Ranks::default(),
         };
-        let (highest, elsewhere_bytes) = threshold.find(&ranks, &ctx.memory.workers, ctx.now.mono);
+        let (highest, elsewhere_bytes) = threshold.find(&ranks, ctx.memory.workers(), ctx.now.mono);
         let below = candidates.iter().filter(|candidate| candidate.rank <= highest).count();
         let own_bytes = u128::from(evictable_bytes) * below as u128 / candidates.len().max(1) as u128 + 1;
         let wanted_bytes =

@@ -87,7 +87,7 @@ impl Quotas {
             ctx.routing.group_leader(GroupId::METADATA).filter(|(_, node)| ctx.outbox.may_hand_to(*node));
         let uses = || {
             ctx.groups.iter().filter_map(|(id, group)| {
-                let shard = group.machine.as_shard()?;
+                let shard = group.shard()?;
                 let applied = shard.quota()?;
                 Some(QuotaUse {
                     group: *id,

@@ -208,8 +208,6 @@ pub struct SnapshotTransfers {
     attempts: SmallMap<GroupId, Attempts>,
     partials: PartialFiles,
     next_transfer: u64,
-    /// Bytes of slots received since the node started.
-    pub received_bytes: u64,
     /// Slots that are no longer needed here, to be freed.
     remains: LazyFree,
 }

@@ -9,7 +9,7 @@ mod reply;
 use crate::Group;
 use crate::limits::MAX_HELD_PULLS;
 use crate::proposal::Proposal;
-use maps::SmallMap;
+use maps::{GroupMap, GroupSet, SmallMap};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex};
 use proto::peer::Message;
@@ -44,7 +44,7 @@ pub struct SourceContext<'a> {
 pub struct Sources {
     all: SmallMap<GroupId, Source>,
     /// The size of each history, when it was last computed.
-    pub history_bytes: Option<u64>,
+    history_bytes: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -127,7 +127,7 @@ impl Sources {
                 held.next_proposal = now + PROPOSAL_INTERVAL;
                 has_proposed |= held.propose(group, &mut unrecorded, ctx);
             }
-            let shard = group.machine.as_shard();
+            let shard = group.shard();
             let Some(pulled) = shard.and_then(|shard| held.reply(shard, (now, wall_ms), ctx.page_bytes))
             else {
                 return true;
@@ -146,12 +146,28 @@ impl Sources {
         propose_recordings(group, unrecorded, ctx.history_bytes);
         has_proposed
     }
+
+    /// The size of each history, since the last `resize_histories`.
+    pub fn history_bytes(&self) -> Option<u64> {
+        self.history_bytes
+    }
+
+    /// Lets leaders adapt their histories to this size, even without watchers.
+    pub fn resize_histories(&mut self, bytes: u64, groups: &mut GroupMap<Group>, dirty: &mut GroupSet) {
+        self.history_bytes = Some(bytes);
+        for (id, group) in groups.iter_mut() {
+            if group.machine.history().is_some_and(|it| it.max_bytes() != bytes) && group.view().serves {
+                group.leader_state.propose_history_size(bytes);
+                dirty.insert(*id);
+            }
+        }
+    }
 }
 
 fn propose_recordings(group: &mut Group, mut scopes: Vec<Scope>, history_bytes: u64) {
     scopes.sort_unstable();
     scopes.dedup();
-    let has_quota = group.machine.as_shard().is_some_and(|shard| shard.quota().is_some());
+    let has_quota = group.shard().is_some_and(|shard| shard.quota().is_some());
     for together in scopes.chunks(if has_quota { SCOPES_PER_ENTRY } else { 1 }) {
         group.leader_state.propose_recording(match together {
             [scope] => Proposal::RecordChanges(Some(scope.clone()), history_bytes),

@@ -76,7 +76,7 @@ pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Op
     let prepared = shard
         .batches()
         .prepared()
-        .filter(|_| !shard.arbitration().planted().is(Planted::LookoutIgnoresLocks));
+        .filter(|_| !shard.arbitration().planted().is(Planted::SharedPullIgnoresLocks));
     let is_recorded = |key: &&Bytes| shard.change_history().is_some_and(|history| history.records(key));
     keys.extend(prepared.into_iter().flat_map(|part| part.locks.named()).filter(is_recorded).cloned());
     keys.dedup();

@@ -5,7 +5,6 @@
 
 use crate::compaction::{CompactionCursor, compact_memory};
 use crate::core::Core;
-use crate::disk::point_in_time::store_point_in_time;
 use crate::inspect::replica::{ReplicaKey, replica_key};
 use crate::inspect::whole_node::Probe;
 use crate::members::protocol_version::may_raise_version;
@@ -43,12 +42,7 @@ impl Core {
     /// Returns the entries that were applied since the last call, group by group. Empty unless
     /// `Config::record_applied` is set.
     pub fn take_applied(&mut self) -> Vec<AppliedEntry> {
-        self.env
-            .groups
-            .values_mut()
-            .filter_map(|group| group.recorded.as_mut())
-            .flat_map(std::mem::take)
-            .collect()
+        self.env.groups.values_mut().flat_map(|group| group.take_applied()).collect()
     }
 
     /// How many unresolved tentative writes this node holds, hints included.
@@ -140,12 +134,12 @@ impl Core {
 
     /// Bytes of snapshots that other nodes have sent since the node started.
     pub fn snapshot_bytes_received(&self) -> u64 {
-        self.transfers.streams().received_bytes
+        self.transfers.received_bytes()
     }
 
     /// The memory that the data of all local replicas occupies.
     pub fn allocated_bytes(&self) -> u64 {
-        self.env.groups.values().map(|group| group.machine.allocated_bytes()).sum()
+        self.env.groups.values().map(|group| group.machine().allocated_bytes()).sum()
     }
 
     /// Bytes of the unresolved tentative writes, the hints, and the values that they renew.
@@ -216,14 +210,14 @@ impl Core {
     pub fn look(&self, read: &Read) -> Option<Reply> {
         let key = keys_of_read(read)?.pop()?;
         let shard = self.env.routing.shard_of(slot_of(key));
-        let machine = self.env.groups.get(&shard.group())?.machine.as_shard()?;
+        let machine = self.env.groups.get(&shard.group())?.shard()?;
         Some(shard::query::read(machine.state(), machine.last().wall_ms(), read).reply)
     }
 
     /// A hash of a group's whole replicated state. `None` if the group is not here. Expensive: it
     /// reads all slots.
     pub fn digest(&self, group: GroupId) -> Option<u128> {
-        self.env.groups.get(&group).map(|group| group.machine.digest())
+        self.env.groups.get(&group).map(|group| group.machine().digest())
     }
 
     /// The state of each group that is not frozen.
@@ -236,7 +230,7 @@ impl Core {
                 group: *id,
                 view: group.view(),
                 applied: group.applied(),
-                digest: group.machine.digest(),
+                digest: group.machine().digest(),
             })
             .collect()
     }
@@ -286,7 +280,7 @@ impl Core {
         let slot = slot_of(key);
         let shard = self.env.routing.shard_of(slot);
         let local = self.env.groups.get(&shard.group()).and_then(|group| {
-            let machine = group.machine.as_shard()?;
+            let machine = group.shard()?;
             let item = machine.state().get(key);
             Some(LocalKey {
                 applied: group.view().applied,
@@ -345,7 +339,7 @@ impl Core {
     pub fn reload_shards(&mut self) -> Result<(), String> {
         self.env.groups.values_mut().try_for_each(|group| {
             let Some(shard) = group.id().shard() else { return Ok(()) };
-            group.machine.reload().map_err(|why| format!("cannot reload shard {shard}: {why}"))
+            group.machine_mut().reload().map_err(|why| format!("cannot reload shard {shard}: {why}"))
         })
     }
 
@@ -410,12 +404,7 @@ impl Core {
 
     /// The point-in-time snapshot of a local shard at this time.
     pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
-        self.env
-            .groups
-            .get(&shard.group())?
-            .point_in_time_snapshots
-            .iter()
-            .find(|snapshot| snapshot.at() == at)
+        self.env.groups.get(&shard.group())?.points_in_time().iter().find(|snapshot| snapshot.at() == at)
     }
 
     /// Whether the node has caught up since its start. Ask the first worker.
@@ -530,7 +519,9 @@ impl Core {
 
     /// Frees a captured state that the driver has written to this file.
     pub fn store_point_in_time(&mut self, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
-        store_point_in_time(&mut self.env, group, at, file)
+        if let Some(group) = self.env.groups.get_mut(&group) {
+            group.store_point_in_time(at, file, &mut self.env.remains);
+        }
     }
 
     /// A key, by its stored name. `None` if this worker has no replica of its shard.
@@ -619,7 +610,7 @@ impl Core {
         self.tentative.check_unresolved_writes();
         for group in self.env.groups.values() {
             group.replica_ref().check_log();
-            if let Some(shard) = group.machine.as_shard() {
+            if let Some(shard) = group.shard() {
                 shard.check_invariants();
             }
         }

@@ -34,6 +34,7 @@ impl Core {
             conflict_records: env.jobs.conflict_records(),
             effort: self.agenda.effort(),
             memory: &mut env.memory,
+            removals: &mut env.removals,
             takes_entries: !env.disk_health.is_out(),
             knows_time: env.time.is_known_for_logs(),
             step: env.time.newest_step(),

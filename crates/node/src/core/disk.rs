@@ -120,46 +120,32 @@ impl Core {
         if self.env.rebuilding.contains(id) {
             return self.with_rebuilding(|rebuilding, ctx| rebuilding.persist(ctx, id, complete));
         }
-        let (from, term, point) = (complete.leader(), complete.term, complete.point.clone());
         let Some(group) = self.env.groups.get_mut(&id) else { return };
-        group.replica().offer_snapshot(from, term, &point);
-        group.received = Some(complete);
-        // Either the library accepts the snapshot, and its next work restores it, or it no longer
-        // needs one.
+        let index = complete.point.index;
+        group.offer_snapshot(complete);
         self.pump(id);
         let group = self.env.groups.get_mut(&id).expect("just pumped");
-        if !group.replica_ref().frozen() {
-            let committed = group.view().committed;
-            if let Some(unused) = group.received.take() {
-                self.transfers.discard(&mut self.env, &self.snapshots, id, unused, committed);
-            }
-        } else {
-            self.snapshots.supersede(id, point.index);
+        let committed = group.view().committed;
+        match group.take_unused_snapshot() {
+            Some(unused) => self.transfers.discard(&mut self.env, &self.snapshots, id, unused, committed),
+            None => self.snapshots.supersede(id, index),
         }
     }
 
     /// Installs a received snapshot in the state machine, once it is durable and the Raft library
     /// has restored it.
     fn install_restored(&mut self, id: GroupId) {
-        if self.env.groups.get(&id).is_some_and(|group| group.restored.is_some()) {
+        if self.env.groups.get(&id).is_some_and(|group| group.can_install_snapshot()) {
             self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
         }
         let Some(group) = self.env.groups.get_mut(&id) else { return };
-        let Some(point) = group.restored.take() else { return };
-        let complete = group.received.take().expect("a restoration follows a received snapshot");
-        assert_eq!(
-            complete.point.index, point.index,
-            "the Raft library restored a different snapshot than the received one"
-        );
-        let restored = group.machine.restore_loaded(complete.state.map(|state| *state), &complete.tables);
-        assert!(restored, "the tables of an offered snapshot are invalid");
-        group.miss_point_in_time();
-        self.env.clock.merge_committed(group.machine.last());
+        let Some(complete) = group.install_snapshot() else { return };
+        self.env.clock.merge_committed(group.machine().last());
         self.tracking.state_replaced(&self.env, id);
         self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
         self.env.events.push(Event::SnapshotInstalled {
             group: id,
-            index: point.index,
+            index: complete.point.index,
             fetched_slots: complete.fetched,
             kept_slots: complete.reused,
         });
@@ -175,7 +161,7 @@ impl Core {
         // look for the entries after the replica's lost log, and send another snapshot.
         let response = ConsensusMessage::new(ConsensusKind::AppendResponse, group.view().term, index, index);
         self.env.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
-        self.env.clock.merge_committed(group.machine.last());
+        self.env.clock.merge_committed(group.machine().last());
         self.env.groups.insert(id, group);
         self.env.dirty.insert(id);
         self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));

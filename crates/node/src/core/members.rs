@@ -159,9 +159,11 @@ impl Core {
 
     /// Whether a disk operation or transfer in flight needs the group's local replica.
     fn is_busy_with(&self, id: GroupId) -> bool {
-        let is_busy = self.env.groups.get(&id).is_some_and(|group| {
-            group.replica_ref().frozen() || group.received.is_some() || group.restored.is_some()
-        });
+        let is_busy = self
+            .env
+            .groups
+            .get(&id)
+            .is_some_and(|group| group.replica_ref().frozen() || group.has_offered_snapshot());
         is_busy || self.snapshots.group_being_written() == Some(id) || self.transfers.streams().receives(id)
     }
 
@@ -179,7 +181,7 @@ impl Core {
     pub(super) fn refresh_metadata(&mut self) {
         let Some(group) = self.env.groups.get(&GroupId::METADATA) else { return };
         let applied = group.view().applied;
-        if let Some(state) = group.machine.as_metadata()
+        if let Some(state) = group.machine().as_metadata()
             && applied > self.env.metadata.index()
         {
             let state = state.clone();
@@ -234,11 +236,11 @@ impl Core {
         settings.policy.take_if(|_| self.env.metadata.stage().is_migrating());
         let old_limit = self.env.memory.limit_bytes();
         if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
-            self.env.memory.nodes.settings_changed(self.env.metadata.index());
+            self.env.memory.nodes_mut().settings_changed(self.env.metadata.index());
         }
         let (members, groups) =
             (self.env.metadata.members.keys(), self.env.metadata.membership.groups.iter());
-        self.env.memory.nodes.place(self.env.me, members.copied(), groups);
+        self.env.memory.nodes_mut().place(self.env.me, members.copied(), groups);
         if self.env.memory.limit_bytes() != old_limit && has_oversized_history(&self.env) {
             resize_histories(&mut self.env, &mut self.watch_sources);
             self.eviction.postpone(self.env.now.mono);

@@ -70,10 +70,10 @@ use crate::tracking::Tracking;
 use crate::transfers::Transfers;
 use crate::watches::serve_pulls;
 use coordinator::Coordinator;
-use group::Group;
 use group::eviction::Eviction;
 use group::snapshots::Snapshots;
 use group::watch_source::Sources;
+use group::{Group, PumpResults};
 use instruments::Planted;
 use proto::command::Request;
 use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
@@ -217,7 +217,7 @@ impl Core {
             // This comes first, before anything else can end a lease that held at `now`.
             for id in self.agenda.begin_flush(&mut self.env) {
                 self.with_group(id, |group, ctx| group.recheck_lease(ctx));
-                if self.env.groups.get(&id).is_some_and(|group| !group.leader_state.reads.is_empty()) {
+                if self.env.groups.get(&id).is_some_and(|group| !group.leader_reads().is_empty()) {
                     self.env.dirty.insert(id);
                 }
             }
@@ -238,7 +238,7 @@ impl Core {
             if self.stable.has_work() {
                 self.advance_cut();
             }
-            if self.env.memory.nodes.is_active() {
+            if self.env.memory.nodes().is_active() {
                 self.follow_node_limits();
             }
             if !self.agenda.commit_unsent().is_empty() && self.is_idle() {
@@ -404,14 +404,11 @@ impl Core {
         self.wal.note_logged(id, logged);
         self.env.dirty.extend(self.env.memory.next_turn());
         let group = self.env.groups.get_mut(&id).expect("just pumped");
-        if let StateMachine::Shard(shard) = &mut group.machine {
+        if let StateMachine::Shard(shard) = group.machine_mut() {
             self.env.remains.absorb(shard.lazy_free());
         }
         let view = group.view();
-        let has_results = !(group.published.is_empty()
-            && group.steps.is_empty()
-            && group.snapshots_wanted.is_empty()
-            && group.hashed.is_empty());
+        let results = group.take_results();
         group.replica().take_lagging(|node| self.bulk.add_lagging(node, id));
         self.agenda.note_pumped(id, group);
         if view.leader.0 != 0 {
@@ -423,8 +420,8 @@ impl Core {
                 self.transfers.leadership_lost(id);
             }
         }
-        if has_results {
-            self.hand_over_results(id);
+        if let Some(results) = results {
+            self.hand_over_results(id, results);
         }
         if id == GroupId::METADATA {
             self.refresh_metadata();
@@ -432,13 +429,9 @@ impl Core {
     }
 
     /// Passes on what a group has produced for other parts of the node.
-    fn hand_over_results(&mut self, id: GroupId) {
+    fn hand_over_results(&mut self, id: GroupId, results: PumpResults) {
         let env = &mut self.env;
-        let group = env.groups.get_mut(&id).expect("just pumped");
-        let published = std::mem::take(&mut group.published);
-        let steps = std::mem::take(&mut group.steps);
-        let wanted = std::mem::take(&mut group.snapshots_wanted);
-        let hashed = std::mem::take(&mut group.hashed);
+        let PumpResults { snapshots_wanted: wanted, hashed, published, steps } = results;
         for (index, digest) in hashed {
             self.replicas.with_digests(env, |digests, ctx| digests.hashed(ctx, id, index, digest));
         }
@@ -475,7 +468,7 @@ impl Core {
     /// adds the full nodes to each `OOM`. The error from the log names none.
     #[inline(never)]
     fn follow_node_limits(&mut self) {
-        while self.env.memory.nodes.is_report_due() {
+        while self.env.memory.nodes().is_report_due() {
             report_sizes(&mut self.env, false);
             self.settle();
         }

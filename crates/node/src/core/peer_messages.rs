@@ -72,7 +72,7 @@ impl Core {
             // Most messages are those of Raft. They are handled where they are, without a move.
             let mut next = payload.next_message();
             let Some(message) = &mut next else { break };
-            self.mesh.received += 1;
+            self.mesh.count_message();
             instruments::marks::heard(message);
             if let Message::Consensus { group, from: replica, to, message } = message
                 && self.env.layout.has(*group)
@@ -167,13 +167,9 @@ impl Core {
             }
             Message::ChangeQuota { group: id, since, quota } => {
                 if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves)
-                    && group
-                        .machine
-                        .as_shard()
-                        .and_then(|shard| shard.quota())
-                        .is_some_and(|it| it.since == since)
+                    && group.shard().and_then(|shard| shard.quota()).is_some_and(|it| it.since == since)
                 {
-                    group.leader_state.propose_quota(since, quota, 0);
+                    group.leader().propose_quota(since, quota, 0);
                     env.dirty.insert(id);
                 }
             }

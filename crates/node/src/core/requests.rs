@@ -9,7 +9,6 @@ use datatypes::grows;
 use group::batch::vote_message;
 use group::channel_order::Acceptance;
 use group::leader_reads::PendingRead;
-use group::notify::served_by;
 use group::registration_round;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
@@ -33,6 +32,7 @@ use std::time::Duration;
 use weak::{Weak, WeakRequest};
 use worker::deadline::Deadline;
 use worker::disk_health::growth_rejection;
+use worker::outcomes::served_by;
 use worker::weak_action::WeakAction;
 
 impl Core {
@@ -73,7 +73,7 @@ impl Core {
             reached(Mark::SessionAheadOfClock);
             return Err(RejectReason::Busy);
         }
-        let Some(shard) = group.machine.as_shard() else { return Ok(()) };
+        let Some(shard) = group.shard() else { return Ok(()) };
         if shard.dedup().is_stale(position.coordinator, position.incarnation) {
             reached(Mark::WriteOfEarlierStart);
             return Ok(());
@@ -115,13 +115,7 @@ impl Core {
             reached(Mark::WriteRefusedForMemory);
         }
         self.env.dirty.insert(id);
-        as_result(group.leader_state.accept(
-            forward,
-            refused,
-            mark,
-            self.env.now.mono,
-            self.env.outbox.excused(),
-        ))
+        as_result(group.leader().accept(forward, refused, mark, self.env.now.mono, self.env.outbox.excused()))
     }
 
     /// Handles a message for the sequencer or for a shard's leader. A node that is not the leader
@@ -211,7 +205,7 @@ impl Core {
         }
         // The client's node retries once it has learned the leader.
         let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.still_leads()) else { return };
-        if let Some(step) = group.waiting_pops.step(from, step) {
+        if let Some(step) = group.step_waiting(from, step) {
             self.env.outbox.answer(from, Message::Waiting { group: id, step });
         }
         self.env.dirty.insert(id);
@@ -338,9 +332,7 @@ impl Core {
                 RejectReason::NotLeader { leader: NodeId(0) },
             );
         };
-        let safe =
-            group.machine.as_shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
-        if group.safe_reads.add(read, at, ask_for, safe) {
+        if group.add_replica_read(read, at, ask_for) {
             self.env.dirty.insert(id);
         } else {
             read_not_taken(&mut self.env, id, requester, RejectReason::Busy);

@@ -62,7 +62,8 @@ impl PendingEntries {
 impl Core {
     fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {
         self.with_group(id, |group, ctx| group.replay(entries, ctx));
-        if let Some(StateMachine::Shard(shard)) = self.env.groups.get_mut(&id).map(|group| &mut group.machine)
+        if let Some(StateMachine::Shard(shard)) =
+            self.env.groups.get_mut(&id).map(|group| group.machine_mut())
         {
             self.env.remains.absorb(shard.lazy_free());
         }
@@ -117,6 +118,7 @@ impl Core {
         let worker = (layout, tentative.own().origin);
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
         let env = Env {
+            removals: Default::default(),
             me,
             layout,
             now,

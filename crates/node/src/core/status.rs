@@ -139,7 +139,7 @@ impl Core {
     pub(crate) fn info_stats(&self, now: Now) -> InfoStats {
         let env = &self.env;
         let (groups, coordinator) = (|| env.groups.values(), &self.coordinator);
-        let shards = || groups().filter_map(|group| group.machine.as_shard());
+        let shards = || groups().filter_map(|group| group.shard());
         let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
         for shard in shards() {
             let (count, sum) = shard.state().expiries();
@@ -151,7 +151,7 @@ impl Core {
             }
         }
         InfoStats {
-            superseded_writes: self.replicas.superseded_writes(env),
+            superseded_writes: env.removals.superseded_writes,
             step_downs: coordinator.stats().step_downs,
             oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.tentative.delayed_replies() as u64,
@@ -169,17 +169,17 @@ impl Core {
             lookups: coordinator.stats().lookups,
             batches: self.batch_stats(),
             watches: self.watch_stats(),
-            expired_keys: self.replicas.expired_keys(env),
-            evicted_keys: env.memory.evicted_keys,
-            dropped_replies: env.memory.dropped_replies,
+            expired_keys: env.removals.expired_keys,
+            evicted_keys: env.removals.evicted_keys,
+            dropped_replies: env.removals.dropped_replies,
             expiring_keys,
             mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
             waiting_clients: coordinator.waiting_clients(),
             subscriptions: self.pubsub.channels_and_patterns(),
             numbered_keys,
             linked_nodes: self.mesh.linked().len(),
-            messages_sent: env.outbox.sent,
-            messages_received: self.mesh.received,
+            messages_sent: env.outbox.sent(),
+            messages_received: self.mesh.messages_received(),
             snapshot_bytes_received: self.snapshot_bytes_received(),
         }
     }
@@ -230,8 +230,8 @@ impl Core {
             migration: env.metadata.stage(),
             memory_limit_bytes: env.memory.limit_bytes(),
             can_evict: env.memory.can_evict(),
-            needed_bytes: env.memory.nodes.needed_bytes(),
-            paused_learners: env.memory.nodes.paused_count() as u64,
+            needed_bytes: env.memory.nodes().needed_bytes(),
+            paused_learners: env.memory.nodes().paused_count() as u64,
             keys: self.keys(),
             requests_under_way: self.coordinator.in_progress(),
             undecided: self.held_operations(),
@@ -365,26 +365,23 @@ impl Core {
 
     fn group_status(&self, group: &Group) -> GroupStatus {
         let view = group.view();
-        let ids = group.machine.as_shard().map(|shard| shard.dedup().ids());
+        let ids = group.shard().map(|shard| shard.dedup().ids());
         GroupStatus {
             group: group.id(),
             term: view.term,
             leader: (view.leader.0 != 0).then_some(view.leader.node()),
-            migration: group.machine.as_shard().map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
+            migration: group.shard().map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
             decided: view.committed,
             applied: view.applied,
             lag: view.committed.0.saturating_sub(view.applied.0),
             last: view.last,
             last_term: group.replica_ref().last_term(),
-            applied_at_ms: group.machine.last().wall_ms(),
+            applied_at_ms: group.machine().last().wall_ms(),
             snapshot: self.snapshots.durable(group.id()),
             keys: group_keys(group),
-            data_bytes: group.machine.allocated_bytes(),
-            weight_bytes: group.machine.bytes(),
-            large_slot: group
-                .machine
-                .as_shard()
-                .and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
+            data_bytes: group.machine().allocated_bytes(),
+            weight_bytes: group.machine().bytes(),
+            large_slot: group.shard().and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
@@ -405,7 +402,7 @@ impl Core {
     }
 
     fn watch_stats(&self) -> WatchStats {
-        let histories = || self.env.groups.values().filter_map(|group| group.machine.change_history());
+        let histories = || self.env.groups.values().filter_map(|group| group.machine().change_history());
         let usage = self.coordinator.watch_usage();
         WatchStats {
             history_bytes: histories().map(|history| history.bytes()).sum(),
@@ -419,7 +416,7 @@ impl Core {
 }
 
 fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {
-    let shard = group.machine.as_shard()?;
+    let shard = group.shard()?;
     Some(BookkeepingStatus {
         quota: shard.quota()?.quota,
         used: shard.bookkeeping(),
@@ -428,5 +425,5 @@ fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {
 }
 
 fn group_keys(group: &Group) -> u64 {
-    group.machine.as_shard().map_or(0, |shard| shard.state().len() as u64)
+    group.shard().map_or(0, |shard| shard.state().len() as u64)
 }

@@ -79,18 +79,7 @@ impl Core {
         for id in self.timers.awake_groups(&mut self.env, &self.tentative, !self.shutdown.is_stopping()) {
             let group = self.env.groups.get_mut(&id).expect("only local groups are awake");
             group.replica().set_preferred(self.leaders.preferred(id) == Some(self.env.me));
-            group.tick(now, &self.env.config, self.agenda.lease_terms(), &self.env.outbox);
-            group.safe_reads.drop_overdue(now);
-            // Sessions never read the cluster metadata.
-            if group.view().serves && id != GroupId::METADATA {
-                let newest = self.env.clock.newest_seen();
-                group.leader_state.keep_up(
-                    group.machine.last(),
-                    newest,
-                    now,
-                    self.env.config.safe_time_interval,
-                );
-            }
+            group.tick(now, &self.env.config, self.agenda.lease_terms(), &self.env.outbox, &self.env.clock);
             self.env.dirty.insert(id);
         }
         let visits_groups = !self.timers.sleep().rests() || self.timers.sleep().is_every(SWEEP_TICKS);
@@ -125,7 +114,7 @@ impl Core {
         share_usage(&mut self.env, &self.tentative, &self.eviction);
         limit_backlogs(&mut self.env);
         let has_some = |group: &Group| {
-            group.machine.as_shard().is_some_and(|shard| !shard.two_phase().is_empty()) && group.view().serves
+            group.shard().is_some_and(|shard| !shard.two_phase().is_empty()) && group.view().serves
         };
         let with_transactions: Vec<GroupId> =
             self.env.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
@@ -247,8 +236,8 @@ impl Core {
             is_routine: self.timers.is_review_routine(now),
             metadata: self.env.metadata.index(),
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
-            shard_weights: led_shards.clone().map(|(id, group)| (*id, group.machine.bytes())).collect(),
-            shard_bytes: led_shards.map(|(id, group)| (*id, group.machine.allocated_bytes())).collect(),
+            shard_weights: led_shards.clone().map(|(id, group)| (*id, group.machine().bytes())).collect(),
+            shard_bytes: led_shards.map(|(id, group)| (*id, group.machine().allocated_bytes())).collect(),
             taking_over: self.readiness.missing_votes(),
             catching_up: self.readiness.groups_behind(),
             has_caught_up: self.readiness.is_caught_up(),

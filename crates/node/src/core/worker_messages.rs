@@ -53,7 +53,7 @@ impl Core {
                 }
                 WorkerMessage::Eviction(state) => env.memory.set_eviction_elsewhere(from, state),
                 WorkerMessage::Memory(bytes) => env.memory.set_elsewhere(from, bytes),
-                WorkerMessage::Usage(usage) => env.memory.workers.set_sibling(from, usage),
+                WorkerMessage::Usage(usage) => env.memory.workers_mut().set_sibling(from, usage),
                 WorkerMessage::Ranks(ranks) => self.eviction.sibling_sampled(from, ranks, now.mono),
                 WorkerMessage::SnapshotTurn(message) => {
                     self.transfers.turn_message(env, &self.planner, message)

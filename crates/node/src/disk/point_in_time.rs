@@ -5,13 +5,12 @@
 //! or stops renewing it.
 
 use crate::env::Env;
-use group::point_in_time::{CapturedState, PointInTimeSnapshot, StoredFile};
+use group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 
@@ -40,19 +39,13 @@ impl Backups {
     /// Releases the state as of this time.
     pub(crate) fn release(&mut self, env: &mut Env, at: Timestamp) {
         self.leases.remove(&at);
-        for group in env.groups.values_mut() {
-            for snapshot in group.point_in_time_snapshots.extract_if(.., |snapshot| snapshot.at() == at) {
-                if let PointInTimeSnapshot::Kept(kept) = snapshot {
-                    kept.content.slots.into_iter().for_each(|(_, slot)| env.remains.take_slot(slot));
-                }
-            }
-        }
+        env.groups.values_mut().for_each(|group| group.release_point_in_time(at, &mut env.remains));
     }
 
     /// See `Core::point_in_time_in_memory`.
     pub(crate) fn point_in_time_in_memory<'a>(&self, env: &'a Env) -> Option<(GroupId, &'a CapturedState)> {
         let groups = env.groups.iter().filter(|_| !self.leases.is_empty());
-        let mut all = groups.flat_map(|(id, group)| group.point_in_time_snapshots.iter().map(|it| (*id, it)));
+        let mut all = groups.flat_map(|(id, group)| group.points_in_time().iter().map(|it| (*id, it)));
         all.find_map(|(id, snapshot)| match snapshot {
             PointInTimeSnapshot::Kept(kept) if kept.stored.is_none() => Some((id, &**kept)),
             _ => None,
@@ -71,7 +64,7 @@ impl Backups {
         for (id, group) in env.groups.iter() {
             let leader = group.view().leader;
             let earliest = group
-                .point_in_time_snapshots
+                .points_in_time()
                 .iter()
                 .filter(|snapshot| matches!(snapshot, PointInTimeSnapshot::Wanted(_)))
                 .map(PointInTimeSnapshot::at)
@@ -82,13 +75,5 @@ impl Backups {
                 env.outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });
             }
         }
-    }
-}
-
-/// See `Core::store_point_in_time`.
-pub(crate) fn store_point_in_time(env: &mut Env, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
-    let mut all = env.groups.get_mut(&group).into_iter().flat_map(|it| &mut it.point_in_time_snapshots);
-    if let Some(PointInTimeSnapshot::Kept(kept)) = all.find(|snapshot| snapshot.at() == at) {
-        kept.store(file).slots.into_iter().for_each(|(_, slot)| env.remains.take_slot(slot));
     }
 }

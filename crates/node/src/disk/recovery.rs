@@ -178,7 +178,7 @@ impl RecoveredCore {
                 pending.newest.insert(id, std::mem::take(&mut found.entries));
             }
             let group = recover_group(config, (id, replica), point, machine, (found, indexes))?;
-            clock.merge_committed(group.machine.last());
+            clock.merge_committed(group.machine().last());
             groups.insert(id, group);
         }
         let damaged: Vec<GroupId> = cores.iter().flat_map(|core| core.damaged.groups()).collect();
@@ -345,7 +345,7 @@ fn recover_tentative(
     let intact = groups.keys().copied().filter(|id| *id != GroupId::METADATA);
     let shards: Vec<GroupId> = intact.chain(damaged.shards()).collect();
     let committed = |id| {
-        let machine = groups.get(&id).and_then(|group| group.machine.as_shard())?;
+        let machine = groups.get(&id).and_then(|group| group.shard())?;
         Some((machine.resolved().clone(), machine.last()))
     };
     Tentative::recover(me, data_dir.number, journal, &shards, committed).map_err(StartError::Inconsistent)
@@ -415,7 +415,7 @@ fn recover_group(
         fast_paths: config.fast_paths,
     };
     let mut group = Group::new(id, Replica::new(initial), machine, hard_state, last, applied);
-    group.recorded = config.record_applied.then(Vec::new);
+    group.record_applied(config);
     Ok(group)
 }
 

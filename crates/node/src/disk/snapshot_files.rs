@@ -41,10 +41,10 @@ pub(crate) fn drive_snapshots(
     let min_log_bytes = env.config.snapshot_min_log_bytes;
     // If there is no space for one snapshot per worker, the workers take turns.
     let is_turn = env.layout.core_of_number((env.now.mono - Mono(0)).as_secs() / TURN_S) == env.layout.me;
-    let beside = if is_turn { 0 } else { env.memory.workers.elsewhere(|usage| usage.largest_bytes) };
+    let beside = if is_turn { 0 } else { env.memory.workers().elsewhere(|usage| usage.largest_bytes) };
     let has_room = |id: &GroupId| {
         let group = env.groups.get(id);
-        group.is_some_and(|group| env.disk_health.has_room_for(beside + group.machine.bytes(), &env.config))
+        group.is_some_and(|group| env.disk_health.has_room_for(beside + group.machine().bytes(), &env.config))
     };
     // The tentative journal is kept as short as a shard's log, so that a start never reads more
     // of it than the size of the data.
@@ -66,7 +66,7 @@ pub(crate) fn drive_snapshots(
 
 /// Whether deltas and reserved WAL segments would leave room for any full snapshot.
 fn may_spend_space(env: &Env) -> bool {
-    let largest_bytes = env.groups.values().map(|group| group.machine.bytes()).max().unwrap_or(0);
+    let largest_bytes = env.groups.values().map(|group| group.machine().bytes()).max().unwrap_or(0);
     !env.routing.awaits_protocol()
         && env.disk_health.has_room_for(spare_bytes(env.node_data_bytes()) + largest_bytes, &env.config)
 }

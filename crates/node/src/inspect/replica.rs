@@ -59,7 +59,7 @@ pub(crate) fn replica_key<'a>(
 ) -> Option<ReplicaKey<'a>> {
     let id = env.routing.shard_of(slot_of(key)).group();
     let group = env.groups.get(&id)?;
-    let machine = group.machine.as_shard()?;
+    let machine = group.shard()?;
     let shard = tentative.shard(id);
     let held = shard.map(|shard| shard.writes_of(machine, key));
     let unresolved = held.unwrap_or_default();

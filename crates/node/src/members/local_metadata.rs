@@ -62,7 +62,7 @@ impl std::ops::Deref for LocalMetadata {
 pub(crate) fn propose_metadata(env: &mut Env, change: Bytes) {
     let group = env.groups.get_mut(&GroupId::METADATA).filter(|group| group.view().serves);
     if let Some(group) = group {
-        group.leader_state.propose_metadata(change);
+        group.leader().propose_metadata(change);
         env.dirty.insert(GroupId::METADATA);
     }
 }
@@ -82,10 +82,9 @@ pub(crate) fn propose_migration(env: &mut Env) {
         return;
     }
     for (id, group) in env.groups.iter_mut() {
-        if group.machine.as_shard().is_some_and(|shard| shard.migration() < env.metadata.stage())
-            && group.view().serves
+        if group.shard().is_some_and(|shard| shard.migration() < env.metadata.stage()) && group.view().serves
         {
-            group.leader_state.propose_migration(env.metadata.stage());
+            group.leader().propose_migration(env.metadata.stage());
             env.dirty.insert(*id);
         }
     }

@@ -111,9 +111,9 @@ impl Planner {
             // unlimited node.
             known.nodes.retain(|node, capacity| {
                 let is_hidden = capacity.memory_limit_bytes.is_none();
-                let limit = env.memory.nodes.limit_of(*node).filter(|limit| limit.evicts || is_hidden);
+                let limit = env.memory.nodes().limit_of(*node).filter(|limit| limit.evicts || is_hidden);
                 capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
-                !is_hidden || env.memory.nodes.has_reported(*node)
+                !is_hidden || env.memory.nodes().has_reported(*node)
             });
         }
         known

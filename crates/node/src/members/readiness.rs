@@ -171,7 +171,7 @@ impl Readiness {
         // A replica that is being rebuilt asks once it has its snapshot.
         let Some(group) = group else { return false };
         if let Some(target) = catch_up.targets.get(&id) {
-            return group.machine.last() >= *target;
+            return group.machine().last() >= *target;
         }
         let read = Message::ForwardRead {
             group: id,

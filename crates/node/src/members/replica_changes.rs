@@ -64,10 +64,6 @@ pub(crate) struct ReplicaChanges {
     /// How often a leader has referred to entries that a local replica acknowledged but does not
     /// have.
     proofs_of_loss: u32,
-    /// Keys that expired while replicas that have since been removed were leaders.
-    earlier_expired_keys: u64,
-    /// The same for superseded writes.
-    earlier_superseded_writes: u64,
     /// When each remote voter last asked to be rebuilt. It is reachable but cannot vote, so a
     /// forced recovery does not count it toward a quorum. Only the replicas of its group know about
     /// it.
@@ -84,8 +80,6 @@ impl ReplicaChanges {
             damaged,
             digests: Digests::default(),
             proofs_of_loss: 0,
-            earlier_expired_keys: 0,
-            earlier_superseded_writes: 0,
             rebuild_requests: BTreeMap::new(),
         }
     }
@@ -244,23 +238,11 @@ impl ReplicaChanges {
     pub(crate) fn remove(&mut self, env: &mut Env, id: GroupId) -> Option<ReplicaId> {
         self.digests.forget(id);
         let group = env.groups.remove(&id)?;
-        self.earlier_expired_keys += group.expired_keys;
-        self.earlier_superseded_writes += group.superseded_writes;
         let replica = group.replica_ref().id();
-        if let StateMachine::Shard(shard) = group.machine {
+        if let StateMachine::Shard(shard) = group.into_machine() {
             env.remains.absorb(&mut shard.into_lazy_free());
         }
         Some(replica)
-    }
-
-    /// Keys that have expired while a present or former replica was the leader.
-    pub(crate) fn expired_keys(&self, env: &Env) -> u64 {
-        self.earlier_expired_keys + env.groups.values().map(|group| group.expired_keys).sum::<u64>()
-    }
-
-    /// Writes that were superseded while a present or former replica was the leader.
-    pub(crate) fn superseded_writes(&self, env: &Env) -> u64 {
-        self.earlier_superseded_writes + env.groups.values().map(|group| group.superseded_writes).sum::<u64>()
     }
 
     #[cfg(debug_assertions)]

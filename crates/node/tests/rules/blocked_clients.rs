@@ -93,7 +93,7 @@ fn a_watch_that_counts_as_blocked_gets_the_next_change() {
 
 #[test]
 fn a_sleeping_watch_gets_a_batch_whose_commit_time_the_shard_has_passed() {
-    story(Planted::LookoutIgnoresLocks, |cluster| {
+    story(Planted::SharedPullIgnoresLocks, |cluster| {
         let read = parse(&words("XREAD BLOCK 5000 STREAMS __change__:a $")).expect("a valid command");
         let watch =
             Request::new(Command::Changes(WatchRequest::of(&read).expect("it names a change stream")));

@@ -122,7 +122,7 @@ fn shards(groups: &mut GroupMap<Group>) -> impl Iterator<Item = &mut Group> {
 }
 
 fn changes_in(groups: &GroupMap<Group>) -> u64 {
-    groups.values().filter_map(|group| Some(group.machine.as_shard()?.earlier_versions()?.taken())).sum()
+    groups.values().filter_map(|group| Some(group.shard()?.earlier_versions()?.taken())).sum()
 }
 
 impl StableReads {
@@ -337,7 +337,7 @@ impl StableReads {
         self.is_due |= before.announced.dots != self.state.announced.dots && self.publisher.is_none();
         if before.epoch != self.state.epoch {
             (self.reported, self.is_due, self.hurry) = (None, true, None);
-            shards(ctx.groups).for_each(|group| group.machine.end_versions());
+            shards(ctx.groups).for_each(|group| group.machine_mut().end_versions());
         }
         if (before.epoch, before.is_serving, &before.cut)
             != (self.state.epoch, self.state.is_serving, &self.state.cut)
@@ -351,10 +351,10 @@ impl StableReads {
     fn update_versions(&self, groups: &mut GroupMap<Group>) {
         for group in shards(groups) {
             if self.state.keeps_versions() {
-                group.machine.begin_versions(self.own, self.seed);
-                group.machine.drop_versions(self.state.cut.time);
+                group.machine_mut().begin_versions(self.own, self.seed);
+                group.machine_mut().drop_versions(self.state.cut.time);
             } else {
-                group.machine.end_versions();
+                group.machine_mut().end_versions();
             }
         }
     }
@@ -448,9 +448,9 @@ impl StableReads {
         }
         // Dots become stable when all shards have reached their watermark.
         let at = ctx.tentative.watermarks.newest().map(|it| it.at).fold(hurry.target.hlc, Timestamp::max);
-        if at > hurry.asked && shards(ctx.groups).all(|group| group.machine.safe_time() >= hurry.asked) {
+        if at > hurry.asked && shards(ctx.groups).all(|group| group.machine().safe_time() >= hurry.asked) {
             hurry.asked = at;
-            for group in shards(ctx.groups).filter(|group| group.machine.safe_time() < at) {
+            for group in shards(ctx.groups).filter(|group| group.machine().safe_time() < at) {
                 if let Some((_, leader)) = ctx.routing.group_leader(group.id()) {
                     ctx.outbox.send(leader, Message::TimeWanted { group: group.id(), at });
                 }
@@ -473,10 +473,10 @@ impl StableReads {
         for id in all.filter(|id| self.layout.has(*id) && self.site.shards.contains(*id)) {
             let mut covered = Dots::NONE;
             if let Some(group) = ctx.groups.get_mut(&id) {
-                group.machine.begin_versions(self.own, self.seed);
+                group.machine_mut().begin_versions(self.own, self.seed);
                 // A restart must come back to the state that is reported.
                 let is_logged = ctx.takes_entries && group.log_applied(ctx.log);
-                let shard = group.machine.as_shard().expect("the group is a shard's");
+                let shard = group.shard().expect("the group is a shard's");
                 if is_logged {
                     covered = ctx.tentative.coverage(id, shard);
                 } else {
@@ -497,7 +497,7 @@ impl StableReads {
         };
         for group in shards(ctx.groups).filter(|group| self.site.shards.contains(group.id())) {
             report.time =
-                report.time.min(group.machine.stable_time(|dots| are_within(dots, &stable, self.own)));
+                report.time.min(group.machine_mut().stable_time(|dots| are_within(dots, &stable, self.own)));
         }
         report
     }
@@ -530,7 +530,7 @@ impl StableReads {
         );
         assert!(self.is_on() || !is_serving, "requests use a cut without earlier versions");
         let has_versions =
-            groups.values().any(|it| it.machine.as_shard().is_some_and(|it| it.earlier_versions().is_some()));
+            groups.values().any(|it| it.shard().is_some_and(|it| it.earlier_versions().is_some()));
         assert!(self.is_on() || !has_versions, "earlier versions would never be dropped");
     }
 }

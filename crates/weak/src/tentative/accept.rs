@@ -25,7 +25,6 @@ use super::overlays::Viewer;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
 use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, protocol_14};
 use crate::stable::Lens;
-use group::notify::served_by;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use proto::error::Failure;
@@ -43,6 +42,7 @@ use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::wire::SharedOperation;
 use shard::Committed;
 use shard::arbitration::strong_time;
+use worker::outcomes::served_by;
 use worker::weak_action::WeakAction;
 
 /// Why the origin does not accept a write.

@@ -131,17 +131,17 @@ pub struct Groups<'a>(pub &'a mut GroupMap<Group>);
 impl Groups<'_> {
     /// The state of a shard that this node replicates.
     pub(super) fn shard(&self, id: GroupId) -> Option<&ShardMachine> {
-        self.0.get(&id)?.machine.as_shard()
+        self.0.get(&id)?.shard()
     }
 
     /// Takes what a shard has recorded for the holder of its unresolved writes.
     pub(super) fn take_followed(&mut self, id: GroupId) -> Followed {
-        self.0.get_mut(&id).map(|group| group.machine.take_followed()).unwrap_or_default()
+        self.0.get_mut(&id).map(|group| group.machine_mut().take_followed()).unwrap_or_default()
     }
 
     /// The states of all shards that this node replicates.
     pub(super) fn shards(&self) -> impl Iterator<Item = &ShardMachine> {
-        self.0.values().filter_map(|group| group.machine.as_shard())
+        self.0.values().filter_map(|group| group.shard())
     }
 
     /// The Raft status of the group's local replica.
@@ -162,15 +162,12 @@ impl Groups<'_> {
     /// Whether linearizable or sequential reads wait at the group for the writes that their
     /// sessions' dots cover.
     pub(super) fn has_reads_with_dots(&self, id: GroupId) -> bool {
-        self.0
-            .get(&id)
-            .is_some_and(|group| group.safe_reads.has_dots() || group.leader_state.reads.has_dots())
+        self.0.get(&id).is_some_and(Group::has_reads_with_dots)
     }
 
     /// The state of a shard that this node leads and serves, with the leader's volatile state, for
     /// proposals.
     pub(super) fn led(&mut self, id: GroupId) -> Option<(&ShardMachine, &mut LeaderState)> {
-        let group = self.0.get_mut(&id).filter(|group| group.view().serves)?;
-        Some((group.machine.as_shard()?, &mut group.leader_state))
+        self.0.get_mut(&id)?.led_shard()
     }
 }

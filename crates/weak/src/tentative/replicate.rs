@@ -290,7 +290,7 @@ impl Tentative {
                     && shard.holdings.memory_bytes() < ctx.memory.leader_reserve_bytes(shards)
             };
             let lacks_room = is_backlog && !ctx.memory.has_room_for_peers() && !has_reserve();
-            if (lacks_room || ctx.memory.nodes.is_paused(id)) && shard.holdings.holds(origin) {
+            if (lacks_room || ctx.memory.nodes().is_paused(id)) && shard.holdings.holds(origin) {
                 // This is back-pressure: the sender repeats the write.
                 shard.turned_away.insert(origin, from);
                 return false;

@@ -121,7 +121,7 @@ impl Tentative {
         self.resend_hints(ctx);
         let snapshots = &ctx.snapshots;
         let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.config.snapshot_min_log_bytes;
-        self.tidy(ctx.log, &ctx.memory.workers, ctx.takes_entries, outgrown, |group| {
+        self.tidy(ctx.log, ctx.memory.workers(), ctx.takes_entries, outgrown, |group| {
             snapshots.durable(group)
         });
     }

@@ -15,7 +15,7 @@
 //! Invariants:
 //!
 //! * A link state is valid only while it is fresh, measured against its node's usual interval
-//!   (`pulse`). The newest one replaces the others.
+//!   (`failure_detector`). The newest one replaces the others.
 //! * There is at most one link state for each member, so `MAX_NODES` bounds the table.
 //! * A relayed frame has a hop limit and is never sent back to the previous hop.
 //! * Safety does not depend on the mesh: a wrong view loses frames, or sends them in a loop of
@@ -24,15 +24,15 @@
 //! The core handles the frames (`node/core/peer_messages.rs`), and `worker::outbox` queues
 //! them.
 
-mod pulse;
+mod failure_detector;
 mod routes;
 
+use failure_detector::{FailureDetector, LinkHealth};
 use maps::SmallMap;
 use proto::ids::{Incarnation, NodeId};
 use proto::limits::MAX_NODES;
 use proto::peer::LinkState;
 use proto::time::Mono;
-use pulse::{LinkHealth, Pulse};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ use std::time::Duration;
 #[derive(Debug)]
 struct PeerLinkState {
     state: LinkState,
-    pulse: Pulse,
+    detector: FailureDetector,
 }
 
 /// The mesh as one node sees it.
@@ -63,7 +63,7 @@ pub struct Mesh {
     hops: SmallMap<NodeId, NodeId>,
     stale: bool,
     /// Messages from other nodes since the node started.
-    pub received: u64,
+    received: u64,
 }
 
 /// The route changes found by an update.
@@ -137,7 +137,10 @@ impl Mesh {
             let Some(known) = self.states.get_mut(&node) else {
                 // The new member may have replaced one.
                 self.states.retain(|other, _| is_member(*other) || self.fresh.contains(other));
-                self.states.insert(node, PeerLinkState { state, pulse: Pulse::new(now, self.interval) });
+                self.states.insert(
+                    node,
+                    PeerLinkState { state, detector: FailureDetector::new(now, self.interval) },
+                );
                 changed_nodes.push(node);
                 continue;
             };
@@ -151,7 +154,7 @@ impl Mesh {
                 changed_nodes.push(node);
             }
             known.state = state;
-            known.pulse.beat(now, self.silence);
+            known.detector.beat(now, self.silence);
         }
         self.stale |= !changed_nodes.is_empty();
         changed_nodes
@@ -163,7 +166,7 @@ impl Mesh {
     pub fn update(&mut self, now: Mono) -> (Changes, bool) {
         for (peer, health) in &mut self.link_health {
             let timeout = match self.states.get(peer) {
-                Some(known) => known.pulse.timeout(self.interval, self.silence),
+                Some(known) => known.detector.timeout(self.interval, self.silence),
                 None => self.silence,
             };
             health.update(now, timeout);
@@ -177,7 +180,9 @@ impl Mesh {
         let fresh: BTreeSet<NodeId> = self
             .states
             .iter()
-            .filter(|(_, known)| now - known.pulse.last() <= known.pulse.timeout(self.interval, self.silence))
+            .filter(|(_, known)| {
+                now - known.detector.last() <= known.detector.timeout(self.interval, self.silence)
+            })
             .map(|(node, _)| *node)
             .collect();
         let peers_changed = hears != self.hears;
@@ -286,6 +291,17 @@ impl Mesh {
     /// is none.
     pub fn heard_by(&self, node: NodeId) -> Vec<(NodeId, u64)> {
         self.states.get(&node).map(|known| known.state.hears.clone()).unwrap_or_default()
+    }
+
+    /// Counts a message from a peer.
+    #[inline]
+    pub fn count_message(&mut self) {
+        self.received += 1;
+    }
+
+    /// How many were counted.
+    pub fn messages_received(&self) -> u64 {
+        self.received
     }
 }
 

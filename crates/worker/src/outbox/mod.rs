@@ -80,7 +80,7 @@ pub struct Outbox {
     /// The revision of the users that all pending writes of this worker are subject to.
     users_revision: u32,
     /// Messages that were sent to other nodes since the node started.
-    pub sent: u64,
+    sent: u64,
 }
 
 impl Outbox {
@@ -426,6 +426,11 @@ impl Outbox {
             first_sent_ms: now.mono.0 / 1_000_000,
             messages: Vec::new(),
         }
+    }
+
+    /// The number of messages that were sent to other nodes.
+    pub fn sent(&self) -> u64 {
+        self.sent
     }
 }
 

@@ -21,16 +21,16 @@ const STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Arrival statistics of one node's link states.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pulse {
+pub(super) struct FailureDetector {
     last: Mono,
     mean: Duration,
     deviation: Duration,
 }
 
-impl Pulse {
+impl FailureDetector {
     /// The first link state of a node has arrived. The node sends one every `interval`.
-    pub(super) fn new(now: Mono, interval: Duration) -> Pulse {
-        Pulse { last: now, mean: interval, deviation: interval / 8 }
+    pub(super) fn new(now: Mono, interval: Duration) -> FailureDetector {
+        FailureDetector { last: now, mean: interval, deviation: interval / 8 }
     }
 
     /// Records a link state. A gap is capped at `longest`, because an outage is not representative.
@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn timeout_is_three_intervals_and_grows_with_jitter() {
-        let (mut regular, mut irregular) = (Pulse::new(ms(0), INTERVAL), Pulse::new(ms(0), INTERVAL));
+        let (mut regular, mut irregular) =
+            (FailureDetector::new(ms(0), INTERVAL), FailureDetector::new(ms(0), INTERVAL));
         let mut at = 0;
         for n in 1..50 {
             regular.beat(ms(n * 100), LONGEST);

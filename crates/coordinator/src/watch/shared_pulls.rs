@@ -1,10 +1,10 @@
-//! A lookout is the one pull by which a worker follows a shard for all feeds that sleep there.
+//! A shared pull is the one pull by which a worker follows a shard for all feeds that sleep there.
 //!
 //! The leader reports the keys that change under any recorded scope, so it keeps no state for the
 //! sleepers, and a new leader needs none.
 //!
 //! Invariant: a feed that sleeps in a shard has no change there between its own position and the
-//! lookout's. A feed falls asleep only at or after the lookout's position, and is woken by a key of
+//! shared pull's. A feed falls asleep only at or after the shared pull's position, and is woken by a key of
 //! its scope before that position advances.
 
 use super::WatchContext;
@@ -19,19 +19,19 @@ use std::collections::BTreeSet;
 use std::mem::take;
 use worker::deadline::Excused;
 
-/// The number in the pulls of lookouts. Feeds and probes have greater ones.
+/// The number in shared pulls. Feeds and probes have greater ones.
 const NUMBER: u64 = 0;
 
 #[derive(Debug, Default)]
-pub(super) struct Lookouts {
-    all: SmallMap<GroupId, Lookout>,
+pub(super) struct SharedPulls {
+    all: SmallMap<GroupId, SharedPull>,
     exchange: Exchange,
     /// Whether there may be a pull to open or to repeat.
     is_dirty: bool,
 }
 
 #[derive(Debug, Default)]
-struct Lookout {
+struct SharedPull {
     /// The leader has reported all keys up to this time.
     reached: Timestamp,
     sleepers: usize,
@@ -41,52 +41,52 @@ struct Lookout {
     waiters: BTreeSet<u64>,
 }
 
-impl Lookouts {
+impl SharedPulls {
     pub(super) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
     /// The time up to which no sleeper has a change.
     pub(super) fn reached(&self, group: GroupId) -> Timestamp {
-        self.all.get(&group).map_or(Timestamp::ZERO, |lookout| lookout.reached)
+        self.all.get(&group).map_or(Timestamp::ZERO, |pull| pull.reached)
     }
 
-    /// Adds a sleeper that has all changes up to this time, unless the lookout has passed it.
+    /// Adds a sleeper that has all changes up to this time, unless the shared pull has passed it.
     pub(super) fn admit(&mut self, group: GroupId, reached: Timestamp) -> bool {
         self.is_dirty |= !self.all.contains_key(&group);
-        let lookout = self.all.entry(group).or_insert_with(|| Lookout { reached, ..Lookout::default() });
-        lookout.sleepers += usize::from(reached >= lookout.reached);
-        reached >= lookout.reached
+        let pull = self.all.entry(group).or_insert_with(|| SharedPull { reached, ..SharedPull::default() });
+        pull.sleepers += usize::from(reached >= pull.reached);
+        reached >= pull.reached
     }
 
-    /// Removes a sleeper. A lookout without any ends with its next reply.
+    /// Removes a sleeper. A shared pull without any ends with its next reply.
     pub(super) fn leave(&mut self, group: GroupId) {
-        self.all.get_mut(&group).into_iter().for_each(|lookout| lookout.sleepers -= 1);
+        self.all.get_mut(&group).into_iter().for_each(|pull| pull.sleepers -= 1);
     }
 
     /// Requests that a shard reaches a time for a sleeping feed.
     pub(super) fn want(&mut self, group: GroupId, time: Timestamp, feed: u64) {
-        let Some(lookout) = self.all.get_mut(&group) else { return };
-        self.is_dirty |= time > lookout.wanted;
-        lookout.wanted = lookout.wanted.max(time);
-        lookout.waiters.insert(feed);
+        let Some(pull) = self.all.get_mut(&group) else { return };
+        self.is_dirty |= time > pull.wanted;
+        pull.wanted = pull.wanted.max(time);
+        pull.waiters.insert(feed);
     }
 
     /// Whether a reply that begins at this time is the next one.
     pub(super) fn awaits(&self, group: GroupId, after: Timestamp) -> bool {
-        self.all.get(&group).is_some_and(|lookout| lookout.reached == after)
+        self.all.get(&group).is_some_and(|pull| pull.reached == after)
     }
 
     /// Takes the time of a reply whose feeds have been woken. Returns the feeds that waited for it.
     pub(super) fn advance(&mut self, group: GroupId, up_to: Timestamp) -> BTreeSet<u64> {
         self.exchange.close(group);
         self.is_dirty = true;
-        let Some(lookout) = self.all.get_mut(&group).filter(|lookout| lookout.sleepers > 0) else {
+        let Some(pull) = self.all.get_mut(&group).filter(|pull| pull.sleepers > 0) else {
             self.all.remove(&group);
             return BTreeSet::new();
         };
-        (lookout.reached, lookout.wanted) = (lookout.reached.max(up_to), Timestamp::ZERO);
-        take(&mut lookout.waiters)
+        (pull.reached, pull.wanted) = (pull.reached.max(up_to), Timestamp::ZERO);
+        take(&mut pull.waiters)
     }
 
     /// Lets lost pulls be repeated. Returns a shard that has not replied in time. The caller must
@@ -101,7 +101,7 @@ impl Lookouts {
         if !take(&mut self.is_dirty) {
             return;
         }
-        for (&group, Lookout { reached, wanted, .. }) in &self.all {
+        for (&group, SharedPull { reached, wanted, .. }) in &self.all {
             let kind = PullKind::Keys { after: *reached, wanted: (wanted > reached).then_some(*wanted) };
             self.exchange.open(group, kind, ctx.now, ctx.outbox.excused());
         }
@@ -111,15 +111,15 @@ impl Lookouts {
 }
 
 #[cfg(debug_assertions)]
-impl Lookouts {
+impl SharedPulls {
     /// `sleepers` has the shard of each sleeping pair.
     pub(super) fn check_invariants(&self, sleepers: impl Iterator<Item = GroupId>) {
         let mut uncounted: SmallMap<GroupId, usize> =
             self.all.iter().map(|(id, it)| (*id, it.sleepers)).collect();
         for group in sleepers {
             let count = uncounted.get_mut(&group).filter(|count| **count > 0);
-            *count.expect("no lookout would wake a feed") -= 1;
+            *count.expect("no shared pull would wake a feed") -= 1;
         }
-        assert!(uncounted.values().all(|count| *count == 0), "a lookout counts a feed that is awake");
+        assert!(uncounted.values().all(|count| *count == 0), "a shared pull counts a feed that is awake");
     }
 }
