@@ -23,7 +23,7 @@ use proto::level::Level;
 use proto::session::{Session, stranded_message};
 use proto::tentative::Watermark;
 use proto::versions::Versions;
-use worker::deadline::Excused;
+use worker::time::Excused;
 
 /// The latest reports.
 #[derive(Debug, Default)]

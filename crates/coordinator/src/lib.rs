@@ -78,10 +78,9 @@ use proto::session::TokenKey;
 use proto::subscribers::ToSubscribers;
 use proto::time::{Mono, Now};
 use std::collections::VecDeque;
-use worker::heard::HeardTimes;
-use worker::outbox::Outbox;
+use worker::levels::{HeardTimes, Watermarks};
+use worker::network::Outbox;
 use worker::outcomes::plain;
-use worker::watermarks::Watermarks;
 
 /// A reply to a client's request.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use smallvec::SmallVec;
 use std::time::Duration;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// Round trips that exceed the shortest by less than this count as equal to it.
 const SAME_DISTANCE: Duration = Duration::from_millis(1);

@@ -13,17 +13,14 @@ use maps::IdMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
-use proto::outcome;
-use proto::outcome::{Lookups, Outcome};
+use proto::outcome::{self, Lookups, Outcome};
 use proto::peer::{Message, ReadRequirement};
 use proto::session::Session;
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
-use worker::deadline::Deadline;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::round_trips::MIN_REQUEST_TIMEOUT;
+use worker::network::{MIN_REQUEST_TIMEOUT, Outbox, ResendTimer};
+use worker::time::Deadline;
 
 /// The delay before resending a rejected read.
 const RETRY_DELAY: Duration = Duration::from_millis(10);

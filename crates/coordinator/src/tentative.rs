@@ -39,11 +39,10 @@ use proto::tentative::Dot;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use worker::deadline::Deadline;
-use worker::heard::HeardTimes;
-use worker::outbox::Outbox;
+use worker::levels::{HeardTimes, WeakAction};
+use worker::network::Outbox;
 use worker::outcomes::behind;
-use worker::weak_action::WeakAction;
+use worker::time::Deadline;
 
 /// The delay before retrying after a rejection.
 const RETRY_DELAY: Duration = Duration::from_millis(10);

@@ -4,8 +4,9 @@
 //! So a replica that catches up on slow commands still serves requests and writes snapshots.
 
 use crate::applied_entry::{AppliedEntry, KeyAfterEntry};
+use crate::reads::reading;
 use crate::state_digests::EVERY_ENTRIES;
-use crate::{Group, GroupContext, reading};
+use crate::{Group, GroupContext};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};

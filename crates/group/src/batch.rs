@@ -7,10 +7,10 @@
 //! An outcome that no request waits for is held for a moment, so that it shares an append and an
 //! fsync with the part of the next batch.
 
-use super::closed_series::ClosedSeries;
-use super::proposal::Proposal;
-use super::writers_turn::WritersTurn;
 use super::{Group, GroupContext};
+use crate::leader::closed_series::ClosedSeries;
+use crate::leader::proposal::Proposal;
+use crate::leader::writers_turn::WritersTurn;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Vote};
@@ -23,8 +23,8 @@ use proto::time::Mono;
 use shard::{BatchProgress, BatchStatus, KeyLocks};
 use std::sync::Arc;
 use std::time::Duration;
-use worker::deadline::{Excused, Stopwatch};
-use worker::resend_timer::ResendTimer;
+use worker::network::ResendTimer;
+use worker::time::{Excused, Stopwatch};
 
 /// The longest time for which a leader holds an outcome that no request waits for.
 const OUTCOME_DELAY: Duration = Duration::from_millis(4);

@@ -2,7 +2,7 @@
 //! data (`node::core::bulk`).
 
 use super::{Group, GroupContext};
-use crate::leader_state::LeaderState;
+use crate::leader::leader_state::LeaderState;
 use instruments::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId};
 

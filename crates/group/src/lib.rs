@@ -1,62 +1,47 @@
-//! One Raft group on this node: its replica, its state machine, and the reads and writes that wait
-//! for them.
+//! The Raft groups of one worker. A [`Group`] owns a replica, its state machine, and the reads and
+//! writes that wait for them.
 //!
 //! The core pumps a group in each flush in which it is dirty. The pump proposes the queued writes
-//! (`propose`), starts a read round (`reading`), executes the Raft library's work (`persist`),
-//! and applies committed entries and replies to their coordinators (`apply`).
+//! ([`leader`]), starts a read round ([`reads`]), and executes the Raft library's work (`persist`).
+//! It then applies committed entries and replies to their coordinators (`apply`). [`scripts`] runs
+//! scripts, and `batch` takes part in cross-shard requests.
 //!
-//! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, and `batch` takes part in
-//! cross-shard requests. `snapshots` takes snapshots, and `snapshot_transfer` sends and receives
-//! them.
+//! The other public modules each own a task that spans all groups, such as [`snapshots`] or
+//! [`eviction`].
+//!
+//! Invariant: replicated state changes only by a committed entry or by a snapshot.
 
-pub mod applied_entry;
-pub mod batch;
+mod applied_entry;
+mod apply;
+pub mod balancing;
+mod batch;
 mod catch_up;
-pub mod channel_order;
-pub mod closed_series;
-mod deferred;
 pub mod eviction;
-pub mod leader_reads;
-pub mod leader_regions;
-pub mod leader_state;
-pub mod leadership;
+pub mod leader;
 pub mod limits;
-pub mod membership;
-pub mod point_in_time;
-mod proposal;
+mod membership;
+mod persist;
 pub mod quotas;
+pub mod reads;
 pub mod rebuild;
-pub mod registration_round;
-mod replica_reads;
-pub mod snapshot_pace;
+pub mod scripts;
 pub mod snapshot_transfer;
 pub mod snapshots;
 pub mod state_digests;
-mod waiting_pops;
+mod two_phase;
 pub mod watch_source;
 
-mod admission;
-mod apply;
-mod persist;
-mod propose;
-pub mod reading;
-mod replay_work;
-mod script_server_commands;
-pub mod scripts;
-mod tentative_window;
-mod transfer_backoff;
-mod two_phase;
-mod work_limit;
-mod writers_turn;
+pub use applied_entry::{AppliedEntry, Decision, KeyAfterEntry};
+pub use batch::vote_message;
+pub use membership::Report;
 
-use crate::applied_entry::AppliedEntry;
 use crate::batch::BatchLeader;
-use crate::leader_reads::{LeaseTerms, RENEWAL_FROM_ROUND_TRIP};
-use crate::leader_state::LeaderState;
+use crate::leader::leader_state::LeaderState;
+use crate::leader::waiting_pops::WaitingPops;
 use crate::persist::Unpersisted;
-use crate::replica_reads::SafeReads;
+use crate::reads::leader_reads::{LeaseTerms, RENEWAL_FROM_ROUND_TRIP};
+use crate::reads::replica_reads::SafeReads;
 use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
-use crate::waiting_pops::WaitingPops;
 use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
 use proto::blocking::WaitingStep;
@@ -74,17 +59,14 @@ use shard::{Interest, ShardMachine, StateMachine};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::log::HardState;
-use worker::batch_stats::BatchStats;
-use worker::changed_keys::ChangedKeys;
-use worker::clock::Clock;
-use worker::cluster_time::Step;
 use worker::config::Config;
-use worker::disk_health::needs_space;
+use worker::disk::{SharedLog, needs_space};
 use worker::event::Event;
 use worker::memory::{GroupGrowth, Memory};
-use worker::outbox::Outbox;
-use worker::shared_log::SharedLog;
-use worker::subscriber_counts::SubscriberCounts;
+use worker::network::Outbox;
+use worker::notifications::{ChangedKeys, SubscriberCounts};
+use worker::status::BatchStats;
+use worker::time::{Clock, Step};
 
 /// What a group needs to know about the worker's tentative writes.
 pub trait UnresolvedWrites {
@@ -204,7 +186,7 @@ pub struct Group {
     /// Entries applied since the simulator last took them; `None` outside of it.
     recorded: Option<Vec<AppliedEntry>>,
     /// The point-in-time snapshots that backups have requested.
-    point_in_time_snapshots: Vec<point_in_time::PointInTimeSnapshot>,
+    point_in_time_snapshots: Vec<snapshots::PointInTimeSnapshot>,
     /// The blocked clients, if this replica is the leader.
     waiting_pops: WaitingPops,
     results: PumpResults,

@@ -14,7 +14,7 @@ use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
 use storage::log::{HardState, Record};
-use worker::shared_log::SharedLog;
+use worker::disk::SharedLog;
 
 /// Work of the library that is not yet durable.
 #[derive(Debug)]

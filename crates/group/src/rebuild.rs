@@ -28,10 +28,9 @@ use shard::{Rebuild, Rebuilds, StateMachine};
 use storage::data_dir::DataDirState;
 use storage::log::{HardState, Record};
 use worker::config::Config;
+use worker::disk::SharedLog;
 use worker::event::Event;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::shared_log::SharedLog;
+use worker::network::{Outbox, ResendTimer};
 
 /// The parts of the node that rebuilding may use during one call.
 pub struct RebuildContext<'a> {

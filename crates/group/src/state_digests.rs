@@ -26,7 +26,7 @@ use proto::time::Mono;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use worker::event::Event;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// Every replica of a group hashes its state at each multiple of this many entries.
 pub(crate) const EVERY_ENTRIES: u64 = 1_024;

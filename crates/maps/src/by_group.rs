@@ -27,14 +27,17 @@ impl<T> Default for GroupMap<T> {
 }
 
 impl<T> GroupMap<T> {
+    /// The value of a group.
     pub fn get(&self, id: &GroupId) -> Option<&T> {
         self.values.get(id.0 as usize)?.as_deref().map(|(_, value)| value)
     }
 
+    /// The same, for changing it.
     pub fn get_mut(&mut self, id: &GroupId) -> Option<&mut T> {
         self.values.get_mut(id.0 as usize)?.as_deref_mut().map(|(_, value)| value)
     }
 
+    /// Whether it has this group.
     pub fn contains_key(&self, id: &GroupId) -> bool {
         self.get(id).is_some()
     }
@@ -54,20 +57,24 @@ impl<T> GroupMap<T> {
         &mut pair.1
     }
 
+    /// Adds or replaces the value of a group.
     pub fn insert(&mut self, id: GroupId, value: T) {
         self.remove(&id);
         self.get_or_insert_with(id, || value);
     }
 
+    /// Removes a group.
     pub fn remove(&mut self, id: &GroupId) -> Option<T> {
         self.ids.remove(id);
         self.values.get_mut(id.0 as usize)?.take().map(|pair| pair.1)
     }
 
+    /// The entries, in ID order.
     pub fn iter(&self) -> impl Iterator<Item = (&GroupId, &T)> + Clone {
         self.values.iter().flatten().map(|pair| (&pair.0, &pair.1))
     }
 
+    /// The same, for changing the values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&GroupId, &mut T)> {
         self.values.iter_mut().flatten().map(|pair| (&pair.0, &mut pair.1))
     }
@@ -77,14 +84,17 @@ impl<T> GroupMap<T> {
         &self.ids
     }
 
+    /// The groups, in ID order.
     pub fn keys(&self) -> impl Iterator<Item = &GroupId> {
         self.iter().map(|(id, _)| id)
     }
 
+    /// The values, in ID order.
     pub fn values(&self) -> impl Iterator<Item = &T> + Clone {
         self.iter().map(|(_, value)| value)
     }
 
+    /// The same, for changing them.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.iter_mut().map(|(_, value)| value)
     }
@@ -115,6 +125,7 @@ impl GroupSet {
         }
     }
 
+    /// Removes a group.
     pub fn remove(&mut self, id: &GroupId) {
         if let Some(word) = self.words.get_mut(id.0 as usize / 64) {
             *word &= !(1 << (id.0 % 64));
@@ -122,10 +133,12 @@ impl GroupSet {
         }
     }
 
+    /// Adds groups.
     pub fn extend(&mut self, ids: impl IntoIterator<Item = GroupId>) {
         ids.into_iter().for_each(|id| self.insert(id));
     }
 
+    /// Whether it has this group.
     #[inline]
     pub fn contains(&self, id: GroupId) -> bool {
         self.words.get(id.0 as usize / 64).is_some_and(|word| word >> (id.0 % 64) & 1 == 1)
@@ -141,6 +154,7 @@ impl GroupSet {
         GroupSet::of_words(|at| bits.word(at))
     }
 
+    /// The form in which messages carry it.
     pub fn to_bits(&self) -> GroupBits {
         GroupBits::from_words(&self.words)
     }
@@ -150,10 +164,12 @@ impl GroupSet {
         GroupSet { used: words.iter().rev().fold(0, |used, word| used << 1 | u64::from(*word != 0)), words }
     }
 
+    /// Whether it has no group.
     pub fn is_empty(&self) -> bool {
         self.used == 0
     }
 
+    /// The number of groups.
     pub fn len(&self) -> usize {
         let used = &self.words[..64 - self.used.leading_zeros() as usize];
         used.iter().map(|word| word.count_ones() as usize).sum()

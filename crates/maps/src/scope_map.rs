@@ -22,7 +22,9 @@ impl<V> Default for ScopeMap<V> {
 /// A scope in the map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum ScopeRef<'a> {
+    /// One key.
     Key(&'a [u8]),
+    /// All keys with this prefix.
     Prefix(&'a [u8]),
 }
 
@@ -41,6 +43,7 @@ impl<'a> ScopeRef<'a> {
 }
 
 impl<V> ScopeMap<V> {
+    /// The number of scopes.
     pub fn len(&self) -> usize {
         self.keys.len() + self.prefixes.len()
     }
@@ -49,6 +52,12 @@ impl<V> ScopeMap<V> {
         if matches!(scope, Scope::Key(_)) { &mut self.keys } else { &mut self.prefixes }
     }
 
+    /// Whether it has none.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The value of exactly this scope.
     pub fn get(&self, scope: &Scope) -> Option<&V> {
         match scope {
             Scope::Key(key) => self.keys.get(&key[..]),
@@ -56,6 +65,7 @@ impl<V> ScopeMap<V> {
         }
     }
 
+    /// The same, for changing it.
     pub fn get_mut(&mut self, scope: &Scope) -> Option<&mut V> {
         self.of_kind(scope).get_mut(&scope.bytes()[..])
     }
@@ -65,15 +75,18 @@ impl<V> ScopeMap<V> {
         self.of_kind(scope).insert(scope.bytes()[..].into(), value)
     }
 
+    /// Removes a scope.
     pub fn remove(&mut self, scope: &Scope) -> Option<V> {
         self.of_kind(scope).remove(&scope.bytes()[..])
     }
 
+    /// The keys in order, and then the prefixes.
     pub fn iter(&self) -> impl Iterator<Item = (ScopeRef<'_>, &V)> {
         let keys = self.keys.iter().map(|(key, value)| (ScopeRef::Key(key), value));
         keys.chain(self.prefixes.iter().map(|(prefix, value)| (ScopeRef::Prefix(prefix), value)))
     }
 
+    /// Removes the scopes for which `keeps` returns false.
     pub fn retain(&mut self, mut keeps: impl FnMut(ScopeRef<'_>, &mut V) -> bool) {
         self.keys.retain(|key, value| keeps(ScopeRef::Key(key), value));
         self.prefixes.retain(|prefix, value| keeps(ScopeRef::Prefix(prefix), value));

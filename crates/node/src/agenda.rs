@@ -4,7 +4,7 @@
 
 use crate::env::Env;
 use group::Group;
-use group::leader_reads::LeaseTerms;
+use group::reads::LeaseTerms;
 use maps::GroupSet;
 use proto::ids::GroupId;
 use worker::config::Config;

@@ -1,5 +1,5 @@
-//! Exchanges the figures on which memory budgets depend: among nodes (`worker::node_limits`),
-//! and among the workers of a node (`worker::worker_usage`).
+//! Exchanges the figures on which memory budgets depend: among nodes (`worker::memory::node_limits`),
+//! and among the workers of a node (`worker::memory::worker_usage`).
 //!
 //! Every report of a node goes through the receiver's first worker, even on the sender's own node.
 //! So all workers see the same order, and a repetition wakes only the first.
@@ -16,11 +16,10 @@ use proto::time::Mono;
 use proto::versions::Versions;
 use std::time::Duration;
 use weak::Tentative;
-use worker::ceiling::{Ceiling, Fill};
 use worker::event::Event;
 use worker::io::Output;
-use worker::siblings::messages::WorkerMessage;
-use worker::worker_usage::WorkerUsage;
+use worker::memory::{Ceiling, Fill, WorkerUsage};
+use worker::siblings::WorkerMessage;
 
 /// Reports are repeated this often, because they can be lost.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);

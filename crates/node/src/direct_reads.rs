@@ -30,8 +30,7 @@ use bytes::Bytes;
 use coordinator::{Coordinator, clear_timeout};
 use datatypes::effort::effort;
 use group::Group;
-use group::leader_reads::PendingRead;
-use group::reading::SMALL_EFFORT;
+use group::reads::{PendingRead, SMALL_EFFORT};
 use instruments::Planted;
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
@@ -48,8 +47,7 @@ use shard::{ShardMachine, query};
 use std::collections::{BTreeMap, VecDeque};
 use weak::{StableReads, Tentative};
 use worker::io::Output;
-use worker::siblings::direct_read::{DirectRead, DirectReadResult};
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::{DirectRead, DirectReadResult, WorkerMessage};
 
 /// The reads for one sibling, which replies in order.
 #[derive(Debug, Default)]

@@ -17,19 +17,15 @@ use shard::ShardMachine;
 use std::time::Duration;
 use storage::disk::{DiskJob, DiskOp, Lane};
 use storage::state::LazyFree;
-use worker::batch_stats::BatchStats;
-use worker::clock::Clock;
-use worker::cluster_time::ClusterTime;
 use worker::config::Config;
-use worker::disk_health::{DiskContext, DiskHealth};
+use worker::disk::{DiskContext, DiskHealth, SharedLog};
 use worker::event::Event;
 use worker::io::{Input, Output};
 use worker::memory::Memory;
-use worker::outbox::Outbox;
-use worker::peers::Peers;
-use worker::shared_log::SharedLog;
-use worker::siblings::Layout;
-use worker::siblings::messages::WorkerMessage;
+use worker::network::{Outbox, Peers};
+use worker::siblings::{Layout, WorkerMessage};
+use worker::status::BatchStats;
+use worker::time::{Clock, ClusterTime};
 
 /// See the module documentation.
 pub(crate) struct Env {

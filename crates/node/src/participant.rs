@@ -16,7 +16,7 @@ use proto::sequencer::{BatchMessage, HOME};
 use proto::time::Mono;
 use sequencer::{KeySource, Sequencer};
 use std::mem::discriminant;
-use worker::siblings::messages::KeySourceMessage;
+use worker::siblings::KeySourceMessage;
 
 /// The groups whose leader here delays an outcome, and the earliest time at which one is due.
 #[derive(Debug, Default)]

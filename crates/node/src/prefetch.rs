@@ -5,7 +5,7 @@
 
 use crate::env::Env;
 use group::Group;
-use group::leader_reads::PendingRead;
+use group::reads::PendingRead;
 use proto::command::{Command, Request};
 use proto::entry_run;
 use proto::ids::{ConnectionId, GroupId, RequestId};

@@ -1,5 +1,5 @@
 //! Routes Pub/Sub requests to the subscribers of all nodes, and their replies to the requester.
-//! Also exchanges the numbers of subscribers (`worker::subscriber_counts`).
+//! Also exchanges the numbers of subscribers (`worker::notifications::subscriber_counts`).
 
 use crate::env::Env;
 use coordinator::Coordinator;
@@ -7,10 +7,9 @@ use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, SubscribersStep, Subscription, ToSubscribers};
-use worker::siblings::messages::WorkerMessage;
+use worker::notifications::{CountExchange, Requester, SubscriberCounts, Subscriptions};
+use worker::siblings::WorkerMessage;
 use worker::siblings::shared_counts::SharedCounts;
-use worker::subscriber_counts::{CountExchange, SubscriberCounts};
-use worker::subscriptions::{Requester, Subscriptions};
 
 /// The subscriptions of a worker's clients. The first worker also has those of its siblings.
 #[derive(Default)]

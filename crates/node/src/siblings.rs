@@ -16,8 +16,7 @@ use proto::time::Mono;
 use std::sync::Arc;
 use weak::Tentative;
 use worker::io::Output;
-use worker::siblings::Layout;
-use worker::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};
+use worker::siblings::{Layout, NodeView, Report, WorkerBatch, WorkerMessage};
 
 /// The parts of a view for which requests may be waiting.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! Decides when a worker ticks and announces, and which of its groups take part. It finds the idle
-//! groups for `worker::sleep`, and applies its decisions to their replicas.
+//! groups for `crate::sleep`, and applies its decisions to their replicas.
 //!
 //! Invariant: ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
 //! Each group gets at most one for each flush.
 
 use crate::env::Env;
+use crate::sleep::{Changes, Offers, SWEEP_TICKS, Sleep};
 use instruments::marks::{Mark, reached};
 use maps::GroupSet;
 use proto::hlc::Timestamp;
@@ -12,7 +13,6 @@ use proto::ids::{CoordinatorId, GroupId, LogIndex};
 use proto::time::Mono;
 use weak::Tentative;
 use worker::config::Config;
-use worker::sleep::{Changes, Offers, SWEEP_TICKS, Sleep};
 
 /// The schedule of a worker's periodic work.
 pub(crate) struct Timers {

@@ -1,5 +1,5 @@
 //! Collects key changes from local replicas, siblings and other nodes, and reports them to the
-//! driver for client-side caching. `worker::changed_keys` has the invariant.
+//! driver for client-side caching. `worker::notifications::changed_keys` has the invariant.
 
 use crate::env::Env;
 use crate::limits::MAX_CHANGES_OF_SIBLING;
@@ -12,9 +12,9 @@ use proto::slots::slot_of;
 use proto::time::Mono;
 use std::collections::VecDeque;
 use std::time::Duration;
-use worker::changed_keys::{ChangedKeys, PendingChanges, all_keys_changed};
 use worker::io::{Input, Output};
-use worker::siblings::messages::WorkerMessage;
+use worker::notifications::{ChangedKeys, PendingChanges, all_keys_changed};
+use worker::siblings::WorkerMessage;
 
 /// How often this node asks for the changes of a shard that it does not replicate.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -24,8 +24,8 @@ use storage::disk::{DiskOp, Lane};
 use storage::snapshot::AssembleError;
 use storage::state::LazyFree;
 use worker::event::Event;
-use worker::outbox::Outbox;
-use worker::siblings::messages::{Priority, TurnMessage, WorkerMessage};
+use worker::network::Outbox;
+use worker::siblings::{Priority, TurnMessage, WorkerMessage};
 
 /// The first peer protocol version with `SnapshotStep::Declined`.
 const DECLINES_FROM_PROTOCOL: u8 = 15;

@@ -7,7 +7,7 @@ use proto::database::TAG_BYTES;
 use proto::ids::{CoordinatorId, GroupId};
 use proto::limits::MAX_WATCH_PREFIX_BYTES;
 use proto::watch::{Pull, PullId};
-use worker::worker_usage::elastic_share;
+use worker::memory::elastic_share;
 
 /// The histories of all shards together take at most this fraction of the memory limit, and so do
 /// their backlogs.

@@ -23,7 +23,7 @@ use proto::session::{Session, TokenKey};
 use proto::tentative::{Dot, Dots, Origin, Watermark};
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 const ME: NodeId = NodeId(1);
 const START: Incarnation = Incarnation(1);

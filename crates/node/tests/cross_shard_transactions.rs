@@ -3,7 +3,7 @@
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use group::point_in_time::PointInTimeSnapshot;
+use group::snapshots::PointInTimeSnapshot;
 use node::Core;
 use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};

@@ -2,7 +2,7 @@
 //! bug, and must then detect it.
 
 use crate::cluster::Cluster;
-use group::point_in_time::{CapturedState, PointInTimeSnapshot};
+use group::snapshots::{CapturedState, PointInTimeSnapshot};
 use instruments::Planted;
 use node::Core;
 use proto::hlc::Timestamp;

@@ -9,7 +9,7 @@ use proto::ids::{ConnectionId, NodeId};
 use proto::reply::Reply;
 use proto::resp::{Version, encode_to_bytes};
 use proto::sequencer::HOME;
-use worker::batch_stats::BatchStats;
+use worker::status::BatchStats;
 
 /// The leader of a key's shard.
 pub(crate) fn leader_of(cluster: &Cluster, key: &str) -> usize {

@@ -7,7 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::returned::ReturnReason;
 use std::sync::atomic::AtomicU64;
-use worker::batch_stats::BatchStats;
+use worker::status::BatchStats;
 
 /// A metric's name and help, and how to read it.
 type Reading<T> = (&'static str, &'static str, fn(&BatchStats) -> T);

@@ -9,7 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::ids::NodeId;
 use std::sync::atomic::AtomicU64;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 use worker::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 
 /// A name, its description, and how to read its value.

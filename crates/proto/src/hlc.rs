@@ -2,7 +2,7 @@
 //!
 //! A timestamp is a `u64`: 48 bits of wall-clock milliseconds, then 16 bits of counter. So
 //! timestamps compare as numbers, and an expiry in milliseconds can be compared with them. The
-//! clock itself, which merges and advances, is `worker::clock`.
+//! clock itself, which merges and advances, is `worker::time::clock`.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

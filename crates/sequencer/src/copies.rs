@@ -16,7 +16,7 @@ use proto::sequencer::HOME;
 use shard::ShardMachine;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
-use worker::siblings::messages::ShardCopy;
+use worker::siblings::ShardCopy;
 
 /// Whether copies are exempt from expiry. The sequencer's own shard decides, because its node's
 /// metadata may be old. A shard that still differs finds the copy of an overdue key not current.

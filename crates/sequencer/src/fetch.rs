@@ -19,8 +19,8 @@ use proto::slots::slot_of;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ShardState, decode_chunk, decode_item};
-use worker::resend_timer::ResendTimer;
-use worker::siblings::messages::{KeySourceMessage, ShardCopy, WorkerMessage};
+use worker::network::ResendTimer;
+use worker::siblings::{KeySourceMessage, ShardCopy, WorkerMessage};
 
 /// What is needed from one shard.
 #[derive(Debug, Default)]

@@ -29,8 +29,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use storage::state::{Cursor, Item, ItemRef, LazyFree, encode_chunk, encode_item};
 use worker::config::Config;
-use worker::outbox::Outbox;
-use worker::siblings::messages::{KeySourceMessage, ShardCopy, WorkerMessage};
+use worker::network::Outbox;
+use worker::siblings::{KeySourceMessage, ShardCopy, WorkerMessage};
 
 /// The keys that are added to a page at a time.
 const KEYS_PER_STEP: usize = 2;

@@ -48,7 +48,7 @@ use availability::{Availability, SHARD_TIMEOUT};
 use batch::{Batch, Progress, Stage, screen};
 use cache::CopyCache;
 use group::Group;
-use group::channel_order::Acceptance;
+use group::leader::Acceptance;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::{GroupMap, GroupSet};
@@ -68,16 +68,14 @@ use slow_batches::SlowBatches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use watches::ContendedKeys;
-use worker::batch_stats::BatchStats;
-use worker::clock::Clock;
 use worker::config::Config;
-use worker::deadline::Excused;
 use worker::event::Event;
-use worker::outbox::Outbox;
-use worker::siblings::Layout;
-use worker::siblings::messages::ShardCopy;
-use worker::subscriber_counts::SubscriberCounts;
-use worker::watermarks::Watermarks;
+use worker::levels::Watermarks;
+use worker::network::Outbox;
+use worker::notifications::SubscriberCounts;
+use worker::siblings::{Layout, ShardCopy};
+use worker::status::BatchStats;
+use worker::time::{Clock, Excused};
 
 /// A transfer is excused time while its chunks follow each other within this time, and the time
 /// that slow links and disks add.

@@ -24,7 +24,7 @@ use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
 use storage::state::{Item, encode_chunk, for_log};
-use worker::resend_timer::ResendTimer;
+use worker::network::ResendTimer;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;

@@ -7,8 +7,7 @@
 //! would split into two groups that wait for each other's batches.
 
 use crate::limits::{MAX_BATCH_BYTES, MAX_SEQUENCER_QUEUE, MAX_SEQUENCER_QUEUE_BYTES};
-use group::channel_order::{Acceptance, AcceptedWrites};
-use group::closed_series::{ClosedSeries, longest_wait};
+use group::leader::{Acceptance, AcceptedWrites, ClosedSeries, longest_wait};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::error::Failure;
@@ -23,9 +22,9 @@ use proto::time::Mono;
 use shard::DedupTable;
 use std::collections::VecDeque;
 use std::time::Duration;
-use worker::deadline::{Deadline, Excused, MAX_ALLOWANCE};
 use worker::limits::MAX_BATCH_REQUESTS;
 use worker::outcomes::{failure_for, plain};
+use worker::time::{Deadline, Excused, MAX_ALLOWANCE};
 
 /// The longest time for which the queue waits for further requests.
 const MAX_GATHER_DELAY: Duration = Duration::from_millis(4);

@@ -20,7 +20,7 @@ use proto::sequencer::{BatchMessage, FetchedItem};
 use proto::shipped::{Answer, Answers, Call, CallResult, Calls, CallsWanted};
 use std::collections::BTreeMap;
 use storage::state::decode_item;
-use worker::resend_timer::ResendTimer;
+use worker::network::ResendTimer;
 
 const UNITS_PER_BYTE: u64 = 4;
 

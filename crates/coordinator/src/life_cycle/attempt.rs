@@ -22,17 +22,16 @@ use proto::ids::GroupId;
 use proto::level::Level;
 use proto::log_entry::EntryAction;
 use proto::ops::{Read, Step};
-use proto::outcome;
-use proto::outcome::{Lookups, Outcome, WrittenKey};
+use proto::outcome::{self, Lookups, Outcome, WrittenKey};
 use proto::peer::ReadRequirement;
 use proto::returned::Series;
 use proto::sequencer::{CrossShardRequest, SEQUENCER_CHANNEL};
 use proto::session::Session;
 use proto::tentative::Dot;
 use std::ops::Range;
-use worker::disk_health::no_room;
+use worker::disk::no_room;
+use worker::levels::WeakAction;
 use worker::outcomes::{behind, no_quorum};
-use worker::weak_action::WeakAction;
 
 /// Identifies one part of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

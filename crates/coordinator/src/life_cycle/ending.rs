@@ -31,7 +31,7 @@ use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
 use proto::tentative::Dot;
 use proto::time::Mono;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 use worker::outcomes::no_quorum;
 
 /// How an attempt has ended.

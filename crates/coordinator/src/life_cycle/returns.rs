@@ -25,7 +25,7 @@ use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 use worker::outcomes::{failure_for, plain};
 
 /// The delay before a request for an unavailable shard is sent again.

@@ -1,7 +1,7 @@
 //! The deadline of a request, and how the steps of its ladder divide the time until then.
 //!
 //! The time counts from the request's arrival, or from the last success of its connection before
-//! its first step. A default deadline waits for slow commands (`worker::deadline`), but a step that
+//! its first step. A default deadline waits for slow commands (`worker::time::deadline`), but a step that
 //! ends before the deadline does not.
 
 use crate::write_channel::WriteChannel;
@@ -13,8 +13,8 @@ use proto::ops::{BitmapWrite, KeyWrite, ListWrite, SortedSetWrite, Write};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::time::Duration;
-use worker::deadline::{Deadline, Excused};
 use worker::limits::DEFAULT_DEADLINE_MS;
+use worker::time::{Deadline, Excused};
 
 /// A reading of the worker's clocks.
 #[derive(Clone, Copy, Debug, Default)]

@@ -25,8 +25,7 @@ use proto::level::{Ladder, LadderStep, Level};
 use proto::limits::MAX_DEADLINE_MS;
 use proto::log_entry::EntryAction;
 use proto::ops::{keys_of_read, keys_of_write};
-use proto::outcome;
-use proto::outcome::{Achieved, Outcome};
+use proto::outcome::{self, Achieved, Outcome};
 use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::Session;
@@ -34,9 +33,9 @@ use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 use std::num::NonZeroU32;
 use std::time::Duration;
-use worker::deadline::Deadline;
+use worker::levels::WeakAction;
 use worker::limits::DEFAULT_DEADLINE_MS;
-use worker::weak_action::WeakAction;
+use worker::time::Deadline;
 
 /// A request with a shorter deadline could miss it before it has a timer. The frontend leaves a
 /// command that it has queued at least this much of the default deadline.

@@ -19,11 +19,10 @@ use proto::session::Session;
 use proto::tentative::{Dot, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
-use worker::deadline::Deadline;
 use worker::limits::DEFAULT_DEADLINE_MS;
-use worker::outbox::Outbox;
-use worker::siblings::messages::OwnWrite;
-use worker::siblings::messages::Precedents;
+use worker::network::Outbox;
+use worker::siblings::{OwnWrite, Precedents};
+use worker::time::Deadline;
 
 /// A probe is dropped after this long, and repeated if a request still needs it.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(DEFAULT_DEADLINE_MS);

@@ -31,9 +31,8 @@ use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use worker::siblings::messages::OwnWrite;
-use worker::watermarks::Watermarks;
-use worker::weak_action::WeakAction;
+use worker::levels::{Watermarks, WeakAction};
+use worker::siblings::OwnWrite;
 
 /// Stands for the request of a probe. No request has this number.
 pub(super) const PROBE: PartId = PartId { record: RecordId(0), part: 0 };

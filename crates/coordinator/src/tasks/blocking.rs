@@ -1,7 +1,7 @@
 //! Blocking commands: BLPOP, BLMOVE, BZPOPMIN, XREAD BLOCK and related commands.
 //!
 //! The client's node tracks the wait; nothing is logged. Leaders only keep a list of clients to
-//! wake (`group::waiting_pops`), and clients register again after a failover. A woken client pops
+//! wake (`group::leader::waiting_pops`), and clients register again after a failover. A woken client pops
 //! with an ordinary strong write, or reads. If another client was faster, it keeps its position in
 //! the queue.
 //!
@@ -34,9 +34,8 @@ use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use worker::outbox::Outbox;
+use worker::network::{Outbox, ResendTimer};
 use worker::outcomes::plain;
-use worker::resend_timer::ResendTimer;
 
 /// The progress of a blocking command.
 #[derive(Debug)]
@@ -94,7 +93,7 @@ pub(crate) struct Registrations {
     unconfirmed: BTreeMap<(GroupId, RecordId), ResendTimer>,
     /// Registrations to cancel, with the leader that holds each.
     over: Vec<(GroupId, NodeId, RecordId)>,
-    /// Leaders that wait for a registration without keys: new ones (`group::registration_round`),
+    /// Leaders that wait for a registration without keys: new ones (`group::leader::registration_round`),
     /// and those that still hold registrations from an earlier incarnation of this node.
     asking: BTreeSet<(GroupId, NodeId)>,
     /// Whether the leader of some group may have changed.

@@ -37,8 +37,8 @@ use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
+use worker::levels::Watermarks;
 use worker::outcomes::plain;
-use worker::watermarks::Watermarks;
 
 /// The acknowledged writes of a connection.
 #[derive(Debug, Default)]

@@ -24,7 +24,7 @@ use proto::session::NEW_SESSION;
 use proto::time::Mono;
 use proto::watch::{PullId, Pulled, WatchRequest};
 use std::time::Duration;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 use worker::outcomes::plain;
 
 /// The shard of a stream's name may be one that the watch does not need, so it may lack a quorum.

@@ -9,9 +9,8 @@ use proto::peer::Message;
 use proto::time::Mono;
 use proto::watch::{HOLD, Pull, PullId, PullKind, Scope};
 use std::time::Duration;
-use worker::deadline::{Deadline, Excused, MAX_ALLOWANCE};
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
+use worker::network::{Outbox, ResendTimer};
+use worker::time::{Deadline, Excused, MAX_ALLOWANCE};
 
 /// The shards that have keys of a scope.
 pub(super) fn groups_of(scope: &Scope, routing: &Routing) -> Vec<GroupId> {

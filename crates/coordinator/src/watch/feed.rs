@@ -25,7 +25,7 @@ use proto::watch::{
 };
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
-use worker::deadline::Excused;
+use worker::time::Excused;
 
 /// The size of the pages of all shards together. It can be twice this when idle shards wake.
 const PULL_BYTES: usize = 2 * 1024 * 1024;

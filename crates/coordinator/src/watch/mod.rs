@@ -38,7 +38,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
 use watcher::{Reader, ReaderState, Terms, Watcher};
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// How often pulls are checked for lost replies and new leaders.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,8 +59,11 @@ pub(crate) struct WatchContext<'a> {
 /// How much of their limits the watches of a worker use.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WatchUsage {
+    /// The pulls of its feeds and probes, one for each shard.
     pub pulls: usize,
+    /// The changes that it has buffered.
     pub buffer_bytes: usize,
+    /// The requests that wait.
     pub waiting: usize,
 }
 

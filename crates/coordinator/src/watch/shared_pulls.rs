@@ -17,7 +17,7 @@ use proto::time::Mono;
 use proto::watch::{PullId, PullKind, Scope};
 use std::collections::BTreeSet;
 use std::mem::take;
-use worker::deadline::Excused;
+use worker::time::Excused;
 
 /// The number in shared pulls. Feeds and probes have greater ones.
 const NUMBER: u64 = 0;

@@ -5,7 +5,7 @@ use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation};
 use proto::time::Mono;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// The channels by group, including `SEQUENCER_CHANNEL`.
 #[derive(Debug, Default)]

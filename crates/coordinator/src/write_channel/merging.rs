@@ -17,7 +17,7 @@ use proto::ops::{StringWrite, Write};
 use proto::returned::Series;
 use proto::time::Mono;
 use std::ops::Range;
-use worker::deadline::Excused;
+use worker::time::Excused;
 
 /// The newest entries of a channel, while further SETs may join them.
 #[derive(Debug, Default)]

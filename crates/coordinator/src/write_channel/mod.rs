@@ -43,11 +43,10 @@ use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
 use withdrawals::Withdrawals;
-use worker::deadline::{Deadline, Excused};
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
-use worker::outbox::Outbox;
+use worker::network::{Outbox, ResendTimer};
 use worker::outcomes::no_quorum;
-use worker::resend_timer::ResendTimer;
+use worker::time::{Deadline, Excused};
 
 /// The shortest delay before retrying after a rejection.
 const RETRY_DELAY: Duration = Duration::from_millis(10);

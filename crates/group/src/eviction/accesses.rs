@@ -29,6 +29,7 @@ impl Eviction {
         });
     }
 
+    /// Sends the recorded accesses to the other replicas of their shards.
     pub fn report_accesses(&mut self, ctx: &mut EvictionContext<'_>) {
         self.accessed.sort_by_key(|(group, _)| *group);
         for of_group in self.accessed.chunk_by(|a, b| a.0 == b.0) {

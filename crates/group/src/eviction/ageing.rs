@@ -3,7 +3,7 @@
 //! If each shard aged by its own accesses, a busy and an idle shard would have the same counts.
 //! Each worker converts its accesses into *steps*, and the steps of all workers make the epoch.
 
-use worker::worker_usage::Workers;
+use worker::memory::Workers;
 
 const ACCESSES_PER_KEY: u64 = 10;
 const STEPS_PER_EPOCH: u64 = 16;

@@ -31,10 +31,8 @@ use std::time::Duration;
 use storage::state::prefetch;
 use threshold::Threshold;
 use worker::memory::Memory;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::siblings::messages::WorkerMessage;
-use worker::siblings::ranks::Ranks;
+use worker::network::{Outbox, ResendTimer};
+use worker::siblings::{Ranks, WorkerMessage};
 
 /// After this long, victims no longer hold back those of other shards.
 const VICTIM_TIMEOUT: Duration = Duration::from_millis(100);
@@ -50,10 +48,15 @@ const SPARED_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The state that eviction may use.
 pub struct EvictionContext<'a> {
+    /// The monotonic clock and cluster time.
     pub now: Now,
+    /// The worker's replicas.
     pub groups: &'a mut GroupMap<Group>,
+    /// The replicas and leaders of all shards.
     pub routing: &'a Routing,
+    /// The memory limit and its use.
     pub memory: &'a mut Memory,
+    /// Messages to send.
     pub outbox: &'a mut Outbox,
 }
 
@@ -91,6 +94,7 @@ pub struct Eviction {
 }
 
 impl Eviction {
+    /// Eviction that is off. The seed determines its samples.
     pub fn new(seed: u64) -> Eviction {
         Eviction {
             settings: EvictionSettings::default(),
@@ -136,6 +140,7 @@ impl Eviction {
         self.ageing.steps()
     }
 
+    /// Records the summary of another worker's sample.
     pub fn sibling_sampled(&mut self, from: CoreId, ranks: Arc<Ranks>, now: Mono) {
         if ranks.has_progressed && self.spared.is_some() {
             self.stalled_since = None;
@@ -280,6 +285,7 @@ impl Eviction {
 
 #[cfg(debug_assertions)]
 impl Eviction {
+    /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self) {
         assert!(self.is_on() || self.chosen.is_empty(), "keys are evicted without a policy");
         assert!(self.is_on() || self.next_sample.is_none(), "a timer runs that no flush will reset");

@@ -14,7 +14,7 @@ use proto::eviction::{EvictionSettings, Order};
 use proto::ids::GroupId;
 use shard::ShardMachine;
 use storage::state::ItemRef;
-use worker::siblings::ranks::{Rank, Ranks};
+use worker::siblings::{Rank, Ranks};
 
 pub(super) const CANDIDATES_PER_VICTIM: usize = 8;
 const MIN_SAMPLE_KEYS: usize = 64;

@@ -14,8 +14,8 @@ use proto::ids::CoreId;
 use proto::time::Mono;
 use std::sync::Arc;
 use std::time::Duration;
-use worker::siblings::ranks::{QUANTILES, Rank, Ranks};
-use worker::worker_usage::Workers;
+use worker::memory::Workers;
+use worker::siblings::{QUANTILES, Rank, Ranks};
 
 /// How long a sample describes a worker's keys.
 const LIFETIME: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ impl Threshold {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use worker::worker_usage::WorkerUsage;
+    use worker::memory::WorkerUsage;
 
     #[test]
     fn the_worker_with_most_data_spares_its_hot_keys_until_its_sibling_is_overdue() {

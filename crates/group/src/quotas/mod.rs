@@ -20,7 +20,7 @@ use proto::quota::QuotaUse;
 use proto::time::Mono;
 use std::time::Duration;
 use worker::config::Config;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// The time between two reports while a shard uses half of its quota, and otherwise.
 const PRESSED_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,10 +40,15 @@ fn is_pressed(used_bytes: u64, quota_bytes: u64) -> bool {
 
 /// The state that quotas may use.
 pub struct QuotaContext<'a> {
+    /// The monotonic clock.
     pub now: Mono,
+    /// The memory that this node allows for bookkeeping.
     pub budget_bytes: u64,
+    /// The worker's replicas.
     pub groups: &'a GroupMap<Group>,
+    /// The replicas and leaders of all shards.
     pub routing: &'a Routing,
+    /// Messages to send.
     pub outbox: &'a mut Outbox,
 }
 

@@ -1,7 +1,7 @@
 //! Executes the commands that a script calls, with Redis's rules for scripts.
 
 use super::{ELSEWHERE, Run};
-use crate::script_server_commands;
+use crate::scripts::server_commands;
 use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::number::parse_i64;
@@ -15,7 +15,7 @@ use proto::subscribers::ToSubscribers;
 use proto::versions::UPGRADE_INCOMPLETE;
 use shard::dump;
 use shard::restore::{self, Restore};
-use worker::subscriber_counts::SubscriberCounts;
+use worker::notifications::SubscriberCounts;
 
 /// The data as one script of a program sees it.
 pub(super) struct ScriptData<'a, 'b> {
@@ -148,7 +148,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             {
                 Some(error)
             }
-            _ => Some(script_server_commands::reply(row, argv, self.time_ms())),
+            _ => Some(server_commands::reply(row, argv, self.time_ms())),
         }
     }
 }

@@ -19,6 +19,7 @@ mod calls;
 mod charging;
 mod originals;
 mod remote;
+mod server_commands;
 mod shipped;
 mod steps;
 mod unnamed_keys;
@@ -42,7 +43,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::ShardState;
 use unnamed_keys::Flush;
-use worker::subscriber_counts::SubscriberCounts;
+use worker::notifications::SubscriberCounts;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
 /// writes. The previous release compares the whole text below protocol 14, so it must not change.

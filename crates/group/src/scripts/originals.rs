@@ -16,6 +16,7 @@ pub trait Originals {
     /// Whether any key that was loaded may be remote.
     fn has_remote_keys(&self) -> bool;
 
+    /// Whether a key's value stays on another node, so that its calls must be shipped.
     fn is_remote(&self, key: &Bytes) -> bool;
 
     /// The size of a remote key's value.

@@ -15,8 +15,8 @@ use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
 use std::time::Duration;
-use worker::outbox::Outbox;
-use worker::siblings::messages::Priority;
+use worker::network::Outbox;
+use worker::siblings::Priority;
 
 /// How long an offer waits if it cannot be declined. Its leader keeps overwritten data meanwhile.
 const MAX_HOLD: Duration = Duration::from_secs(2);
@@ -60,14 +60,17 @@ pub struct Claims {
 }
 
 impl Claims {
+    /// The groups that need a snapshot.
     pub fn groups(&self) -> Vec<GroupId> {
         self.claims.keys().copied().collect()
     }
 
+    /// How far a group's snapshot is, if it needs one.
     pub fn stage(&self, group: GroupId) -> Option<Stage> {
         self.claims.get(&group).map(|claim| claim.stage)
     }
 
+    /// Whether this is the ticket of the group's current request for a turn.
     pub fn has_ticket(&self, group: GroupId, ticket: u64) -> bool {
         self.claims.get(&group).is_some_and(|claim| claim.ticket == ticket)
     }

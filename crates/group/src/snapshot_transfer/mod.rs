@@ -3,7 +3,7 @@
 //! The leader offers a manifest: each slot with its digest. The follower's node decides when to
 //! fetch it (`claims`, `turns`), and then replies with the slots that it lacks. It skips those that
 //! it already has, including those left by an interrupted transfer. The leader sends the tables and
-//! slots in pieces, as fast as the link's send window allows (`worker::send_window`).
+//! slots in pieces, as fast as the link's send window allows (`worker::network::send_window`).
 //!
 //! The follower saves the slots as they arrive (`partial_files`). When it has all of them, it
 //! writes an ordinary snapshot file. It passes the snapshot to the Raft library only when that file
@@ -35,9 +35,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
 use storage::state::{LazyFree, ShardLoader, ShardState, SlotState};
-use worker::deadline::{Deadline, Excused};
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 use worker::status::TransferStatus;
+use worker::time::{Deadline, Excused};
 
 /// A transfer without progress for this long has failed.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -474,6 +474,7 @@ impl SnapshotTransfers {
 
 #[cfg(debug_assertions)]
 impl SnapshotTransfers {
+    /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self, claims: &Claims) {
         for group in self.incoming.keys() {
             assert_eq!(claims.stage(*group), Some(Stage::Running), "group {group} fetches out of turn");

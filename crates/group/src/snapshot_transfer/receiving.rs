@@ -13,7 +13,7 @@ use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::snapshot::{AssembleError, SlotAssembler, SlotPiece, SnapshotWriter};
 use storage::state::{ShardLoader, SlotState};
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// The largest slot that a peer may send. There is no bound here: the memory limit bounds what a
 /// node can hold.

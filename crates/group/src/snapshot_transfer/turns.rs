@@ -8,7 +8,7 @@
 //! Invariant: each group has at most one request.
 
 use proto::ids::GroupId;
-use worker::siblings::messages::Priority;
+use worker::siblings::Priority;
 
 #[derive(Debug)]
 struct Request {
@@ -34,6 +34,7 @@ impl Turns {
         }
     }
 
+    /// Ends a group's turn, or its wait for one.
     pub fn release(&mut self, group: GroupId) {
         self.requests.retain(|request| request.group != group);
     }
@@ -72,6 +73,7 @@ impl Turns {
         self.requests.iter().filter(|request| !request.is_granted).count()
     }
 
+    /// Panics if an invariant of this type is violated.
     #[cfg(debug_assertions)]
     pub fn check_invariants(&self) {
         let groups: std::collections::BTreeSet<_> = self.requests.iter().map(|it| it.group).collect();

@@ -7,8 +7,8 @@
 mod reply;
 
 use crate::Group;
+use crate::leader::proposal::Proposal;
 use crate::limits::MAX_HELD_PULLS;
-use crate::proposal::Proposal;
 use maps::{GroupMap, GroupSet, SmallMap};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex};
@@ -18,8 +18,8 @@ use proto::watch::{HOLD, Page, Pull, PullId, PullKind, Pulled, Scope};
 use shard::ShardMachine;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use worker::clock::Clock;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
+use worker::time::Clock;
 
 /// How often a pull proposes the entries that it waits for.
 const PROPOSAL_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,8 +30,11 @@ const SCOPES_PER_ENTRY: usize = 256;
 
 /// The state that serving pulls may use.
 pub struct SourceContext<'a> {
+    /// The monotonic clock and cluster time.
     pub now: Now,
+    /// The hybrid logical clock.
     pub clock: &'a mut Clock,
+    /// Messages to send.
     pub outbox: &'a mut Outbox,
     /// The size of each shard's history.
     pub history_bytes: u64,
@@ -68,6 +71,7 @@ struct HeldPull {
 }
 
 impl Sources {
+    /// Whether no shard has pulls to serve.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
@@ -156,7 +160,8 @@ impl Sources {
     pub fn resize_histories(&mut self, bytes: u64, groups: &mut GroupMap<Group>, dirty: &mut GroupSet) {
         self.history_bytes = Some(bytes);
         for (id, group) in groups.iter_mut() {
-            if group.machine.history().is_some_and(|it| it.max_bytes() != bytes) && group.view().serves {
+            if group.machine.change_history().is_some_and(|it| it.max_bytes() != bytes) && group.view().serves
+            {
                 group.leader_state.propose_history_size(bytes);
                 dirty.insert(*id);
             }
@@ -252,6 +257,7 @@ impl HeldPull {
 
 #[cfg(debug_assertions)]
 impl Sources {
+    /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self) {
         for source in self.all.values() {
             assert!((1..=MAX_HELD_PULLS).contains(&source.pulls.len()), "a source has no pulls or too many");

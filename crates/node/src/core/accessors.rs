@@ -10,8 +10,8 @@ use crate::inspect::whole_node::Probe;
 use crate::members::protocol_version::may_raise_version;
 use bytes::Bytes;
 use consensus::View;
-use group::applied_entry::AppliedEntry;
-use group::point_in_time::{CapturedState, PointInTimeSnapshot, StoredFile};
+use group::AppliedEntry;
+use group::snapshots::{CapturedState, PointInTimeSnapshot, StoredFile};
 use instruments::Planted;
 use instruments::fast_paths::FastPath;
 use metadata::bootstrap::BootstrapSet;
@@ -28,10 +28,10 @@ use proto::time::Now;
 use shard::ShardMachine;
 use std::sync::Arc;
 use std::time::Duration;
+use worker::levels::StableReport;
+use worker::notifications::SubscriberCounts;
 use worker::siblings::Layout;
-use worker::stable_cut::StableReport;
 use worker::status::{KeyLocation, LocalKey};
-use worker::subscriber_counts::SubscriberCounts;
 
 /// The state of requests and messages changes with every flush, and is small.
 const CONTROL_CHECK_INTERVAL: u64 = 16;

@@ -2,7 +2,7 @@
 //!
 //! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
-//! not sent to that node again meanwhile, and the time is excused ([`worker::deadline`]). So is the
+//! not sent to that node again meanwhile, and the time is excused ([`worker::time::deadline`]). So is the
 //! time in which the sequencer transfers a large value. The weak writes of a busy worker's siblings
 //! stop waiting for it.
 //!
@@ -19,7 +19,7 @@ use proto::peer::Announce;
 use proto::time::Mono;
 use std::time::Duration;
 use worker::io::{Busy, Input};
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::WorkerMessage;
 
 /// A report covers this much time. The driver repeats it more often.
 const REPORT_SPAN: Duration = Duration::from_millis(100);

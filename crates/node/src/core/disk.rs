@@ -12,7 +12,7 @@ use group::rebuild::RebuiltReplica;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 use storage::disk::{JobId, JobResult};
-use worker::disk_health::fatal_disk_message;
+use worker::disk::fatal_disk_message;
 use worker::event::Event;
 use worker::io::{Input, Output};
 

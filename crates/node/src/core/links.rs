@@ -13,7 +13,7 @@ use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;
 use proto::peer::{LinkState, Message};
 use worker::event::Event;
-use worker::siblings::messages::{RouteChange, WorkerMessage};
+use worker::siblings::{RouteChange, WorkerMessage};
 
 impl Core {
     /// The driver has a link to this peer.

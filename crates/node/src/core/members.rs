@@ -16,7 +16,7 @@ use storage::log::Record;
 use storage::metadata_copy;
 use worker::event::Event;
 use worker::io::Output;
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::WorkerMessage;
 
 impl Core {
     /// Advances the addition and removal of this worker's replicas.

@@ -60,6 +60,7 @@ use crate::members::planner::{Planner, request_change};
 use crate::members::readiness::Readiness;
 use crate::members::replica_changes::ReplicaChanges;
 use crate::members::revocations::Revocations;
+use crate::mesh::Mesh;
 use crate::participant::Participant;
 use crate::prefetch::prefetch_committed;
 use crate::pubsub::PubSub;
@@ -88,8 +89,7 @@ use std::time::Duration;
 use storage::disk::Lane;
 use weak::{StableReads, Tentative};
 use worker::io::{Input, Output};
-use worker::mesh::Mesh;
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::WorkerMessage;
 
 /// The flush interval while deleted data remains to be freed.
 const FREE_INTERVAL: Duration = Duration::from_millis(1);

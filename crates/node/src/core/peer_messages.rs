@@ -11,10 +11,11 @@ use crate::key_ownership::owns_keys;
 use crate::members::local_metadata::metadata_wanted;
 use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
+use crate::sleep::Offers;
 use crate::watches::pull_arrived;
 use bytes::Bytes;
 use coordinator::{ReadReply, Rejection};
-use group::leader_reads::PendingRead;
+use group::reads::PendingRead;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::GroupSet;
@@ -30,8 +31,7 @@ use proto::time::Mono;
 use shard::Rebuild;
 use std::time::Duration;
 use worker::io::{Input, Output};
-use worker::siblings::messages::WorkerMessage;
-use worker::sleep::Offers;
+use worker::siblings::WorkerMessage;
 
 impl Core {
     /// Handles a frame from the link to `from`, which created or relayed it.

@@ -6,10 +6,9 @@
 use crate::core::Core;
 use crate::direct_reads::{forwarded_read, read_not_taken};
 use datatypes::grows;
-use group::batch::vote_message;
-use group::channel_order::Acceptance;
-use group::leader_reads::PendingRead;
-use group::registration_round;
+use group::leader::{Acceptance, registration_round};
+use group::reads::PendingRead;
+use group::vote_message;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use proto::batch::{BatchId, BatchPart, PartRejection};
@@ -30,10 +29,10 @@ use shard::split::counted_writes;
 use shard::{ChannelOrder, ShardMachine};
 use std::time::Duration;
 use weak::{Weak, WeakRequest};
-use worker::deadline::Deadline;
-use worker::disk_health::growth_rejection;
+use worker::disk::growth_rejection;
+use worker::levels::WeakAction;
 use worker::outcomes::served_by;
-use worker::weak_action::WeakAction;
+use worker::time::Deadline;
 
 impl Core {
     /// Handles a write that a coordinator has forwarded to the group's leader.

@@ -19,6 +19,7 @@ use crate::disk::start_error::StartError;
 use crate::env::Env;
 use crate::members::local_metadata::LocalMetadata;
 use crate::members::replica_changes::ReplicaChanges;
+use crate::mesh::Mesh;
 use crate::siblings::Siblings;
 use crate::timers::Timers;
 use crate::transfers::Transfers;
@@ -38,14 +39,12 @@ use storage::disk::Disk;
 use storage::log::LogError;
 use storage::state::LazyFree;
 use weak::StableReads;
-use worker::cluster_time::ClusterTime;
 use worker::config::Config;
-use worker::disk_health::DiskHealth;
+use worker::disk::DiskHealth;
 use worker::memory::Memory;
-use worker::mesh::Mesh;
-use worker::outbox::Outbox;
-use worker::peers::Peers;
-use worker::siblings::messages::Precedents;
+use worker::network::{Outbox, Peers};
+use worker::siblings::Precedents;
+use worker::time::ClusterTime;
 
 impl PendingEntries {
     /// Completes the logs of the replicas. `cores` are all workers of the node, in order.

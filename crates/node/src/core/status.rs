@@ -14,10 +14,9 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::time::Now;
 use std::time::Duration;
 use storage::log::Log;
-use worker::batch_stats::BatchStats;
 use worker::status::{
-    BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
-    RoundTripStatus, ShardStatus, Status, TransferStatus,
+    BatchStats, BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus,
+    RequestIdStatus, RoundTripStatus, ShardStatus, Status, TransferStatus,
 };
 
 /// A copy of one worker's part of the status and statistics, which any thread can combine.

@@ -15,6 +15,7 @@ use crate::log_retention::trim_logs;
 use crate::members::local_metadata::propose_migration;
 use crate::members::planner::{register, register_region};
 use crate::members::protocol_version::offered_version;
+use crate::sleep::SWEEP_TICKS;
 use crate::watches::{limit_backlogs, resize_histories};
 use group::Group;
 use group::eviction::Eviction;
@@ -23,9 +24,8 @@ use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::sequencer::HOME;
 use std::time::Duration;
-use worker::disk_health::DiskHealth;
-use worker::siblings::messages::{Report, WorkerMessage};
-use worker::sleep::SWEEP_TICKS;
+use worker::disk::DiskHealth;
+use worker::siblings::{Report, WorkerMessage};
 
 /// A blocked client outlasts a partition of this length.
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(1_500);

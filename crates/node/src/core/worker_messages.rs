@@ -5,7 +5,7 @@ use crate::pubsub::reply_to_requester;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::Now;
 use worker::io::{Input, Output};
-use worker::siblings::messages::{NodeView, WorkerBatch, WorkerMessage};
+use worker::siblings::{NodeView, WorkerBatch, WorkerMessage};
 
 impl Core {
     pub(super) fn receive_worker_batch(

@@ -1,11 +1,11 @@
-//! Point-in-time snapshots of all local shards, for backups (`group::point_in_time`).
+//! Point-in-time snapshots of all local shards, for backups (`group::snapshots::point_in_time`).
 //!
 //! The core asks the leaders for a later entry, so that an idle shard does not delay a backup. Each
 //! backup has its own snapshot, identified by its time. A snapshot is released when its backup ends
 //! or stops renewing it.
 
 use crate::env::Env;
-use group::point_in_time::{CapturedState, PointInTimeSnapshot};
+use group::snapshots::{CapturedState, PointInTimeSnapshot};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::peer::Message;

@@ -38,13 +38,12 @@ use storage::log::{
 use storage::snapshot::{self, Partial, SnapshotError};
 use storage::state::SlotState;
 use weak::{Tentative, skip_released_numbers};
-use worker::clock::Clock;
 use worker::config::Config;
+use worker::disk::{JOURNAL, Journals, SharedLog};
 use worker::event::Event;
-use worker::shared_log::journal_entry::JOURNAL;
-use worker::shared_log::{Journals, SharedLog};
+use worker::levels::Cut;
 use worker::siblings::Layout;
-use worker::stable_cut::Cut;
+use worker::time::Clock;
 
 /// Everything that startup reads from the data directory for one worker.
 pub(crate) struct RecoveredCore {

@@ -20,7 +20,7 @@ use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
 use weak::Tentative;
 use worker::event::Event;
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::WorkerMessage;
 
 /// A batch that is being written.
 #[derive(Debug)]

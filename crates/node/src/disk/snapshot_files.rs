@@ -6,16 +6,15 @@
 use crate::disk::jobs::Purpose;
 use crate::env::Env;
 use crate::transfers::Transfers;
-use group::snapshot_pace::{LogPressure, is_bloated, reused_log_bytes, spare_bytes};
-use group::snapshots::{Snapshots, UrgentSnapshots};
+use group::snapshots::{LogPressure, Snapshots, UrgentSnapshots, is_bloated, reused_log_bytes, spare_bytes};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::GroupId;
 use proto::time::Mono;
 use storage::disk::Lane;
 use weak::{StableReads, Tentative};
+use worker::disk::JOURNAL;
 use worker::event::Event;
-use worker::shared_log::journal_entry::JOURNAL;
 
 /// When disk space is short, how many seconds each worker has it exclusively.
 const TURN_S: u64 = 2;

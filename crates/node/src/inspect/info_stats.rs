@@ -6,7 +6,7 @@
 
 use proto::outcome::Lookups;
 use std::time::Duration;
-use worker::batch_stats::BatchStats;
+use worker::status::BatchStats;
 
 /// The statistics of one worker or node. Counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use crate::inspect::info_stats::InfoStats;
 use crate::inspect::replica::ReplicaKey;
 use bytes::Bytes;
 use consensus::View;
-use group::point_in_time::PointInTimeSnapshot;
+use group::snapshots::PointInTimeSnapshot;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;

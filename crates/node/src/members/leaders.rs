@@ -1,19 +1,18 @@
 //! Decides where each group should be led, and hands over the leaderships that belong elsewhere.
 //!
-//! Leaders avoid slow nodes (`worker::slowness`). The first worker finds those by their round
+//! Leaders avoid slow nodes (`worker::network::slowness`). The first worker finds those by their round
 //! trips, and exchanges reports with its peers. Nodes are compared only within their region, so
 //! distance alone is not slowness.
 
 use crate::env::Env;
 use crate::shutdown::Shutdown;
 use crate::transfers::Transfers;
-use group::leader_regions::LeaderRegions;
-use group::leadership::Leadership;
+use group::balancing::{LeaderRegions, Leadership};
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::time::Mono;
 use worker::event::Event;
-use worker::slowness::{Detector, Tally};
+use worker::network::{Detector, Tally};
 
 /// The preferred leaders, and the rankings from which they follow.
 #[derive(Default)]

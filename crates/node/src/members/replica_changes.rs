@@ -23,7 +23,7 @@ use crate::env::Env;
 use crate::members::forced_recovery;
 use crate::shutdown::Shutdown;
 use coordinator::Coordinator;
-use group::membership::Report;
+use group::Report;
 use group::state_digests::{DigestContext, Digests};
 use instruments::Planted;
 use maps::SmallMap;
@@ -39,8 +39,7 @@ use storage::disk::Lane;
 use storage::snapshot;
 use worker::event::Event;
 use worker::io::Output;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
+use worker::network::{Outbox, ResendTimer};
 
 /// How long a request shows that its replica is waiting.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(5);

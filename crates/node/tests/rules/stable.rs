@@ -19,7 +19,7 @@ use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use worker::io::Input;
-use worker::stable_cut::{RestartCause, StableStatus};
+use worker::levels::{RestartCause, StableStatus};
 
 /// The node that is cut off.
 const AWAY: usize = 1;

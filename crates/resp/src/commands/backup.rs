@@ -13,7 +13,7 @@
 use crate::state::context::Context;
 use crate::support::backups::{self, next_bytes};
 use bytes::Bytes;
-use group::point_in_time::{CapturedState, PointInTimeSnapshot};
+use group::snapshots::{CapturedState, PointInTimeSnapshot};
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
 use proto::reply::Reply;

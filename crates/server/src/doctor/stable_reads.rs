@@ -3,7 +3,7 @@
 use super::finding::{Finding, Kind, node_list};
 use super::status::StableReads;
 use super::survey::Survey;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 
 /// Why a node lacks stable reads, and the remedy.
 const CAUSES: [(&str, &str, &str); 6] = [

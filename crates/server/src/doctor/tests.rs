@@ -549,7 +549,7 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
     );
     assert_contains(&notes("off", true), "--stable-reads auto");
     assert_contains(&notes("paused-for-stall", true), "having waited five seconds");
-    let cause = worker::stable_cut::RestartCause::Memory;
+    let cause = worker::levels::RestartCause::Memory;
     let restarted = json!({ "status": "starting", "is_used": true, "restart_cause": cause });
     let cluster = Cluster::of(3).at(2, |status| status["stable_reads"] = restarted);
     assert_contains(&cluster.survey().report().notes[0].to_string(), "too much memory");

@@ -7,7 +7,7 @@ use proto::commands::{parse_request, resolve};
 use proto::reply::Reply;
 use proto::time::Mono;
 use resp::Relayer;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 
 impl Driver {
     /// Sends fault commands to the nodes, and their results to the clients.

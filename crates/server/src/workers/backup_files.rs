@@ -6,7 +6,7 @@
 
 use crate::disk::{free_bytes, private};
 use bytes::Bytes;
-use group::point_in_time::StoredFile;
+use group::snapshots::StoredFile;
 use node::Core;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;

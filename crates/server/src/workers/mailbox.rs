@@ -11,7 +11,7 @@ use resp::FrontendMessage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use worker::siblings::messages::WorkerBatch;
+use worker::siblings::WorkerBatch;
 
 /// A message between worker threads.
 pub(crate) enum ThreadMessage {

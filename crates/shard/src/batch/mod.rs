@@ -3,7 +3,7 @@
 //! `BatchPrepare` stores the shard's part and locks its keys (`locks`). The leader then runs the
 //! part on copies and votes (`trial`). `BatchOutcome` applies or drops the part (`trial`); in the
 //! home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a locked
-//! key (`group::admission`).
+//! key (`group::leader::admission`).
 //!
 //! Locked keys still expire, so the part saves the item of a key that is about to. Large values
 //! follow their part in chunks (`staged`).

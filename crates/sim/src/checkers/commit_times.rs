@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use checker::{History, OpName};
-use group::applied_entry::AppliedEntry;
+use group::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;

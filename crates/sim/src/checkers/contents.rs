@@ -17,7 +17,7 @@ use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::is_offline_key;
 use crate::world::id_of;
 use bytes::Bytes;
-use group::applied_entry::AppliedEntry;
+use group::AppliedEntry;
 use node::Core;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};

@@ -7,7 +7,7 @@
 
 use crate::runner::verdict::Failure;
 use checker::{Application, ExactlyOnce, LogAgreement, LogObservation};
-use group::applied_entry::AppliedEntry;
+use group::AppliedEntry;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};

@@ -15,7 +15,7 @@ use crate::workload::operations::in_history;
 use crate::world::id_of;
 use crate::world::schedule::Instant;
 use checker::{Ending, Fate};
-use group::applied_entry::{AppliedEntry, Decision};
+use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;

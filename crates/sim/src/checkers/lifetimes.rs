@@ -19,7 +19,7 @@ use crate::workload::offline::elements::{
     Element, elements_in, elements_of, elements_of_item, is_offline_key,
 };
 use bytes::Bytes;
-use group::applied_entry::{AppliedEntry, Decision};
+use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{EntryAction, LogEntry};

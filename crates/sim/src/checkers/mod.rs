@@ -56,7 +56,7 @@ use crate::world::cores::Node;
 use crate::world::schedule::Instant;
 use crate::world::{World, id_of};
 use checker::{Fate, History, OpName, Record, Status};
-use group::applied_entry::AppliedEntry;
+use group::AppliedEntry;
 use instruments::marks::Mark;
 use metadata::bootstrap::BootstrapSet;
 use node::Core;

@@ -11,7 +11,7 @@ use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::{Element, elements_of, elements_of_item, is_offline_key};
 use crate::world::id_of;
 use bytes::Bytes;
-use group::applied_entry::{AppliedEntry, Decision};
+use group::{AppliedEntry, Decision};
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::tentative::Dot;
 use shard::arbitration::Verdict;

@@ -3,7 +3,7 @@
 
 use super::lifetimes::Contents;
 use super::used_ids::Attempt;
-use group::applied_entry::{AppliedEntry, Decision};
+use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::lifetime::{Found, Supplied};
 use proto::ops::{KeyWrite, Write};

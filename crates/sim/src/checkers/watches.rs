@@ -11,7 +11,7 @@ use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use crate::world::schedule::Instant;
 use bytes::Bytes;
-use group::applied_entry::{AppliedEntry, KeyAfterEntry};
+use group::{AppliedEntry, KeyAfterEntry};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::stream_id::StreamId;

@@ -16,7 +16,7 @@ use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
-use group::point_in_time::{CapturedState, PointInTimeSnapshot};
+use group::snapshots::{CapturedState, PointInTimeSnapshot};
 use metadata::map::ShardPlacement;
 use node::restore::empty_shard;
 use proto::hlc::Timestamp;

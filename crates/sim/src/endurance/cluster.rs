@@ -19,7 +19,7 @@ use proto::slots::slot_of;
 use std::rc::Rc;
 use std::time::Duration;
 use worker::io::Input;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 
 /// The end of a state whose end is not known yet.
 pub(super) const FOREVER: Instant = Instant(u64::MAX / 2);

@@ -16,7 +16,7 @@ use metadata::settings::{self, REPLACE_AFTER, STABLE_READS};
 use metadata::state::Change;
 use proto::level::Level::{self, Causal, Eventual, Linearizable, Sequential};
 use std::ops::Range;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 
 /// The region of each node. The last shop has two.
 const REGIONS: [usize; 9] = [0, 0, 0, 1, 2, 3, 4, 5, 5];

@@ -14,7 +14,7 @@ use metadata::state::Change;
 use node::Core;
 use std::collections::BTreeMap;
 use worker::io::Input;
-use worker::stable_cut::StableStatus;
+use worker::levels::StableStatus;
 
 /// How long the operator waits for anything, in nanoseconds. Far less than the default time until
 /// a node counts as lost.

@@ -14,7 +14,7 @@ use super::random::Random;
 use super::slow_commands::{LongTurn, Timed, time_for};
 use crate::clients::sockets::SocketId;
 use bytes::BytesMut;
-use group::applied_entry::AppliedEntry;
+use group::AppliedEntry;
 use node::{Core, WholeNode};
 use proto::ids::CoreId;
 use proto::reply::Reply;

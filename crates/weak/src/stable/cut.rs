@@ -5,7 +5,7 @@ use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Origin};
-use worker::stable_cut::{Cut, are_within};
+use worker::levels::{Cut, are_within};
 
 /// What one request may see.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl Lens {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use worker::stable_cut::meet;
+    use worker::levels::meet;
 
     fn dots(all: &[(u64, u64)]) -> Dots {
         all.iter().map(|&(node, number)| Dot { origin: Origin::first_of(NodeId(node)), number }).collect()

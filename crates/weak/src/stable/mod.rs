@@ -40,13 +40,12 @@ use proto::time::{Mono, Now};
 use publisher::Publisher;
 use site::Site;
 use std::time::Duration;
-use worker::outbox::Outbox;
-use worker::shared_log::SharedLog;
-use worker::siblings::Layout;
-use worker::siblings::messages::WorkerMessage;
-use worker::stable_cut::{
+use worker::disk::SharedLog;
+use worker::levels::{
     Cut, Publication, ShardsReport, StableMessage, StableReport, StableStatus, are_within, meet,
 };
+use worker::network::Outbox;
+use worker::siblings::{Layout, WorkerMessage};
 
 /// How often a worker tells the first that its clients make causal requests.
 const USE_REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -24,7 +24,7 @@ use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use worker::stable_cut::{Cut, Publication, ShardsReport, StableStatus, meet};
+use worker::levels::{Cut, Publication, ShardsReport, StableStatus, meet};
 
 /// The shortest time between two cuts, unless a request waits.
 const CUT_INTERVAL: Duration = Duration::from_millis(20);

@@ -8,7 +8,7 @@ use metadata::settings::StableReadsMode;
 use proto::hlc::Timestamp;
 use proto::time::Mono;
 use std::time::Duration;
-use worker::stable_cut::{RestartCause, StableStatus};
+use worker::levels::{RestartCause, StableStatus};
 
 /// With the setting `auto`, how long after the last causal request stable reads stay on.
 pub(super) const USE_LASTS: Duration = Duration::from_secs(3_600);

@@ -9,7 +9,7 @@
 //! listed the origin, so the next replica lists it too (`shard::origins`).
 //!
 //! With stable reads, a causal write has seen only what its lens shows. It still follows all
-//! commits of which its node has heard (`worker::heard`), so it need not wait for them.
+//! commits of which its node has heard (`worker::levels::heard`), so it need not wait for them.
 //!
 //! An origin does not accept a write if the shard does not list the origin, if that would break its
 //! promise (`gc_floor`), or if there is no room. Such a write consumes no number, nor does a
@@ -42,8 +42,8 @@ use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::wire::SharedOperation;
 use shard::Committed;
 use shard::arbitration::strong_time;
+use worker::levels::WeakAction;
 use worker::outcomes::served_by;
-use worker::weak_action::WeakAction;
 
 /// Why the origin does not accept a write.
 enum NotAccepted {

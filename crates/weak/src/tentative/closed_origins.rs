@@ -22,7 +22,7 @@ use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{LAST_NUMBER, Origin, Watermark};
 use std::collections::BTreeSet;
-use worker::resend_timer::ResendTimer;
+use worker::network::ResendTimer;
 
 /// The responses that a leader has about origins that are gone.
 #[derive(Debug, Default)]

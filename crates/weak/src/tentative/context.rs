@@ -9,7 +9,7 @@
 use crate::stable::StableReads;
 use consensus::View;
 use group::Group;
-use group::leader_state::LeaderState;
+use group::leader::LeaderState;
 use group::rebuild::RebuildingReplicas;
 use group::snapshots::Snapshots;
 use maps::{GroupMap, GroupSet};
@@ -20,16 +20,14 @@ use proto::ids::{GroupId, NodeId};
 use proto::tentative::Watermark;
 use proto::time::Now;
 use shard::{Followed, ShardMachine};
-use worker::clock::Clock;
-use worker::cluster_time::ClusterTime;
 use worker::config::Config;
+use worker::disk::SharedLog;
 use worker::event::Event;
-use worker::heard::HeardTimes;
+use worker::levels::{HeardTimes, WeakAction};
 use worker::memory::Memory;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 use worker::outcomes::GrowthRejection;
-use worker::shared_log::SharedLog;
-use worker::weak_action::WeakAction;
+use worker::time::{Clock, ClusterTime};
 
 /// The parts of the node that one call can access.
 pub struct TentativeContext<'a> {

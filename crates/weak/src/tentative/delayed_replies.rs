@@ -13,7 +13,7 @@ use super::{PendingReply, TentativeContext, WeakRequest};
 use crate::limits::MAX_DELAYED_REPLIES;
 use proto::ids::GroupId;
 use proto::time::Mono;
-use worker::outbox::Outbox;
+use worker::network::Outbox;
 
 /// The replies that are ready apart from this delay, each with its end.
 #[derive(Debug, Default)]

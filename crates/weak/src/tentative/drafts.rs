@@ -32,7 +32,7 @@ use proto::tentative::Dots;
 use shard::arbitration::{REPLY_IS_VALUE, is_there};
 use shard::query;
 use storage::state::{ItemRef, ShardState};
-use worker::weak_action::WeakAction;
+use worker::levels::WeakAction;
 
 /// With a request ID, the replies are logged too, and all must fit in a peer's frame.
 const MAX_TRANSACTION_BYTES: usize = MAX_COLLECTION_REPLY_BYTES;

@@ -26,9 +26,9 @@ use proto::tentative::{Origin, Watermark};
 use shard::{ShardMachine, speaks_for};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use worker::resend_timer::ResendTimer;
-use worker::shared_log::journal_entry::JournalEntry;
-use worker::watermarks::Watermarks;
+use worker::disk::JournalEntry;
+use worker::levels::Watermarks;
+use worker::network::ResendTimer;
 
 /// The time between two requests while they cannot raise the gc floor past a history, or while the
 /// shard has only a few records of strong writes.

@@ -23,9 +23,8 @@ use proto::peer::Message;
 use proto::tentative::Operation;
 use shard::{ShardMachine, earliest_attempt};
 use std::time::Duration;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::shared_log::journal_entry::JournalEntry;
+use worker::disk::JournalEntry;
+use worker::network::{Outbox, ResendTimer};
 
 /// The members that a leader asks for a promise in one round. Each promise is a write to a disk,
 /// so the members of a large cluster take turns.

@@ -44,11 +44,10 @@ use proto::tentative::{Dot, Dots, Heard, LAST_NUMBER, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use shard::StateMachine;
+use worker::disk::JournalEntry;
+use worker::levels::{WeakAction, needs_strong_level};
 use worker::memory::Memory;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::shared_log::journal_entry::JournalEntry;
-use worker::weak_action::{WeakAction, needs_strong_level};
+use worker::network::{Outbox, ResendTimer};
 
 /// The hints of one shard.
 #[derive(Debug, Default)]

@@ -31,10 +31,9 @@ use proto::tentative::{Dot, Operation};
 use proto::wire::SharedOperation;
 use std::collections::BTreeMap;
 use storage::log::{Record, RecoveredGroup};
-use worker::shared_log::SharedLog;
-use worker::shared_log::journal_entry::{JOURNAL, JournalEntry};
-use worker::stable_cut::Cut;
-use worker::worker_usage::Workers;
+use worker::disk::{JOURNAL, JournalEntry, SharedLog};
+use worker::levels::Cut;
+use worker::memory::Workers;
 
 /// The mark is written once it releases this many entries.
 const MARK_STEP: u64 = 4_096;

@@ -25,7 +25,7 @@ use proto::lifetime::{ValueSummary, ValuesReport};
 use proto::peer::Message;
 use proto::slots::slot_of;
 use proto::tentative::{Dots, Origin};
-use worker::shared_log::journal_entry::JournalEntry;
+use worker::disk::JournalEntry;
 
 impl Tentative {
     /// Handles the removal of a shard's local replica.

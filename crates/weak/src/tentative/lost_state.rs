@@ -15,7 +15,7 @@ use proto::ids::{LogIndex, Term};
 use proto::limits::MAX_CORES;
 use proto::peer::{ConsensusEntry, EntryKind};
 use storage::log::{Log, RecoveredGroup};
-use worker::shared_log::journal_entry::{JOURNAL, JournalEntry};
+use worker::disk::{JOURNAL, JournalEntry};
 
 /// Appends an entry to the recovered journal and to the WAL that skips those numbers.
 ///

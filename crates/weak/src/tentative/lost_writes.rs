@@ -11,7 +11,7 @@
 //! This does not apply to a shard that was never recovered. There a missing write always arrives,
 //! or its origin is closed (`closed_origins`).
 
-use group::leader_state::LeaderState;
+use group::leader::LeaderState;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use proto::tentative::{Dot, Dots, Operation, Origin};

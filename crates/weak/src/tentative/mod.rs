@@ -59,6 +59,7 @@ mod renewals;
 mod replicate;
 mod request_queue;
 mod retransmit;
+mod seen_forwards;
 mod shared_origin;
 mod shares;
 mod stable_views;
@@ -77,6 +78,7 @@ pub use weak_requests::{Weak, WeakRequest};
 pub use context::{Groups, TentativeContext};
 pub use lost_state::skip_released_numbers;
 
+use crate::tentative::seen_forwards::SeenForwards;
 use delayed_replies::DelayedReplies;
 use group::UnresolvedWrites;
 use hints::Hints;
@@ -95,11 +97,10 @@ use shard::{Interest, ShardMachine};
 use std::collections::VecDeque;
 use storage::log::RecoveredGroup;
 use streams::{StreamId, Streams};
-use worker::resend_timer::ResendTimer;
-use worker::seen_forwards::SeenForwards;
-use worker::shared_log::journal_entry::JournalEntry;
+use worker::disk::JournalEntry;
+use worker::levels::Watermarks;
+use worker::network::ResendTimer;
 use worker::siblings::Layout;
-use worker::watermarks::Watermarks;
 
 /// An effect that waits until the journal is durable.
 #[derive(Debug)]

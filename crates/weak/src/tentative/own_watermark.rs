@@ -16,7 +16,7 @@ use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{LAST_NUMBER, PendingWatermark, Watermark};
 use std::collections::BTreeSet;
-use worker::siblings::messages::WorkerMessage;
+use worker::siblings::WorkerMessage;
 
 /// The record of this origin's own writes.
 #[derive(Debug, Default)]

@@ -34,11 +34,10 @@ use proto::tentative::{Dot, LAST_NUMBER, Origin, PendingWatermark, Watermark};
 use proto::time::Mono;
 use shard::ShardMachine;
 use std::collections::{BTreeMap, BTreeSet};
+use worker::levels::Watermarks;
 use worker::limits::MAX_WATERMARKS_PER_ORIGIN;
-use worker::resend_timer::ResendTimer;
-use worker::siblings::messages::WorkerMessage;
-use worker::siblings::origin::Prefix;
-use worker::watermarks::Watermarks;
+use worker::network::ResendTimer;
+use worker::siblings::{Prefix, WorkerMessage};
 
 /// This many pending watermarks that arrived last are kept, because the link may break after any.
 const RECENT_ARRIVALS: u64 = MAX_WATERMARKS_PER_ORIGIN as u64 / 4;

@@ -19,7 +19,7 @@ use proto::peer::RejectReason;
 use proto::session::Session;
 use proto::time::Mono;
 use std::time::Duration;
-use worker::deadline::{Deadline, Excused, Stopwatch};
+use worker::time::{Deadline, Excused, Stopwatch};
 
 /// How long a causal read waits for a log entry that expires a key.
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);

@@ -21,9 +21,8 @@ use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
 use std::time::Duration;
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
-use worker::shared_log::journal_entry::JOURNAL;
+use worker::disk::JOURNAL;
+use worker::network::{Outbox, ResendTimer};
 
 /// After this many timeouts without progress, a holder no longer relies on a live origin. That node
 /// may have lost the writes with its data directory.

@@ -29,9 +29,8 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoreId, LogIndex};
 use std::collections::VecDeque;
-use worker::outbox::Outbox;
-use worker::siblings::messages::WorkerMessage;
-use worker::siblings::origin::{OriginMessage, OriginShare, Progress};
+use worker::network::Outbox;
+use worker::siblings::{OriginMessage, OriginShare, Progress, WorkerMessage};
 
 /// Whether a worker may number writes. The first always may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,10 +6,8 @@
 use instruments::Planted;
 use maps::SmallMap;
 use proto::ids::CoreId;
-use worker::outbox::Outbox;
-use worker::siblings::Layout;
-use worker::siblings::messages::WorkerMessage;
-use worker::siblings::origin::{OriginMessage, OriginShare, Progress};
+use worker::network::Outbox;
+use worker::siblings::{Layout, OriginMessage, OriginShare, Progress, WorkerMessage};
 
 #[derive(Debug, Default)]
 struct Sibling {

@@ -1,7 +1,7 @@
 //! What this node has sent of the unresolved writes to each replica, and what it sends next.
 //!
 //! A *stream* has the writes of one origin in one shard, for one peer. All streams to a peer share
-//! its send window (`worker::send_window`). The writes of an origin enter it in the order of
+//! its send window (`worker::network::send_window`). The writes of an origin enter it in the order of
 //! their numbers, across shards, so a link that breaks leaves the peer with a prefix of them.
 //!
 //! A stream goes back only on evidence: its link broke, or the peer reports that it lacks a write
@@ -21,8 +21,7 @@ use proto::time::Mono;
 use proto::wire::SharedOperation;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
+use worker::network::{Outbox, ResendTimer};
 
 /// The peer, the origin and the shard of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

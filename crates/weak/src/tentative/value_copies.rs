@@ -33,8 +33,7 @@ use shard::arbitration::{Forecast, forecast};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::state::{Item, encode_item, for_log};
-use worker::outbox::Outbox;
-use worker::resend_timer::ResendTimer;
+use worker::network::{Outbox, ResendTimer};
 
 /// How many later writes are checked when a request is sent.
 const LOOK_AHEAD: usize = 8 * MAX_COPIES_WANTED;

@@ -28,8 +28,8 @@ use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use shard::ShardMachine;
-use worker::deadline::Deadline;
-use worker::weak_action::WeakAction;
+use worker::levels::WeakAction;
+use worker::time::Deadline;
 
 /// A causal or eventual request.
 #[derive(Debug)]

@@ -10,7 +10,9 @@ use proto::reply::Reply;
 /// The parameters of a fast-path read, other than its keys.
 #[derive(Clone, Copy, Debug)]
 pub struct DirectRead {
+    /// The key's shard.
     pub group: GroupId,
+    /// The requested level.
     pub level: Level,
     /// The time of its session, which has no dots.
     pub session: Timestamp,
@@ -21,13 +23,18 @@ pub struct DirectRead {
 /// The result of a fast-path read.
 #[derive(Debug)]
 pub struct DirectReadResult {
+    /// The reply for the client.
     pub reply: Reply,
+    /// The state from which it was read.
     pub certificate: Certificate,
+    /// The level that was reached.
     pub level: Level,
     /// The time of the session afterwards.
     pub session: Timestamp,
     /// The safe time of the state that was read.
     pub safe: Timestamp,
+    /// How old that state can be.
     pub age_ms: u64,
+    /// Hits and misses, for the statistics.
     pub lookups: Lookups,
 }

@@ -1,27 +1,27 @@
 //! Messages between the workers of a node. They are never serialized, and are opaque to drivers.
 
-use crate::clock::Clock;
-use crate::cluster_time::ClusterTime;
-use crate::disk_health::DiskHealth;
+use crate::disk::disk_health::DiskHealth;
+use crate::disk::shared_log::LogStats;
 use crate::io::{Input, Output, record_weight_bytes};
+use crate::levels::stable_cut::StableMessage;
+use crate::memory::worker_usage::WorkerUsage;
 use crate::memory::{EvictionState, WorkerMemory};
-use crate::outbox::{Routes, weight_bytes};
-use crate::peers::Peers;
-use crate::shared_log::LogStats;
+use crate::network::outbox::{Routes, weight_bytes};
+use crate::network::peers::Peers;
+use crate::network::slowness::Tally;
+use crate::notifications::subscriber_counts::SubscriberCounts;
+use crate::notifications::subscriptions::Requester;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::siblings::origin::{OriginMessage, Prefix};
 use crate::siblings::ranks::Ranks;
-use crate::sleep::has_only_offers;
-use crate::slowness::Tally;
-use crate::stable_cut::StableMessage;
-use crate::subscriber_counts::SubscriberCounts;
-use crate::subscriptions::Requester;
-use crate::worker_usage::WorkerUsage;
+use crate::time::clock::Clock;
+use crate::time::cluster_time::ClusterTime;
 use bytes::Bytes;
 use maps::{GroupSet, SmallMap};
 use metadata::state::MetadataState;
 use proto::batch::BatchId;
 use proto::changed_keys::Change;
+use proto::frame::{Frame, FrameCores, HEADER_BYTES};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
 use proto::ops::Read;
@@ -30,17 +30,20 @@ use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use storage::log::Record;
 use storage::state::{Item, ShardState};
 
 /// All messages from one flush of a worker to one sibling.
 #[derive(Debug)]
 pub struct WorkerBatch {
+    /// The sender.
     pub from: CoreId,
     /// The sender's clock, which the receiver merges.
     pub clock: Clock,
+    /// What the sender's clients have learnt since its last batch.
     pub precedents: Option<Arc<Precedents>>,
+    /// The messages, in order.
     pub worker_messages: Vec<WorkerMessage>,
 }
 
@@ -104,6 +107,7 @@ impl WorkerBatch {
 /// One message from a worker to another.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
+#[allow(missing_docs, reason = "the comment of a variant explains its fields")]
 pub enum WorkerMessage {
     /// A protocol message from the sender, or from a peer that sent it to the wrong worker.
     Message(CoordinatorId, Message),
@@ -199,11 +203,17 @@ pub enum RouteChange {
 pub struct NodeView {
     /// Whether the receiver must act on it now.
     pub is_urgent: bool,
+    /// The time on which a majority agrees.
     pub time: ClusterTime,
+    /// Which peers respond.
     pub peers: Peers,
+    /// The nodes that leaders avoid.
     pub slow_nodes: Tally,
+    /// The next hop to each peer.
     pub routes: Routes,
+    /// Whether the disk has space and keeps up.
     pub disk_health: DiskHealth,
+    /// The size and progress of the WAL.
     pub log: LogStats,
 }
 
@@ -237,13 +247,17 @@ pub struct Report {
 /// One key of an acknowledged weak write.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnWrite {
+    /// The key's shard.
     pub group: GroupId,
+    /// The write.
     pub dot: Dot,
+    /// The key's hash.
     pub hash: u64,
 }
 
 /// A message between the worker of a group and the first worker.
 #[derive(Clone, Copy, Debug)]
+#[allow(missing_docs, reason = "the comment of a variant explains its fields")]
 pub enum TurnMessage {
     /// Asks for a turn, or changes its priority. `bytes` is the size of the local replica.
     Request { group: GroupId, ticket: u64, bytes: u64, priority: Priority },
@@ -268,6 +282,7 @@ pub enum Priority {
 
 /// A message between the sequencer and another worker of its node.
 #[derive(Debug)]
+#[allow(missing_docs, reason = "the comment of a variant explains its fields")]
 pub enum KeySourceMessage {
     /// The sequencer needs a state of this shard that is at least this new.
     Wanted { group: GroupId, since: Timestamp },
@@ -278,6 +293,7 @@ pub enum KeySourceMessage {
 /// All keys of a shard, from a sibling's replica or from another node.
 #[derive(Debug)]
 pub struct ShardCopy {
+    /// Its keys.
     pub state: ShardState,
     /// The items that have expired under a lock.
     pub saved: BTreeMap<Bytes, Item>,
@@ -285,4 +301,34 @@ pub struct ShardCopy {
     pub as_of: Timestamp,
     /// The last batch that the replica had applied.
     pub last_applied: BatchId,
+}
+
+/// Whether a frame has nothing but offers, by its number of messages and the tag of the first.
+fn has_only_offers(frame: &[u8]) -> bool {
+    static SAMPLE: LazyLock<Bytes> = LazyLock::new(|| frame_of(vec![no_offers()]));
+    frame.get(HEADER_BYTES..HEADER_BYTES + 2) == SAMPLE.get(HEADER_BYTES..HEADER_BYTES + 2)
+}
+
+fn no_offers() -> Message {
+    Message::Idle { leads: Default::default(), follows: Default::default() }
+}
+
+fn frame_of(messages: Vec<Message>) -> Bytes {
+    let (source, destination, cores) = (NodeId(0), NodeId(0), FrameCores::default());
+    Frame { version: 0, source, destination, cores, hops_left: 0, first_sent_ms: 0, messages }.encode()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_frame_with_any_other_message_is_urgent() {
+        let some: GroupSet = [GroupId(900)].into_iter().collect();
+        let (offers, ping) =
+            (Message::Idle { leads: some.to_bits(), follows: some.to_bits() }, Message::Ping { sent_ns: 0 });
+        let frames = [vec![offers.clone()], vec![offers, ping.clone()], vec![ping], vec![]].map(frame_of);
+        assert!(frames[0][HEADER_BYTES + 1] < 0x80, "the tag has one byte");
+        assert_eq!(frames.map(|frame| has_only_offers(&frame)), [true, false, false, false]);
+    }
 }

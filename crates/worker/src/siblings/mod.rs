@@ -8,11 +8,19 @@
 //! This file assigns groups and messages to workers. See also `node/core/worker_messages.rs`
 //! (dispatch), `shared_log` (the shared WAL) and `tentative::shared_origin` (the shared origin).
 
-pub mod direct_read;
-pub mod messages;
-pub mod origin;
-pub mod ranks;
+pub(crate) mod direct_read;
+pub(crate) mod messages;
+pub(crate) mod origin;
+pub(crate) mod ranks;
 pub mod shared_counts;
+
+pub use direct_read::{DirectRead, DirectReadResult};
+pub use messages::{
+    KeySourceMessage, NodeView, OwnWrite, Precedents, Priority, Report, RouteChange, ShardCopy, TurnMessage,
+    WorkerBatch, WorkerMessage,
+};
+pub use origin::{OriginMessage, OriginShare, Prefix, Progress};
+pub use ranks::{QUANTILES, Rank, Ranks};
 
 use proto::blocking::WaitingStep;
 use proto::ids::{CoreId, GroupId};

@@ -46,8 +46,10 @@ pub struct Progress {
 /// The pending watermark of a batch, on its way through the workers.
 #[derive(Debug)]
 pub struct Prefix {
+    /// The node to which the batch was sent.
     pub peer: NodeId,
     /// The worker that has sent the batch.
     pub sender: CoreId,
+    /// The watermark, with the writes of the workers that it has passed.
     pub pending: PendingWatermark,
 }

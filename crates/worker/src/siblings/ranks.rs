@@ -21,6 +21,7 @@ pub struct Ranks {
 }
 
 impl Ranks {
+    /// Summarizes a sample of keys that stands for this many bytes.
     pub fn of(sample: impl ExactSizeIterator<Item = Rank>, bytes: u64) -> Ranks {
         let stride = sample.len().div_ceil(MAX_SORTED);
         if stride == 0 {

@@ -36,8 +36,7 @@ use shard::{OriginFilters, ShardMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::state::{Item, ItemRef, encode_item};
-use worker::shared_log::SharedLog;
-use worker::shared_log::journal_entry::JournalEntry;
+use worker::disk::{JournalEntry, SharedLog};
 
 /// A renewed value is journaled this long before its committed expiry. This covers the skew of
 /// clocks.

@@ -1,0 +1,379 @@
+//! Decides for each queued proposal whether it enters the log now: it checks the locks of batches
+//! and the memory and work limits, and runs scripts.
+//!
+//! The queue stops at the first proposal that must wait, so the order of a write channel holds. A
+//! write that would stop it for long is returned instead, with the rest of its series.
+//!
+//! Invariant: between a batch's part and its outcome, no entry accesses a locked key.
+
+use super::closed_series::{ClosedSeries, longest_wait};
+use super::proposal::Proposal;
+use super::work_limit::{self, Verdict};
+use super::writers_turn::WritersTurn;
+use crate::batch::{HeldLocks, ProposedLocks, vote_message};
+use crate::scripts::{Ran, Sandbox};
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::batch::{BatchId, BatchPart, PartRejection};
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::log_entry::{ClientRequestId, EntryAction};
+use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
+use proto::peer::ForwardedWrite;
+use proto::returned::{Return, ReturnReason, Series};
+use proto::script::{Interpreter, Program};
+use proto::tentative::{Operation, Origin};
+use proto::time::Mono;
+use shard::split::{counted_staged_bytes, counted_writes};
+use shard::{KeyLocks, ShardMachine};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use worker::memory::{GroupGrowth, Memory, Room};
+use worker::network::Outbox;
+use worker::notifications::SubscriberCounts;
+use worker::time::Deadline;
+
+/// The decision about one proposal.
+pub(crate) enum Admission {
+    /// It enters the log.
+    Propose,
+    /// This action enters the log in place of the write's own.
+    Replace(Box<EntryAction>),
+    /// The write is rejected, because the memory limit is reached.
+    OutOfMemory,
+    /// It stays first in the queue.
+    Wait,
+    /// It waits beside the queue (`deferred`).
+    Defer,
+    /// It leaves the queue without an entry.
+    Discard,
+}
+
+/// The state with which one batch of entries is built.
+pub(crate) struct Admitter<'a> {
+    pub(crate) group: GroupId,
+    pub(crate) shard: &'a ShardMachine,
+    pub(crate) now: Mono,
+    /// The time of the next entry.
+    pub(crate) at: Timestamp,
+    /// Whether all entries before this batch are applied.
+    pub(crate) is_quiet: bool,
+    pub(crate) protocol: u8,
+    pub(crate) growing: &'a mut GroupGrowth,
+    pub(crate) memory: &'a mut Memory,
+    pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub(crate) subscribers: &'a SubscriberCounts,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) planted: Planted,
+    /// The locks after the entries so far.
+    pub(crate) locks: ProposedLocks,
+    pub(crate) closed: &'a mut ClosedSeries,
+    pub(crate) turn: &'a mut WritersTurn,
+    /// The state after the entries so far, if a script has run.
+    pub(crate) sandbox: Option<Box<Sandbox>>,
+    /// The request IDs of the entries in the sandbox.
+    pub(crate) sandbox_ids: BTreeSet<ClientRequestId>,
+    /// The estimated work of the entries so far.
+    pub(crate) work: u64,
+    /// Whether a write waits for a locked key.
+    pub(crate) awaits_lock: bool,
+    /// The origins with a discarded tentative write.
+    pub(crate) discarded: Vec<Origin>,
+}
+
+impl Admitter<'_> {
+    /// Decides about the next proposal. The batch has `entries` entries so far.
+    pub(crate) fn admit(&mut self, entries: usize, proposal: &mut Proposal) -> Admission {
+        match proposal {
+            // It begins the next batch. Replicas can pause only between Raft entries.
+            _ if self.work > work_limit::HEAVY => Admission::Wait,
+            Proposal::Write { forward, deadline, .. } => self.admit_write(entries, forward, *deadline),
+            Proposal::Tentative(operation) => self.admit_tentative(operation),
+            Proposal::BatchPart(part) => self.admit_part(entries, part),
+            Proposal::BatchCommit(commit) if self.planted.is(Planted::HomePartAfterCommit) => {
+                self.locks.decided = commit.id;
+                Admission::Propose
+            }
+            Proposal::BatchCommit(commit) => self.release(commit.id),
+            Proposal::BatchOutcome { id, .. } => self.release(*id),
+            // It has no effect under a lock. A later tick proposes it again.
+            Proposal::Migration(_) if self.is_old() => Admission::Discard,
+            Proposal::Migration(_) if self.held().is_some() => Admission::Wait,
+            _ => Admission::Propose,
+        }
+    }
+
+    fn release(&mut self, id: BatchId) -> Admission {
+        self.locks.decided = self.locks.decided.max(id);
+        if self
+            .locks
+            .held
+            .take_if(|held| held.id == id || self.planted.is(Planted::AnyOutcomeUnlocks))
+            .is_some()
+        {
+            self.locks.blocked_script = None;
+            let round_trips = self.outbox.round_trips();
+            self.turn.begin(self.now, 3 * (round_trips.farthest() + round_trips.fsync()));
+        }
+        Admission::Propose
+    }
+
+    /// The locks that a proposal must respect.
+    fn held(&self) -> Option<&HeldLocks> {
+        self.locks.held.as_ref().filter(|_| !self.planted.is(Planted::WriteThroughLock))
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.held().is_some_and(|held| held.is_stuck(self.now, self.outbox.excused()))
+            && !self.planted.is(Planted::StuckLockStopsQueue)
+    }
+
+    fn is_old(&self) -> bool {
+        self.held().is_some_and(|held| held.is_old(self.now))
+            && !self.planted.is(Planted::StuckLockStopsQueue)
+    }
+
+    /// Returns a write to its coordinator.
+    #[cold]
+    fn give_back(&mut self, forward: &ForwardedWrite, reason: ReturnReason) -> Admission {
+        if !self.planted.is(Planted::SeriesStaysOpen) {
+            self.closed.close(&forward.position, forward.series);
+        }
+        let action = EntryAction::Return(Return { reason, series: forward.series });
+        self.sandbox.iter_mut().for_each(|sandbox| sandbox.follow(&action));
+        Admission::Replace(Box::new(action))
+    }
+
+    /// The decision about a write that accesses a locked key.
+    fn blocked(&mut self, forward: &ForwardedWrite) -> Admission {
+        if forward.series != Series::NONE && self.is_old() {
+            reached(Mark::LockedWriteReturned);
+            self.turn.add(forward.position.coordinator);
+            return self.give_back(forward, ReturnReason::Locked);
+        }
+        if self.is_stuck() {
+            reached(Mark::StuckLockRejects);
+            return Admission::Replace(Box::new(EntryAction::RejectLocked));
+        }
+        reached(Mark::WriteAwaitsLock);
+        self.awaits_lock = true;
+        Admission::Wait
+    }
+
+    /// Whether a script has waited so long that it makes way for others.
+    fn has_waited_long(&self, forward: &ForwardedWrite, deadline: Deadline) -> bool {
+        let timeout = Duration::from_millis(forward.deadline_ms.into());
+        forward.series != Series::NONE
+            && timeout.saturating_sub(deadline.due(self.outbox.excused()) - self.now)
+                > longest_wait(&forward.position, forward.series, timeout)
+    }
+
+    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite, deadline: Deadline) -> Admission {
+        if self.closed.contains(&forward.position, forward.series) {
+            reached(Mark::FollowerReturned);
+            return self.give_back(forward, ReturnReason::Follows);
+        }
+        if matches!(forward.action, EntryAction::Run(_)) && self.has_waited_long(forward, deadline) {
+            reached(Mark::BusyRequestReturned);
+            return self.give_back(forward, ReturnReason::Busy);
+        }
+        let copy = self.sandbox.take().filter(|sandbox| sandbox.is_after(entries));
+        if self.held().is_some_and(|held| {
+            accesses_locked_key(&forward.action, &held.keys)
+                || self.locks.blocked_script == Some(forward.position)
+        }) {
+            return self.blocked(forward);
+        }
+        if forward.action.may_do_nothing() {
+            // The outcome is proposed, or the watched keys would be locked. Until it is applied,
+            // a watch of an absent key cannot be renewed past the flush.
+            if self.shard.has_prepared_flush() {
+                return Admission::Wait;
+            }
+            self.shard.renew_watches(&mut forward.action);
+        }
+        let is_first = entries == 0 && self.is_quiet;
+        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
+        let mut may_pass_limit = false;
+        let (replacement, mut copy) = match &forward.action {
+            EntryAction::Run(program) => {
+                let Some(mut copy) = copy.or_else(|| is_first.then(fresh).map(Box::new)) else {
+                    return Admission::Wait;
+                };
+                let Some(ran) = self.run(program, &mut copy) else {
+                    self.locks.blocked_script = Some(forward.position);
+                    return self.blocked(forward);
+                };
+                // It runs again as the first of a batch.
+                if ran.needs_stored_versions {
+                    return Admission::Wait;
+                }
+                // The sequencer has no table of request IDs.
+                if ran.is_elsewhere && forward.series != Series::NONE && forward.client.is_none() {
+                    reached(Mark::ScriptReturned);
+                    return self.give_back(forward, ReturnReason::NeedsSequencer);
+                }
+                may_pass_limit = self.memory.is_limited() && ran.may_pass_memory_limit(program);
+                (Some(ran.transaction), Some(copy))
+            }
+            action => match work_limit::check_action(self.shard.state(), action, is_first, fresh) {
+                Verdict::Propose { work } => {
+                    self.work += work;
+                    (None, copy)
+                }
+                Verdict::Wait => return Admission::Wait,
+                Verdict::Reject(reply) => {
+                    let script = Some(ScriptResult { reply, looked_at: Vec::new() });
+                    (Some(Transaction { script, ..Transaction::default() }), None)
+                }
+            },
+        };
+        let room = match (&replacement, &forward.action) {
+            (Some(transaction), _) => self.room_for(transaction.writes()),
+            (None, EntryAction::Apply(write)) => self.room_for([write]),
+            (None, EntryAction::Atomic(transaction)) => self.room_for(transaction.writes()),
+            (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
+            (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
+            (None, _) => Room::Available,
+        };
+        match room {
+            Room::Available => {}
+            Room::Unknown => return Admission::Wait,
+            Room::Exhausted if may_pass_limit => {}
+            // The outcome of a batch is proposed, and may free memory. Its client may have the
+            // reply.
+            Room::Exhausted if self.locks.held.is_none() && self.shard.batches().prepared().is_some() => {
+                return Admission::Wait;
+            }
+            Room::Exhausted => return Admission::OutOfMemory,
+        }
+        if let (None, Some(copy)) = (&replacement, &mut copy) {
+            copy.follow(&forward.action);
+        }
+        // A duplicate changes nothing, and neither does a write whose watched key has changed. If
+        // either is possible, no later script runs until the write is applied.
+        self.sandbox = copy.filter(|_| {
+            !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
+        });
+        let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
+        revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action), self.protocol);
+        replacement.map_or(Admission::Propose, Admission::Replace)
+    }
+
+    /// Records the ID of a write in the sandbox. Returns `false` if the write may be a duplicate. A
+    /// sandbox begins on the applied state, so its entries are the only unapplied ones.
+    fn claim(&mut self, id: &ClientRequestId) -> bool {
+        self.shard.dedup().ids().stays_new(id, &self.sandbox_ids) && self.sandbox_ids.insert(id.clone())
+    }
+
+    /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
+    fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
+        let ran = sandbox.run(program, self.scripts, self.subscribers, None);
+        let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
+        let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
+        let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
+        (!is_blocked).then_some(ran)
+    }
+
+    fn room_for<'w>(&mut self, writes: impl IntoIterator<Item = &'w Write>) -> Room {
+        self.growing.room_for(self.group, self.shard.state(), writes, self.memory)
+    }
+
+    /// A discarded write is proposed again by its holders, and so are the later ones of its origin.
+    fn admit_tentative(&mut self, operation: &Operation) -> Admission {
+        let origin = operation.dot.origin;
+        if self.discarded.contains(&origin) {
+            return Admission::Discard;
+        }
+        match self.held().is_some_and(|held| held.keys.block_write(&operation.write)) {
+            false => Admission::Propose,
+            true if self.is_stuck() => {
+                self.discarded.push(origin);
+                Admission::Discard
+            }
+            true if self.is_old() => Admission::Defer,
+            true => Admission::Wait,
+        }
+    }
+
+    fn admit_part(&mut self, entries: usize, part: &mut BatchPart) -> Admission {
+        let mut keys = match &self.locks.held {
+            Some(held) if held.id == part.id && held.attempt < part.attempt => KeyLocks::clone(&held.keys),
+            Some(held) if held.id == part.id => return Admission::Discard,
+            _ if part.id <= self.locks.decided && !self.planted.is(Planted::PreparesTooLate) => {
+                return self.reject(part, PartRejection::Outdated(self.locks.decided));
+            }
+            // The sequencer sends it again.
+            Some(_) if self.is_stuck() => return Admission::Discard,
+            Some(_) if self.is_old() => return Admission::Defer,
+            Some(_) => return Admission::Wait,
+            None if self.turn.is_running(self.now) => return Admission::Defer,
+            None => KeyLocks::default(),
+        };
+        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
+        match work_limit::check_steps(self.shard.state(), &part.steps, entries == 0 && self.is_quiet, fresh) {
+            Verdict::Propose { .. } => {}
+            Verdict::Wait => return Admission::Wait,
+            Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
+        }
+        let (writes, staged_bytes) = (counted_writes(part), counted_staged_bytes(part));
+        match self.growing.room_with_staged(self.group, self.shard.state(), writes, staged_bytes, self.memory)
+        {
+            Room::Available => {}
+            Room::Unknown => return Admission::Wait,
+            Room::Exhausted if part.may_pass_memory_limit => {}
+            Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),
+        }
+        let writes_nothing = || part.effects.is_empty() && part.steps.is_empty();
+        if !(self.planted.is(Planted::WatchedNotLocked) && writes_nothing()) {
+            keys.add(part);
+        }
+        let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now, self.outbox.excused());
+        match &self.locks.held {
+            Some(earlier) => held.since = earlier.since,
+            None => self.turn.reset(),
+        }
+        self.locks.held = Some(held);
+        part.effects.iter_mut().for_each(|effect| effect.write.revise_flush(self.protocol));
+        part.steps.iter_mut().for_each(|step| step.revise_flush(self.protocol));
+        Admission::Propose
+    }
+
+    fn reject(&mut self, part: &BatchPart, why: PartRejection) -> Admission {
+        let (to, message) = vote_message(self.group, part, Err(why));
+        self.outbox.send(to, message);
+        Admission::Discard
+    }
+}
+
+/// Gives the flushes of an action the form of this protocol version.
+#[inline]
+fn revise_flushes(action: &mut EntryAction, protocol: u8) {
+    if let EntryAction::Apply(write) = action {
+        write.revise_flush(protocol);
+    } else if let EntryAction::Atomic(transaction) = action {
+        transaction.steps.iter_mut().for_each(|step| step.revise_flush(protocol));
+    }
+}
+
+/// Whether an action is known to access a locked key. A script's keys are known only after its run.
+fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
+    match action {
+        EntryAction::Apply(write) => locks.block_write(write),
+        EntryAction::Read(read) => EntryAction::decode_read(read).is_some_and(|read| locks.block_read(&read)),
+        EntryAction::Atomic(transaction) => {
+            locks.cover(Some(transaction.watches.iter().map(|watch| &watch.key)))
+                || transaction.steps.iter().any(|step| locks.cover(keys_of_step(step)))
+        }
+        EntryAction::Run(program) => locks.cover(Some(program.watches.iter().map(|watch| &watch.key))),
+        // A shard holds one part at a time, of either kind.
+        EntryAction::Prepare(_) | EntryAction::Commit(_) => true,
+        EntryAction::Nothing
+        | EntryAction::RejectOutOfMemory
+        | EntryAction::RejectDiskFull
+        | EntryAction::RejectLocked
+        | EntryAction::Return(_)
+        | EntryAction::Sequence { .. } => false,
+    }
+}

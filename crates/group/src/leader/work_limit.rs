@@ -1,0 +1,85 @@
+//! Applies the work limit (`datatypes::work`) to the writes that a leader proposes.
+//!
+//! An estimate uses the sizes of values, which earlier writes of the same pipeline or transaction
+//! can change. If that could carry a write over the limit, it waits for the entries before it, and
+//! a transaction is first run on a copy of the state.
+
+use crate::scripts::Sandbox;
+use datatypes::work;
+use proto::limits::MAX_COMMAND_WORK;
+use proto::log_entry::EntryAction;
+use proto::ops::Step;
+use proto::reply::Reply;
+use storage::state::ShardState;
+
+/// A write with more work than this waits until all earlier entries are applied. So its estimate
+/// uses the state that it will be applied to, and replicas do not apply many such writes in one
+/// turn.
+pub(crate) const HEAVY: u64 = MAX_COMMAND_WORK / 20;
+
+/// The result of checking a write.
+pub(crate) enum Verdict {
+    /// It is proposed, and this is its estimated work.
+    Propose { work: u64 },
+    /// It is proposed as the first entry of a later batch.
+    Wait,
+    /// It changes nothing, and this is its error.
+    Reject(Reply),
+}
+
+/// Checks a write. `is_first`: all entries before it are applied. `copy` makes a copy of `state`.
+pub(crate) fn check_action(
+    state: &ShardState,
+    action: &EntryAction,
+    is_first: bool,
+    copy: impl FnOnce() -> Sandbox,
+) -> Verdict {
+    match action {
+        EntryAction::Apply(write) => {
+            let work = work::of_write(state, write);
+            verdict(work, work::potential_of_write(write), is_first, || work)
+        }
+        EntryAction::Atomic(transaction) => check_steps(state, &transaction.steps, is_first, copy),
+        EntryAction::Prepare(part) => check_steps(state, &part.transaction.steps, is_first, copy),
+        EntryAction::Commit(part) => check_steps(state, &part.transaction.steps, is_first, copy),
+        _ => Verdict::Propose { work: 0 },
+    }
+}
+
+/// Like `check_action`, for the steps of one entry.
+pub(crate) fn check_steps(
+    state: &ShardState,
+    steps: &[Step],
+    is_first: bool,
+    copy: impl FnOnce() -> Sandbox,
+) -> Verdict {
+    let work = work::of_steps(state, steps);
+    let potential = steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add);
+    verdict(work, potential, is_first, || if steps.len() > 1 { work_in_trial(copy(), steps) } else { work })
+}
+
+/// `potential` is the work with the largest possible values, and `exact` computes the real work.
+fn verdict(work: u64, potential: u64, is_first: bool, exact: impl FnOnce() -> u64) -> Verdict {
+    let could_exceed = potential > MAX_COMMAND_WORK;
+    if (work > HEAVY || could_exceed) && !is_first {
+        return Verdict::Wait;
+    }
+    let work = if could_exceed && work <= MAX_COMMAND_WORK { exact() } else { work };
+    work::rejection(work).map_or(Verdict::Propose { work }, Verdict::Reject)
+}
+
+/// The work of a transaction, with each step estimated on the state that the earlier ones leave.
+/// It stops before the step that would exceed the limit.
+fn work_in_trial(mut copy: Sandbox, steps: &[Step]) -> u64 {
+    let mut work = 0_u64;
+    for (index, step) in steps.iter().enumerate() {
+        work = work.saturating_add(work::of_step(copy.state(), step));
+        if work > MAX_COMMAND_WORK || index + 1 == steps.len() {
+            break;
+        }
+        if let Step::Write(write) = step {
+            copy.write(write);
+        }
+    }
+    work
+}

@@ -1,0 +1,8 @@
+//! Linearizable reads at a leader, and sequential reads at any replica.
+
+pub(crate) mod leader_reads;
+pub(crate) mod reading;
+pub(crate) mod replica_reads;
+
+pub use leader_reads::{LeaseTerms, PendingRead};
+pub use reading::SMALL_EFFORT;

@@ -1,0 +1,282 @@
+//! Serves reads: linearizable ones at the leader, sequential ones at any replica.
+//!
+//! `leader_reads` and `replica_reads` decide which reads are ready; this module executes them. A
+//! read of a key that expires after the log's last entry, but before now, waits for an entry at the
+//! current time, so that no clock decides the expiry. A read that its connection sent between two
+//! writes is a log entry, and is served when that is applied.
+//!
+//! `tentative` serves causal and eventual reads, which also see tentative writes.
+
+use crate::reads::leader_reads::{PendingRead, Reads};
+use crate::{Group, GroupContext};
+use consensus::View;
+use datatypes::effort::effort;
+use instruments::Planted;
+use instruments::marks::{Mark, reached};
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::log_entry::{ChannelPosition, EntryAction};
+use proto::ops::Read;
+use proto::outcome::{Certificate, Outcome, State};
+use proto::peer::{Message, RejectReason, RejectedRequest};
+use proto::time::Mono;
+use shard::query::needs_empty_entry;
+use shard::{ShardMachine, StateMachine};
+use worker::time::Clock;
+
+/// A read that visits at most this many elements is always served immediately.
+pub const SMALL_EFFORT: usize = 256;
+/// A read that visits more elements than this may outlast a lease.
+const SLOW_EFFORT: usize = 65_536;
+
+/// Serves a read that was sent on a coordinator's write channel, from the state at its entry.
+pub(crate) fn serve_at_entry(
+    group: GroupId,
+    shard: &ShardMachine,
+    position: ChannelPosition,
+    read: &[u8],
+    me: NodeId,
+) -> Option<Message> {
+    let at = shard.last();
+    let answered = shard::query::serve_within_limit(shard, at.wall_ms(), &EntryAction::decode_read(read)?);
+    let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
+    Some(Message::WriteReply {
+        group,
+        incarnation: position.incarnation,
+        number: position.number,
+        outcome: Outcome::Done { reply: answered.reply, certificate },
+        dots: answered.dots,
+        lookups: answered.lookups,
+    })
+}
+
+impl Group {
+    /// Whether a lease proves that the local state includes everything committed at this moment.
+    pub fn is_newest_at(&self, now: Mono) -> bool {
+        let view = self.view();
+        view.serves
+            && !self.replica.frozen()
+            && self.applied.0 >= view.committed
+            && self.leader_state.reads.has_lease(now, view.term)
+    }
+
+    /// Whether a read may outlast a lease.
+    pub fn is_slow(&self, read: &Read) -> bool {
+        self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
+    }
+
+    /// Proves the waiting reads by the lease, or begins a round for them.
+    pub(crate) fn begin_reads(&mut self, view: View, ctx: &mut GroupContext<'_>) {
+        let reads = &mut self.leader_state.reads;
+        let is_stale = ctx.planted.is(Planted::LeaseByAnEarlierClock);
+        let now = if is_stale { ctx.stepped_at } else { ctx.now.mono };
+        reads.use_lease(now, view.term, view.committed, ctx.lease);
+        if reads.wants_round() {
+            let number = reads.begin_round(ctx.now.mono);
+            if ctx.planted.is(Planted::ReadWithoutRound) {
+                reads.proven(number, view.committed, view.term, ctx.lease);
+            }
+            self.replica.read_index(number);
+        }
+    }
+
+    /// Serves the proven linearizable reads whose other conditions are met. Returns whether a read
+    /// has begun to wait for an empty entry, which is then to be proposed.
+    #[inline]
+    pub(crate) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
+        !self.leader_state.reads.is_empty() && ctx.knows_time && self.answer_proven_reads(ctx)
+    }
+
+    fn answer_proven_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
+        let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
+        let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
+        let StateMachine::Shard(shard) = &self.machine else { return false };
+        let mut wants_entry = false;
+        let ready = self.leader_state.reads.take_answerable(applied, |read| {
+            shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write
+                && ctx.tentative.is_settled(self.id, &read.dots, shard)
+                && (!shard.is_locked(&read.read) || ctx.planted.is(Planted::PreparedKeyRead))
+        });
+        for mut proven in ready {
+            let safe = shard.last();
+            let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+            let is_first_attempt = proven.read.expiry_time_ms.is_none();
+            let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
+            if safe.wall_ms() < expiry_time_ms
+                && needs_empty_entry(shard.state(), expiry_time_ms, &proven.read.read)
+            {
+                reached(Mark::ReadAwaitsExpiry);
+                wants_entry |= is_first_attempt;
+                self.leader_state.want_time(Timestamp::from_wall_ms(expiry_time_ms));
+                self.leader_state.reads.put_back(proven);
+                continue;
+            }
+            // That time was too far ahead to merge. The coordinator retries until it no longer is.
+            let PendingRead { coordinator, incarnation, id, min_expiry_time_ms, .. } = proven.read;
+            if expiry_time_ms < min_expiry_time_ms
+                && needs_empty_entry(shard.state(), min_expiry_time_ms, &proven.read.read)
+            {
+                let (what, why) = (RejectedRequest::Read(id), RejectReason::Busy);
+                ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
+                continue;
+            }
+            if !may_answer(shard, &proven.read.read, ctx.effort) {
+                self.postponed = true;
+                self.leader_state.reads.put_back(proven);
+                continue;
+            }
+            let answered = shard::query::serve_within_limit(
+                &**shard,
+                expiry_time_ms.max(safe.wall_ms()),
+                &proven.read.read,
+            );
+            let certificate =
+                Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
+            let outcome = Outcome::Done { reply: answered.reply, certificate };
+            let message = Message::ReadReply {
+                incarnation: proven.read.incarnation,
+                id: proven.read.id,
+                outcome,
+                seen: answered.seen,
+                dots: answered.dots,
+                state: State::Committed,
+                age_ms: 0,
+                lookups: answered.lookups,
+            };
+            match proven.valid_until {
+                Some(until) => self.leader_state.reads.hold(proven.read, message, until),
+                None => ctx.outbox.answer(proven.read.coordinator, message),
+            }
+        }
+        wants_entry
+    }
+
+    /// Sends the replies that were read under a lease, if a new clock reading shows that the lease
+    /// still held.
+    pub fn recheck_lease(&mut self, ctx: &mut GroupContext<'_>) {
+        let is_rechecked = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
+        let now = if is_rechecked { ctx.now.mono } else { Mono(0) };
+        for (coordinator, answer) in self.leader_state.reads.release_held(now) {
+            ctx.outbox.answer(coordinator, answer);
+        }
+    }
+
+    /// Serves the sequential reads for which this replica is new enough. For the others it asks the
+    /// leader to advance the safe time.
+    #[inline]
+    pub(crate) fn answer_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
+        if !self.safe_reads.is_empty() && ctx.knows_time {
+            self.answer_waiting_safe_reads(ctx);
+        }
+    }
+
+    fn answer_waiting_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
+        let StateMachine::Shard(shard) = &self.machine else { return };
+        let now = ctx.now.mono;
+        let by_clock = ctx.planted.is(Planted::SafeTimeByClock).then(|| ctx.clock.peek(ctx.now.wall_ms));
+        let safe_time = |read: &Read| by_clock.unwrap_or_else(|| shard.safe_time_for_read(read));
+        let is_ready = |read: &PendingRead| {
+            ctx.tentative.is_settled(self.id, &read.dots, shard) && !shard.shows_later_version(&read.read)
+        };
+        for mut waiting in self.safe_reads.take_answerable(safe_time, now, is_ready) {
+            let safe = safe_time(&waiting.read.read);
+            let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+            if waiting.expiry.is_none()
+                && safe.wall_ms() < wall_ms
+                && needs_empty_entry(shard.state(), wall_ms, &waiting.read.read)
+            {
+                waiting.await_expiry(Timestamp::from_wall_ms(wall_ms), now);
+                self.safe_reads.put_back(waiting);
+                continue;
+            }
+            if !may_answer(shard, &waiting.read.read, ctx.effort) {
+                self.postponed = true;
+                self.safe_reads.put_back(waiting);
+                continue;
+            }
+            let answered =
+                shard::query::serve_within_limit(&**shard, wall_ms.max(safe.wall_ms()), &waiting.read.read);
+            let certificate =
+                Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
+            let message = Message::ReadReply {
+                incarnation: waiting.read.incarnation,
+                id: waiting.read.id,
+                outcome: Outcome::Done { reply: answered.reply, certificate },
+                seen: answered.seen,
+                dots: answered.dots,
+                state: State::Committed,
+                age_ms: ctx.now.wall_ms.saturating_sub(safe.wall_ms()),
+                lookups: answered.lookups,
+            };
+            ctx.outbox.answer(waiting.read.coordinator, message);
+        }
+        let view = self.view();
+        let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
+        let Some(at) = self.safe_reads.to_ask_for(now, timeout) else { return };
+        if view.serves {
+            self.leader_state.want_time(ctx.clock.grant(at, ctx.now.wall_ms));
+        } else if view.leader.0 != 0 && !view.leads {
+            ctx.outbox.send(view.leader.node(), Message::TimeWanted { group: self.id, at });
+        }
+    }
+
+    /// Queues a linearizable read at the leader.
+    pub fn add_leader_read(&mut self, read: PendingRead) {
+        self.machine.track_watches(&read.read);
+        let is_slow = self.is_slow(&read.read);
+        self.leader_state.reads.add(PendingRead { is_slow, ..read });
+    }
+
+    /// Queues a sequential read until the safe time reaches `at`. The leader may be asked for an
+    /// entry of the time `ask_for`. Returns false if too many reads wait.
+    pub fn add_replica_read(&mut self, read: PendingRead, at: Timestamp, ask_for: Timestamp) -> bool {
+        let safe = self.shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
+        self.safe_reads.add(read, at, ask_for, safe)
+    }
+
+    /// The linearizable reads that wait.
+    #[inline]
+    pub fn leader_reads(&self) -> &Reads {
+        &self.leader_state.reads
+    }
+
+    /// Whether reads wait for the writes that their sessions' dots cover.
+    pub fn has_reads_with_dots(&self) -> bool {
+        self.safe_reads.has_dots() || self.leader_state.reads.has_dots()
+    }
+}
+
+impl Group {
+    /// Advances the safe time to `at` for a reader on any replica. A leader queues an empty entry
+    /// and returns `true`. A follower ignores the request, and the reader's replica repeats it.
+    pub fn want_time(&mut self, at: Timestamp, wall_ms: u64, clock: &mut Clock) -> bool {
+        if !self.view().serves {
+            return false;
+        }
+        // The reader may be waiting for an outcome.
+        self.queue_outcome(Mono::default(), true);
+        if at <= self.machine.last() {
+            return self.leader_state.proposals_wait();
+        }
+        // If the time is too far ahead, the leader grants the present. Other readers may wait for
+        // less.
+        let granted = clock.grant(at, wall_ms);
+        if granted < at {
+            reached(Mark::TimeGrantedInPart);
+        }
+        self.leader_state.want_time(granted);
+        true
+    }
+}
+
+/// Whether a read may be served in this flush. A small one always may, and a large one while the
+/// flush has effort left. So other work runs between two large reads.
+fn may_answer(shard: &ShardMachine, read: &Read, left: &mut usize) -> bool {
+    let effort = effort(shard.state(), read);
+    if effort <= SMALL_EFFORT {
+        return true;
+    }
+    let may = *left > 0;
+    *left = left.saturating_sub(effort);
+    may
+}

@@ -1,0 +1,242 @@
+//! Sequential reads at any replica of a group. They need sufficiently new committed state, and no
+//! quorum round.
+//!
+//! A replica's *safe time* is the timestamp of its last applied entry. For a locked key it is just
+//! before the part that waits for its outcome. Nothing will ever be committed at or below it,
+//! because log order is timestamp order. So a read that needs every write up to some time waits
+//! until the safe time has reached it, and is then served from the local state. Its position in the
+//! cluster's total order is the later of its session's time and the version that it read
+//! (`docs/internals/protocol.md`, *Sessions*, rule 2).
+//!
+//! An idle shard writes nothing, so its safe time does not advance. The replica then asks the
+//! leader for an empty entry (`Message::TimeWanted`). It repeats the request until the entry
+//! arrives, because leaders change and messages get lost.
+//!
+//! If a key expires between the safe time and now, the replica also requests an entry, but the read
+//! waits only briefly. If no leader is reachable, it is served from the current state.
+//!
+//! Invariant: no read is served from a state older than it requires.
+
+use crate::limits::MAX_WAITING_READS;
+use crate::reads::leader_reads::PendingRead;
+use proto::hlc::Timestamp;
+use proto::ops::Read;
+use proto::time::Mono;
+use std::time::Duration;
+use worker::network::ResendTimer;
+
+/// After this long a read no longer waits for an entry that decides an expiry.
+const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// A read that waits for the safe time.
+#[derive(Clone, Debug)]
+pub(crate) struct WaitingRead {
+    /// The read.
+    pub read: PendingRead,
+    /// The safe time that the read needs, for its session and its staleness bound.
+    pub at: Timestamp,
+    /// The time for which the leader is asked. It is later than the read needs if the next reader
+    /// will need more.
+    pub ask_for: Timestamp,
+    /// A later time that would decide an expiry, and until when the read waits for it.
+    pub expiry: Option<(Timestamp, Mono)>,
+}
+
+/// All sequential reads that wait at one replica.
+#[derive(Debug, Default)]
+pub(crate) struct SafeReads {
+    waiting: Vec<WaitingRead>,
+    /// The time for which the leader was asked last, and when to ask again.
+    asked: Option<(Timestamp, ResendTimer)>,
+}
+
+impl WaitingRead {
+    /// Whether a state with this safe time may serve the read.
+    pub(crate) fn may_be_answered(&self, safe: Timestamp, now: Mono) -> bool {
+        self.at <= safe && self.expiry.is_none_or(|(at, until)| at <= safe || now >= until)
+    }
+
+    /// Lets the read wait for a while until an entry of this time decides an expiry. That happens
+    /// only once for each read.
+    pub(crate) fn await_expiry(&mut self, at: Timestamp, now: Mono) {
+        instruments::marks::reached(instruments::marks::Mark::SequentialReadAwaitsExpiry);
+        self.expiry.get_or_insert((at, now + EXPIRY_TIMEOUT));
+    }
+}
+
+impl SafeReads {
+    /// Queues a read. Returns `false` if it would have to wait and the queue is full. If the
+    /// coordinator resends a read, only its requirements change.
+    pub(crate) fn add(
+        &mut self,
+        read: PendingRead,
+        at: Timestamp,
+        ask_for: Timestamp,
+        safe: Timestamp,
+    ) -> bool {
+        let of = |read: &PendingRead| (read.coordinator, read.incarnation, read.id);
+        let known = self.waiting.iter_mut().find(|waiting| of(&waiting.read) == of(&read));
+        if let Some(known) = known {
+            // Dots that have been resolved meanwhile are part of the time now.
+            known.read.dots = read.dots;
+            known.at = known.at.max(at);
+            known.ask_for = known.ask_for.max(at);
+            return true;
+        }
+        let has_room = at <= safe || self.waiting.len() < MAX_WAITING_READS;
+        if has_room {
+            self.waiting.push(WaitingRead { read, at, ask_for: at.max(ask_for), expiry: None });
+        }
+        has_room
+    }
+
+    /// Whether no read waits.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether a read waits for the writes that its session's dots cover.
+    pub(crate) fn has_dots(&self) -> bool {
+        self.waiting.iter().any(|waiting| !waiting.read.dots.is_empty())
+    }
+
+    /// Takes the reads that the state may serve. `safe_time` gives the safe time of a read's keys,
+    /// and `is_ready` checks its other conditions.
+    pub(crate) fn take_answerable(
+        &mut self,
+        safe_time: impl Fn(&Read) -> Timestamp,
+        now: Mono,
+        is_ready: impl Fn(&PendingRead) -> bool,
+    ) -> Vec<WaitingRead> {
+        let may = |waiting: &mut WaitingRead| {
+            waiting.may_be_answered(safe_time(&waiting.read.read), now) && is_ready(&waiting.read)
+        };
+        self.waiting.extract_if(.., may).collect()
+    }
+
+    /// Puts a read back.
+    pub(crate) fn put_back(&mut self, waiting: WaitingRead) {
+        self.waiting.push(waiting);
+    }
+
+    /// The latest time for which a read waits, to ask the leader for it; `None` if the leader was
+    /// asked less than a `timeout` ago.
+    pub(crate) fn to_ask_for(&mut self, now: Mono, timeout: impl Fn() -> Duration) -> Option<Timestamp> {
+        let wanted =
+            |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
+        let at = self.waiting.iter().map(wanted).max()?;
+        let asked = self.asked.is_some_and(|(asked, timer)| at <= asked && !timer.is_due(now));
+        if asked {
+            return None;
+        }
+        self.asked = Some((at, ResendTimer::started(now, timeout())));
+        Some(at)
+    }
+
+    /// Drops reads past their deadline, because their coordinator has already replied to the
+    /// client.
+    pub(crate) fn drop_overdue(&mut self, now: Mono) {
+        self.waiting.retain(|waiting| now < waiting.read.deadline);
+    }
+}
+
+#[cfg(debug_assertions)]
+impl SafeReads {
+    pub(crate) fn check_invariants(&self) {
+        for waiting in &self.waiting {
+            assert!(
+                waiting.at <= waiting.ask_for,
+                "a read waits for a time that the leader is not asked for"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use proto::ids::{CoordinatorId, Incarnation};
+    use proto::ops::StringRead;
+    use proto::tentative::Dots;
+
+    const MS: u64 = 1_000_000;
+
+    fn read(id: u64) -> PendingRead {
+        PendingRead {
+            coordinator: CoordinatorId(1),
+            incarnation: Incarnation(1),
+            id,
+            after_write: 0,
+            dots: Dots::NONE,
+            deadline: Mono(1_000 * MS),
+            read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
+            expiry_time_ms: None,
+            min_expiry_time_ms: 0,
+            is_slow: false,
+        }
+    }
+
+    #[test]
+    fn a_read_waits_for_its_time_and_no_longer() {
+        let mut reads = SafeReads::default();
+        assert!(reads.add(read(1), Timestamp(5), Timestamp::ZERO, Timestamp::ZERO));
+        assert!(reads.take_answerable(|_| Timestamp(4), Mono(0), |_| true).is_empty());
+        assert_eq!(reads.take_answerable(|_| Timestamp(5), Mono(0), |_| true).len(), 1);
+        assert!(reads.is_empty());
+    }
+
+    #[test]
+    fn resent_read_is_queued_once_and_ready_read_bypasses_the_limit() {
+        let mut reads = SafeReads::default();
+        let (late, safe) = (Timestamp(9), Timestamp(5));
+        for id in 0..MAX_WAITING_READS as u64 {
+            assert!(reads.add(read(id), late, late, safe));
+        }
+        assert!(reads.add(read(3), late, late, safe));
+        assert_eq!(reads.waiting.len(), MAX_WAITING_READS);
+        assert!(!reads.add(read(u64::MAX), late, late, safe));
+        assert!(reads.add(read(u64::MAX), Timestamp(5), late, safe));
+        assert_eq!(reads.take_answerable(|_| safe, Mono(0), |_| true).len(), 1);
+        reads.drop_overdue(Mono(1_000 * MS));
+        assert!(reads.is_empty());
+    }
+
+    #[test]
+    fn time_request_repeats_after_an_interval_or_for_a_later_time() {
+        let mut reads = SafeReads::default();
+        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), None);
+        reads.add(read(1), Timestamp(4), Timestamp(5), Timestamp::ZERO);
+        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), Some(Timestamp(5)));
+        assert_eq!(reads.to_ask_for(Mono(1), || Duration::from_millis(50)), None);
+        reads.add(read(2), Timestamp(7), Timestamp(6), Timestamp::ZERO);
+        assert_eq!(reads.to_ask_for(Mono(2), || Duration::from_millis(50)), Some(Timestamp(7)));
+        assert_eq!(reads.to_ask_for(Mono(49 * MS), || Duration::from_millis(50)), None);
+        assert_eq!(reads.to_ask_for(Mono(51 * MS), || Duration::from_millis(50)), Some(Timestamp(7)));
+    }
+
+    #[test]
+    fn expiry_wait_is_bounded_and_happens_once() {
+        let mut waiting =
+            WaitingRead { read: read(1), at: Timestamp(5), ask_for: Timestamp(5), expiry: None };
+        waiting.await_expiry(Timestamp(9), Mono(0));
+        assert!(!waiting.may_be_answered(Timestamp(5), Mono(99 * MS)));
+        assert!(waiting.may_be_answered(Timestamp(9), Mono(0)));
+        assert!(waiting.may_be_answered(Timestamp(5), Mono(100 * MS)));
+        assert!(
+            !waiting.may_be_answered(Timestamp(4), Mono(100 * MS)),
+            "the read still waits for its session's time"
+        );
+        waiting.await_expiry(Timestamp(12), Mono(200 * MS));
+        assert_eq!(waiting.expiry, Some((Timestamp(9), Mono(100 * MS))));
+    }
+
+    #[test]
+    fn the_leader_is_asked_for_the_later_time_of_a_resent_read() {
+        let mut reads = SafeReads::default();
+        for at in [Timestamp(5), Timestamp(9)] {
+            assert!(reads.add(read(1), at, at, Timestamp::ZERO));
+            assert_eq!(reads.to_ask_for(Mono(0), || EXPIRY_TIMEOUT), Some(at));
+        }
+    }
+}

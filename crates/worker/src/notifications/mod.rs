@@ -1,0 +1,9 @@
+//! Pub/Sub, and the changed keys for client-side caches.
+
+pub(crate) mod changed_keys;
+pub(crate) mod subscriber_counts;
+pub(crate) mod subscriptions;
+
+pub use changed_keys::{ChangedKeys, PendingChanges, all_keys_changed};
+pub use subscriber_counts::{CountExchange, SubscriberCounts};
+pub use subscriptions::{Requester, Subscriptions};
