@@ -127,22 +127,22 @@ impl OutputBuffer {
 struct KeyLines<'a> {
     out: &'a Mutex<OutputBuffer>,
     locked: Option<MutexGuard<'a, OutputBuffer>>,
-    held: Option<Part>,
+    pending: Option<Part>,
 }
 
 impl KeyLines<'_> {
     fn add(&mut self, part: Part) -> Result<(), Failure> {
-        self.write_held(true)?;
-        self.held = Some(part);
+        self.write_pending(true)?;
+        self.pending = Some(part);
         Ok(())
     }
 
     fn end(mut self) -> Result<(), Failure> {
-        self.write_held(false)
+        self.write_pending(false)
     }
 
-    fn write_held(&mut self, more: bool) -> Result<(), Failure> {
-        let Some(part) = self.held.take() else { return Ok(()) };
+    fn write_pending(&mut self, more: bool) -> Result<(), Failure> {
+        let Some(part) = self.pending.take() else { return Ok(()) };
         let lock = || self.out.lock().unwrap_or_else(PoisonError::into_inner);
         self.locked.get_or_insert_with(lock).add(&part, more)
     }
@@ -162,7 +162,7 @@ impl Exporter<'_> {
             };
             let (Some(kind), Reply::Int(expiry @ -1..)) = (kind, expiry) else { return Ok(false) };
             let expires_at_ms = u64::try_from(expiry).ok();
-            let mut lines = KeyLines { out: self.out, locked: None, held: None };
+            let mut lines = KeyLines { out: self.out, locked: None, pending: None };
             match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0, &mut lines) {
                 Ok(Outcome::Complete) => return lines.end().map(|()| true),
                 Ok(Outcome::Deleted) => return Ok(false),

@@ -7,7 +7,7 @@
 use crate::admin::status;
 use crate::arguments::{Fault, FaultAction};
 use console::connect::reply::json_of;
-use console::connect::view::{Cut, Delay};
+use console::connect::view::{CutDirection, Delay};
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -19,7 +19,7 @@ use serde::Deserialize;
 struct Report {
     #[serde(default)]
     done: Option<String>,
-    cuts: Vec<Cut>,
+    cuts: Vec<CutDirection>,
     #[serde(default)]
     delays: Vec<Delay>,
     nodes: Vec<NodeReport>,
@@ -30,7 +30,7 @@ struct NodeReport {
     node: u64,
     answer: String,
     #[serde(default)]
-    cuts: Option<Vec<Cut>>,
+    cuts: Option<Vec<CutDirection>>,
     #[serde(default)]
     delays: Option<Vec<Delay>>,
 }

@@ -86,7 +86,7 @@ pub struct FaultsView {
     /// Whether it was started with `--allow-faults`.
     pub allowed: bool,
     /// Cut directions.
-    pub cuts: Vec<Cut>,
+    pub cuts: Vec<CutDirection>,
     /// Slow links.
     #[serde(default)]
     pub delays: Vec<Delay>,
@@ -103,7 +103,7 @@ pub struct Delay {
 
 /// One direction of a link, in which every frame is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub struct Cut {
+pub struct CutDirection {
     /// The node that sends.
     pub from: u64,
     /// The node that receives nothing.

@@ -1,6 +1,6 @@
 //! Follows one primary: copies its data if necessary, applies its commands, and reconnects.
 
-use super::records::{Key, Mark, Plan};
+use super::records::{Key, Plan, StreamPoint};
 use super::source::{Info, SLOTS_MOVED, Source};
 use super::spool::Spool;
 use super::stream::{self, Start};
@@ -38,7 +38,7 @@ pub(super) struct Observations {
     /// Why the last link has ended, until there is a new one.
     pub(super) outage: Option<String>,
     /// The replication ID, once the copy is complete.
-    pub(super) history: Option<String>,
+    pub(super) replid: Option<String>,
     pub(super) applied: u64,
     pub(super) copied_keys: u64,
     /// The copies since the feed was last seen to have caught up.
@@ -82,7 +82,7 @@ impl<'a> Feed<'a> {
     fn connect(&mut self) -> Result<Input, Failure> {
         let at = self.source.primaries_of(self.plan)?.swap_remove(self.number);
         let (mut server, position) = (self.source.connect(&at)?, self.writer.position());
-        let (history, offset) = match &position.history {
+        let (replid, offset) = match &position.replid {
             Some(id) if Info::of(&mut server, "replication")?.continues(position) => {
                 (id.clone(), (position.confirmed.offset + 1).to_string())
             }
@@ -98,24 +98,24 @@ impl<'a> Feed<'a> {
             .map_err(|error| rejected(format!("cannot create the spool in TMPDIR: {error}")))?;
         self.observed.lock().applied = 0;
         self.observed.lock().link = Some((at, spool.clone()));
-        link::start(server.into_stream(), [self.psync.clone(), history, offset], spool.clone());
+        link::start(server.into_stream(), [self.psync.clone(), replid, offset], spool.clone());
         Ok(BufReader::with_capacity(BUFFER_BYTES, spool))
     }
 
     fn read(&mut self, mut input: Input) -> Result<std::convert::Infallible, Failure> {
         let start = stream::start(&mut input)?;
         let outage = self.observed.lock().outage.take().unwrap_or_default();
-        let (history, mut mark) = match (start, self.writer.position().history.clone()) {
-            (Start::Copy { history, offset }, _) => {
-                (history, Mark { offset, database: self.copy(&mut input, &outage)? })
+        let (replid, mut point) = match (start, self.writer.position().replid.clone()) {
+            (Start::Copy { replid, offset }, _) => {
+                (replid, StreamPoint { offset, database: self.copy(&mut input, &outage)? })
             }
-            (Start::Continue { history }, Some(known)) => {
-                (history.unwrap_or(known), self.skip_applied(&mut input)?)
+            (Start::Continue { replid }, Some(known)) => {
+                (replid.unwrap_or(known), self.skip_applied(&mut input)?)
             }
             (Start::Continue { .. }, None) => return Err(rejected("the source has not sent its data")),
         };
-        self.writer.set_history(Some(history.clone()), mark)?;
-        self.observed.lock().history = Some(history);
+        self.writer.set_replid(Some(replid.clone()), point)?;
+        self.observed.lock().replid = Some(replid);
         let mut due = Instant::now();
         loop {
             self.observed.lock().applied = self.writer.position().applied.offset;
@@ -126,31 +126,35 @@ impl<'a> Feed<'a> {
                 self.writer.flush()?;
                 continue;
             }
-            let before = mark;
-            match self.next_action(&mut input, &mut mark) {
-                Ok(Ok(action)) => self.apply(action, before, mark)?,
+            let before = point;
+            match self.next_action(&mut input, &mut point) {
+                Ok(Ok(action)) => self.apply(action, before, point)?,
                 Ok(Err(why)) => return self.writer.settle().and_then(|()| Err(self.writer.stop(&why))),
                 Err(failure) => return self.writer.settle().and(Err(failure)),
             }
         }
     }
 
-    /// Reads a command, and moves the mark past it.
-    fn next_action(&self, input: &mut Input, mark: &mut Mark) -> Result<Result<Action, String>, Failure> {
+    /// Reads a command, and moves the point past it.
+    fn next_action(
+        &self,
+        input: &mut Input,
+        point: &mut StreamPoint,
+    ) -> Result<Result<Action, String>, Failure> {
         let command = stream::command(input)?;
-        mark.offset += command.bytes;
-        let action = self.filter().translate(mark.database, command);
+        point.offset += command.bytes;
+        let action = self.filter().translate(point.database, command);
         if let Ok(Action::Select(database)) = action {
-            mark.database = database;
+            point.database = database;
         }
         Ok(action)
     }
 
     /// Reads the commands whose replies an earlier follower may not have seen.
-    fn skip_applied(&mut self, input: &mut Input) -> Result<Mark, Failure> {
-        let (mut mark, mut keys) = (self.writer.position().confirmed, Vec::new());
-        while mark.offset < self.writer.position().applied.offset {
-            match self.next_action(input, &mut mark)? {
+    fn skip_applied(&mut self, input: &mut Input) -> Result<StreamPoint, Failure> {
+        let (mut point, mut keys) = (self.writer.position().confirmed, Vec::new());
+        while point.offset < self.writer.position().applied.offset {
+            match self.next_action(input, &mut point)? {
                 Ok(Action::Run(database, words)) => keys.extend(keys_in(database, &words)),
                 Ok(Action::Restore(owner, _)) => {
                     keys.push(Key { database: owner.database as u8, name: owner.key })
@@ -158,14 +162,14 @@ impl<'a> Feed<'a> {
                 _ => {}
             }
         }
-        if mark != self.writer.position().applied {
+        if point != self.writer.position().applied {
             return Err(self.writer.stop("the source's replication stream has changed"));
         }
-        self.writer.target().set_unchecked(&keys, true).map(|()| mark)
+        self.writer.target().set_unchecked(&keys, true).map(|()| point)
     }
 
-    /// An action of several commands is repeatable, and they keep the mark `before` it.
-    fn apply(&mut self, action: Action, before: Mark, after: Mark) -> Result<(), Failure> {
+    /// An action of several commands is repeatable, and they keep the point `before` it.
+    fn apply(&mut self, action: Action, before: StreamPoint, after: StreamPoint) -> Result<(), Failure> {
         match action {
             Action::Run(database, words) => return self.writer.push(database, vec![words], after),
             Action::Nothing | Action::Select(_) => {}
@@ -182,7 +186,7 @@ impl<'a> Feed<'a> {
     /// Replaces the feed's keys by those of the RDB file. Returns the database of the next command.
     fn copy(&mut self, input: &mut Input, outage: &str) -> Result<u64, Failure> {
         let mut observed = self.observed.lock();
-        (observed.history, observed.copied_keys, observed.copies) = (None, 0, observed.copies + 1);
+        (observed.replid, observed.copied_keys, observed.copies) = (None, 0, observed.copies + 1);
         if observed.copies >= MAX_MIGRATION_COPIES {
             return Err(rejected(format!(
                 "the source needs a full copy for the third time in a row, because the link keeps breaking: {outage}; raise --spool-size, or the source's repl-backlog-size and client-output-buffer-limit for replicas"
@@ -190,21 +194,23 @@ impl<'a> Feed<'a> {
         }
         drop(observed);
         let is_first = self.plan.round == 1 && self.writer.position().transactions == 1;
-        if self.writer.position().history.is_some() {
+        if self.writer.position().replid.is_some() {
             output::eprint(format_args!(
                 "the source has restarted, or its backlog has moved on; replacing the copy with the data that it has now"
             ));
         }
-        self.writer.set_history(None, Mark::default())?;
+        self.writer.set_replid(None, StreamPoint::default())?;
         if !is_first {
-            self.delete_keys(None, Mark::default())?;
+            self.delete_keys(None, StreamPoint::default())?;
             // The primaries of a cluster share their libraries.
             if self.plan.feeds.len() == 1 {
-                self.writer.push(0, vec![words(&[b"FUNCTION", b"FLUSH"])], Mark::default())?;
+                self.writer.push(0, vec![words(&[b"FUNCTION", b"FLUSH"])], StreamPoint::default())?;
             }
         }
-        match (self.load(Mark::default(), |sink| stream::snapshot(input, sink)), input.get_ref().exhausted())
-        {
+        match (
+            self.load(StreamPoint::default(), |sink| stream::snapshot(input, sink)),
+            input.get_ref().exhausted(),
+        ) {
             // The reader of the file cannot tell a broken link from a damaged file.
             (Err(Failure { exit: Exit::BadInput | Exit::Unreachable, .. }), Some(cause)) => {
                 self.writer.settle().and(Err(unreachable(cause)))
@@ -213,11 +219,11 @@ impl<'a> Feed<'a> {
         }
     }
 
-    fn delete_keys(&mut self, only: Option<u8>, mark: Mark) -> Result<(), Failure> {
+    fn delete_keys(&mut self, only: Option<u8>, point: StreamPoint) -> Result<(), Failure> {
         let filter = self.filter();
         if filter.slots.is_none() {
             let flush = if only.is_some() { "FLUSHDB" } else { "FLUSHALL" };
-            return self.writer.push(only.unwrap_or(0), vec![vec![flush.into()]], mark);
+            return self.writer.push(only.unwrap_or(0), vec![vec![flush.into()]], point);
         }
         self.writer.flush()?;
         for database in (0..DATABASES).filter(|database| only.is_none_or(|only| only == *database)) {
@@ -230,7 +236,7 @@ impl<'a> Feed<'a> {
                     .into_iter()
                     .filter(|key| filter.owns(key))
                 {
-                    self.writer.push(database, vec![vec!["DEL".into(), key]], mark)?;
+                    self.writer.push(database, vec![vec!["DEL".into(), key]], point)?;
                 }
                 if cursor.is_none() {
                     break;
@@ -243,23 +249,23 @@ impl<'a> Feed<'a> {
     /// Writes the keys and libraries that `read` produces. The keys must be absent.
     fn load<T>(
         &mut self,
-        mark: Mark,
+        point: StreamPoint,
         read: impl FnOnce(&mut Sink<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (mut order, filter) = (StreamOrder::default(), self.filter());
         let result = read(&mut |item| match item {
             ImportItem::Part(part) if filter.skips(&part.key) => Ok(()),
-            ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, mark)),
+            ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, point)),
             ImportItem::Library(source) => {
-                self.writer.push(0, vec![words(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])], mark)
+                self.writer.push(0, vec![words(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])], point)
             }
             ImportItem::Issue(issue) if issue.name.as_ref().is_some_and(|name| filter.skips(name)) => Ok(()),
             ImportItem::Issue(issue) => Err(self.writer.stop(&issue.obstacle())),
         })?;
-        order.finish(&mut |part| self.write(part, mark)).map(|()| result)
+        order.finish(&mut |part| self.write(part, point)).map(|()| result)
     }
 
-    fn write(&mut self, part: Part, mark: Mark) -> Result<(), Failure> {
+    fn write(&mut self, part: Part, point: StreamPoint) -> Result<(), Failure> {
         let Part { database, key, number, expires_at_ms, content, .. } = part;
         let subject = Subject::new(database, &key);
         let database = if self.filter().owns(&key) { selectable(database) } else { Err(SLOTS_MOVED) };
@@ -277,6 +283,6 @@ impl<'a> Feed<'a> {
             None => {}
         }
         self.observed.lock().copied_keys += u64::from(number == 1);
-        steps.into_iter().try_for_each(|step| self.writer.push(database, step, mark))
+        steps.into_iter().try_for_each(|step| self.writer.push(database, step, point))
     }
 }

@@ -176,7 +176,7 @@ fn describe(gauges: &[LagGauge], reached: Option<Instant>) -> String {
         return format!("waiting for the source: {why}");
     }
     let copied = gauges.iter().map(|gauge| gauge.observed.lock().copied_keys).sum();
-    let is_copying = gauges.iter().any(|gauge| gauge.observed.lock().history.is_none());
+    let is_copying = gauges.iter().any(|gauge| gauge.observed.lock().replid.is_none());
     match (gauges.iter().find_map(|gauge| gauge.observed.lock().outage.clone()), reached) {
         (Some(why), _) => format!("reconnecting to the source: {why}"),
         (None, Some(at)) => format!("following: lag {:.1} s", at.elapsed().as_secs_f32()),
@@ -214,7 +214,7 @@ impl LagGauge {
             self.stale.is_none().then_some(info)
         });
         let mut observed = self.observed.lock();
-        let Some(history) = &observed.history else {
+        let Some(replid) = &observed.replid else {
             (self.samples, self.reached) = Default::default();
             return None;
         };
@@ -222,7 +222,7 @@ impl LagGauge {
             self.samples = self.samples.iter().copied().step_by(2).collect();
         }
         self.samples.extend(
-            info.filter(|info| info.text("master_replid") == history)
+            info.filter(|info| info.text("master_replid") == replid)
                 .map(|info| (asked, info.number("master_repl_offset"))),
         );
         // The offset falls if a failover loses writes.

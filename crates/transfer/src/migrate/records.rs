@@ -70,7 +70,7 @@ pub(super) struct Plan {
 
 /// A place between two commands of a replication stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct StreamPoint {
     pub(super) offset: u64,
     /// The database that is selected there.
     pub(super) database: u64,
@@ -84,10 +84,11 @@ pub(super) struct Position {
     pub(super) owner: u64,
     pub(super) transactions: u64,
     /// The source's replication ID; `None` until the copy is complete.
-    pub(super) history: Option<String>,
-    pub(super) applied: Mark,
+    #[serde(rename = "history")]
+    pub(super) replid: Option<String>,
+    pub(super) applied: StreamPoint,
     /// Up to here, each command was seen to succeed, or its keys are in [`Record::Unchecked`].
-    pub(super) confirmed: Mark,
+    pub(super) confirmed: StreamPoint,
     /// The commands that cannot have come from an expiry.
     pub(super) writes: u64,
     /// Why the feed cannot continue.
@@ -97,9 +98,9 @@ pub(super) struct Position {
 impl Position {
     /// The replication ID, or why the feed's keys are not a copy of the source's.
     pub(super) fn following(&self, plan: &Plan) -> Result<&str, Failure> {
-        match (&self.stopped, &self.history) {
+        match (&self.stopped, &self.replid) {
             (Some(why), _) if self.round == plan.round => Err(stopped(why)),
-            (_, Some(history)) if self.round == plan.round => Ok(history),
+            (_, Some(replid)) if self.round == plan.round => Ok(replid),
             _ => Err(rejected(
                 "the copy is not complete; run `quartet migrate follow`, and wait until it has caught up",
             )),

@@ -309,7 +309,7 @@ impl Info {
     /// Of `replication`: whether the server's history includes everything that a feed has applied.
     /// After a failover, the new primary may lack the last writes of the old one.
     pub(super) fn continues(&self, position: &Position) -> bool {
-        position.history.as_deref().is_some_and(|id| {
+        position.replid.as_deref().is_some_and(|id| {
             id == self.text("master_replid")
                 || id == self.text("master_replid2")
                     && position.applied.offset < self.number("second_repl_offset")
@@ -341,7 +341,7 @@ mod tests {
         let lines = [("master_replid", "new"), ("master_replid2", "old"), ("second_repl_offset", "101")];
         let info = Info(lines.map(|(name, value)| (name.into(), value.into())).into());
         let continues = |id: &str, offset| {
-            let mut position = Position { history: Some(id.into()), ..Position::default() };
+            let mut position = Position { replid: Some(id.into()), ..Position::default() };
             position.applied.offset = offset;
             info.continues(&position)
         };

@@ -17,9 +17,9 @@ use std::io::{self, BufRead, Read};
 #[derive(Debug, PartialEq)]
 pub(super) enum Start {
     /// An RDB file with the data as of this offset follows.
-    Copy { history: String, offset: u64 },
+    Copy { replid: String, offset: u64 },
     /// The commands after the requested offset follow, perhaps under a new replication ID.
-    Continue { history: Option<String> },
+    Continue { replid: Option<String> },
 }
 
 #[derive(Debug, PartialEq)]
@@ -62,11 +62,11 @@ fn expect(from: &mut impl BufRead, bytes: &[u8], what: &str) -> Result<(), Failu
 pub(super) fn start(from: &mut impl BufRead) -> Result<Start, Failure> {
     let reply = String::from_utf8_lossy(line(from, &mut Vec::new(), &mut 0)?).into_owned();
     match (&reply.split(' ').collect::<Vec<_>>()[..], reply.strip_prefix('-')) {
-        (["+FULLRESYNC", history, offset], _) if let Ok(offset @ 0..) = offset.parse::<i64>() => {
-            Ok(Start::Copy { history: (*history).to_owned(), offset: offset.unsigned_abs() })
+        (["+FULLRESYNC", replid, offset], _) if let Ok(offset @ 0..) = offset.parse::<i64>() => {
+            Ok(Start::Copy { replid: (*replid).to_owned(), offset: offset.unsigned_abs() })
         }
-        (["+CONTINUE", history @ ..], _) => {
-            Ok(Start::Continue { history: history.first().map(|id| (*id).to_owned()) })
+        (["+CONTINUE", replid @ ..], _) => {
+            Ok(Start::Continue { replid: replid.first().map(|id| (*id).to_owned()) })
         }
         (_, Some(error)) if is_temporary(error) => Err(lost(error)),
         (_, Some(error)) => Err(rejected(format!(
@@ -139,7 +139,7 @@ mod tests {
             ]
             .concat();
             let (from, mut items) = (&mut &all[..], Vec::new());
-            assert_eq!(start(from).unwrap(), Start::Copy { history: "id".into(), offset: 7 });
+            assert_eq!(start(from).unwrap(), Start::Copy { replid: "id".into(), offset: 7 });
             let sink = &mut |item| {
                 items.push(item);
                 Ok(())

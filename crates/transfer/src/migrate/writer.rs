@@ -7,7 +7,7 @@
 //! A command can fail inside a transaction that commits. If the replies are lost, the keys become
 //! *unchecked*, and `finish` compares them.
 
-use super::records::{self, Key, Mark, Plan, Position, Record};
+use super::records::{self, Key, Plan, Position, Record, StreamPoint};
 use super::rejected;
 use super::target::{Executed, Target, select};
 use super::translate::{failure_of, keys_of};
@@ -26,7 +26,7 @@ struct Entry {
     database: u8,
     step: Step,
     /// Where the stream resumes after them.
-    mark: Mark,
+    point: StreamPoint,
     /// Whether no transaction of the source is open after them.
     is_boundary: bool,
 }
@@ -97,10 +97,10 @@ impl Writer {
         &self.position
     }
 
-    /// Records that the feed's keys are those of this history at this mark, or of none.
-    pub(super) fn set_history(&mut self, history: Option<String>, mark: Mark) -> Result<(), Failure> {
+    /// Records that the feed's keys are those of this replication ID at this point, or of none.
+    pub(super) fn set_replid(&mut self, replid: Option<String>, point: StreamPoint) -> Result<(), Failure> {
         assert!(self.queue.is_empty(), "commands of another history are queued");
-        self.store(Position { history, applied: mark, confirmed: mark, ..self.position.clone() })
+        self.store(Position { replid, applied: point, confirmed: point, ..self.position.clone() })
     }
 
     /// Records why the feed cannot continue, so that a restart does not skip the cause.
@@ -120,10 +120,10 @@ impl Writer {
 
     /// Queues commands, and applies the queue if it is full. A transaction of the source is divided
     /// only at the cluster's limits.
-    pub(super) fn push(&mut self, database: u8, step: Step, mark: Mark) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, database: u8, step: Step, point: StreamPoint) -> Result<(), Failure> {
         self.queued_commands += step.len().max(1);
         self.queued_bytes += step.iter().flatten().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
-        self.queue.push(Entry { database, step, mark, is_boundary: !self.is_in_transaction });
+        self.queue.push(Entry { database, step, point, is_boundary: !self.is_in_transaction });
         let (mut commands, mut bytes) = (MAX_MIGRATION_BATCH_COMMANDS, MAX_MIGRATION_BATCH_BYTES);
         if self.is_in_transaction {
             (commands, bytes) = (commands + MAX_TRANSACTION_COMMANDS, bytes + MAX_COMMAND_BYTES);
@@ -155,7 +155,7 @@ impl Writer {
 
     fn apply(&mut self, entries: &[Entry]) -> Result<(), Failure> {
         let (commands, mut next) = (with_databases(entries), self.position.clone());
-        next.applied = entries.last().map_or(next.applied, |entry| entry.mark);
+        next.applied = entries.last().map_or(next.applied, |entry| entry.point);
         next.confirmed = if commands.is_empty() { next.applied } else { self.position.applied };
         next.writes += commands.iter().filter(|(_, words)| !may_be_expiry(words)).count() as u64;
         let (failed, why) = match self.commit(&commands, next)? {
@@ -199,7 +199,7 @@ impl Writer {
                 break Executed::Unknown;
             };
             let ends_following =
-                next.stopped.is_some() || next.history.is_none() && self.position.history.is_some();
+                next.stopped.is_some() || next.replid.is_none() && self.position.replid.is_some();
             let records = [own.set(migration, &next)]
                 .into_iter()
                 .chain(ends_following.then(|| Record::Plan.set(migration, &plan)));

@@ -1,7 +1,7 @@
 //! Formats a node's status as tables that fit a terminal. Nodes and links are shown first. Shards
 //! follow with `--shards`, or if they have no leader.
 
-use console::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
+use console::connect::view::{CutDirection, Delay, FaultsView, NodeView, ShardView, TransferView, View};
 use console::terminal::columns::columns;
 use console::terminal::progress::counted;
 use console::terminal::values::size;
@@ -197,16 +197,17 @@ fn table(headers: &[&str], rows: Vec<Vec<String>>, severities: impl Iterator<Ite
 }
 
 /// Formats link faults: `1–2 cut, 1→3 cut, 2–3 10 ms`.
-pub(crate) fn faults(cuts: &[Cut], delays: &[Delay]) -> String {
+pub(crate) fn faults(cuts: &[CutDirection], delays: &[Delay]) -> String {
     if cuts.is_empty() && delays.is_empty() {
         return "none".to_owned();
     }
-    let shown =
-        cuts.iter().filter_map(|&Cut { from, to }| match cuts.contains(&Cut { from: to, to: from }) {
+    let shown = cuts.iter().filter_map(|&CutDirection { from, to }| {
+        match cuts.contains(&CutDirection { from: to, to: from }) {
             true if from < to => Some(format!("{from}–{to} cut")),
             true => None,
             false => Some(format!("{from}→{to} cut")),
-        });
+        }
+    });
     let slow = delays.iter().map(|Delay { nodes: [a, b], ms }| format!("{a}–{b} {ms} ms"));
     shown.chain(slow).collect::<Vec<_>>().join(", ")
 }
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn faults_are_listed_by_node_pair() {
-        let all = [(1, 2), (1, 3), (2, 1), (3, 2)].map(|(from, to)| Cut { from, to });
+        let all = [(1, 2), (1, 3), (2, 1), (3, 2)].map(|(from, to)| CutDirection { from, to });
         let slow = [Delay { nodes: [1, 3], ms: 10 }];
         assert_eq!(faults(&all, &[]), "1–2 cut, 1→3 cut, 3→2 cut");
         assert_eq!(faults(&all[..1], &slow), "1→2 cut, 1–3 10 ms");
