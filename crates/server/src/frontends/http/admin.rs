@@ -59,8 +59,6 @@ pub(super) async fn readyz(State(app): State<AppState>, uri: Uri) -> Response {
 /// Returns this node's view of the cluster: nodes, reachability, shards, leaders, terms and lag.
 #[utoipa::path(get, path = "/admin/status", tag = "admin", responses(
     (status = 200, description = "The status", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The cluster is not bootstrapped yet; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn status(Extension(caller): Extension<Caller>) -> Response {
@@ -76,8 +74,6 @@ pub(super) async fn status(Extension(caller): Extension<Caller>) -> Response {
 /// Returns this node's metrics for Prometheus.
 #[utoipa::path(get, path = "/metrics", tag = "admin", responses(
     (status = 200, description = "OpenMetrics text", body = String, content_type = "application/openmetrics-text"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn metrics(State(app): State<AppState>) -> Response {
     match app.handoff.metrics().await {

@@ -146,8 +146,6 @@ impl Query {
     responses(
         (status = 200, description = "The records that the user may read", body = Page, content_type = "application/json"),
         (status = 400, description = "The request is invalid; code `bad_parameter` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn list(Extension(caller): Extension<Caller>, uri: Uri) -> Result<Response, Problem> {

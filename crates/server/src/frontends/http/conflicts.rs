@@ -78,8 +78,6 @@ pub(super) struct SupersededBy {
     responses(
         (status = 200, description = "The superseded writes; the list may be empty", body = Conflicts, content_type = "application/json"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(

@@ -13,8 +13,6 @@ use proto::reply::Reply;
 /// a few seconds.
 #[utoipa::path(get, path = "/admin/doctor", tag = "admin", responses(
     (status = 200, description = "The checks ran; the cluster is healthy if `findings` is empty", body = Report, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping, or too many clients wait for a check; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn doctor(Extension(caller): Extension<Caller>) -> Response {

@@ -48,7 +48,6 @@ pub(super) struct Healing {
 /// Lists the partitions and delays that are active on each node.
 #[utoipa::path(get, path = "/admin/faults", tag = "admin", responses(
     (status = 200, description = "The faults", body = Report, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this, code `forbidden`; or the node was started without --allow-faults, code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
@@ -60,7 +59,6 @@ pub(super) async fn list(Extension(caller): Extension<Caller>) -> Result<Respons
 #[utoipa::path(post, path = "/admin/faults", tag = "admin", request_body(content = NewFault, content_type = "application/json"), responses(
     (status = 200, description = "The fault is active", body = Report, content_type = "application/json"),
     (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this, code `forbidden`; or a node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
@@ -86,7 +84,6 @@ pub(super) async fn make(Extension(caller): Extension<Caller>, body: Body) -> Re
 #[utoipa::path(delete, path = "/admin/faults", tag = "admin", request_body(content = Option<Healing>, content_type = "application/json"), responses(
     (status = 200, description = "The faults are healed", body = Report, content_type = "application/json"),
     (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault`, `bad_body` or `unknown_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this, code `forbidden`; or a node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),

@@ -86,8 +86,6 @@ struct Resources {
 /// Returns each member's version, memory, disk, clients, certificates and latest backup.
 #[utoipa::path(get, path = "/admin/nodes", tag = "admin", responses(
     (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates` and `process` from the status of each member, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients` and `backup_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
@@ -104,8 +102,6 @@ pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<V
 /// start.
 #[utoipa::path(get, path = "/admin/activity", tag = "admin", responses(
     (status = 200, description = "`nodes` has the reply of each member to QUARTET ACTIVITY, or its `error`; `bounds_s` has the upper bounds of the buckets", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn activity(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
@@ -117,8 +113,6 @@ pub(super) async fn activity(Extension(caller): Extension<Caller>) -> Result<Jso
 /// Returns the 20 newest entries of each member's slow log.
 #[utoipa::path(get, path = "/admin/slowlog", tag = "admin", responses(
     (status = 200, description = "`nodes` has the `entries` of each member, or its `error`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn slow_log(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
@@ -145,7 +139,6 @@ pub(super) fn replica_command(uri: &Uri) -> Result<Vec<Bytes>, Problem> {
     responses(
         (status = 200, description = "`replicas` has the `committed` and the `visible` value of each replica, or its `error`", body = serde_json::Value, content_type = "application/json"),
         (status = 400, description = "The request is invalid; code `bad_parameter` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
         (status = 403, description = "The user may not do this, code `forbidden`; or the node does not allow faults, code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     ))]

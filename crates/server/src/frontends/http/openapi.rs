@@ -6,11 +6,14 @@ use super::{
 };
 use axum::Json;
 use utoipa::OpenApi;
-use utoipa::openapi::RefOr;
 use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::openapi::{Content, Ref, RefOr, ResponseBuilder};
+
+const UNAUTHORIZED: &str = "The user or password is missing or wrong; code `unauthorized`";
+const FORBIDDEN: &str = "The user may not do this; code `forbidden`";
 
 #[derive(OpenApi)]
 #[openapi(
@@ -22,6 +25,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 )]
 pub(super) struct Document;
 
+/// Adds the ways to log in, and the errors of every operation that needs a login.
 struct Password;
 
 impl utoipa::Modify for Password {
@@ -30,6 +34,21 @@ impl utoipa::Modify for Password {
             components
                 .add_security_scheme("password", SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)));
             components.add_security_scheme("token", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+        }
+        let problem = |description| {
+            let body = Content::new(Some(Ref::from_schema_name("Problem")));
+            ResponseBuilder::new().description(description).content("application/problem+json", body).into()
+        };
+        for (path, item) in &mut document.paths.paths {
+            let operations = [&mut item.get, &mut item.put, &mut item.post, &mut item.delete];
+            for operation in operations.into_iter().flatten().filter(|it| it.security.is_none()) {
+                let responses = &mut operation.responses.responses;
+                responses.insert("401".to_owned(), problem(UNAUTHORIZED));
+                // Every user may ask for its own name.
+                if path != "/whoami" {
+                    responses.entry("403".to_owned()).or_insert_with(|| problem(FORBIDDEN));
+                }
+            }
         }
     }
 }

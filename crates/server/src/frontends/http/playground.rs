@@ -38,7 +38,6 @@ pub(super) struct Experiment {
 #[utoipa::path(post, path = "/admin/playground", tag = "admin", request_body(content = Experiment, content_type = "application/json"), responses(
     (status = 200, description = "The `reply` or `error` of the command, the `level` achieved, whether it is `tentative`, and the `session` token", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "The request is invalid; code `bad_body` or `refused`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this, code `forbidden`; the node does not allow faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),

@@ -43,8 +43,6 @@ pub(super) struct NewSettings {
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
     (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions` and `eviction`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
@@ -57,7 +55,6 @@ pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Res
     (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
     (status = 202, description = "The change was submitted to the metadata group; `warnings` describes how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "The request is invalid; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this, code `forbidden`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "The change would lose a quorum; code `unsafe`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),

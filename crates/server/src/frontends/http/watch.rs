@@ -40,8 +40,6 @@ const RETRY: &str = "retry: 1000\n\n";
     responses(
         (status = 200, description = "The events `ready`, `change`, `synced`, `progress`, `reset`, `behind` and `failed`", body = String, content_type = "text/event-stream"),
         (status = 400, description = "The request is invalid; code `bad_parameter` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "Some changes after the ID are not in the history; code `too_old`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "The node has too many clients; code `too_many_connections`", body = Problem, content_type = "application/problem+json"),
     ))]

@@ -36,7 +36,6 @@ pub(super) struct WhoAmI {
 /// Returns the user of this request, what it may read, and the cluster's name.
 #[utoipa::path(get, path = "/whoami", tag = "admin", responses(
     (status = 200, description = "The user and the cluster", body = WhoAmI, content_type = "application/json"),
-    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn whoami(Extension(caller): Extension<Caller>) -> Result<Json<WhoAmI>, Problem> {
