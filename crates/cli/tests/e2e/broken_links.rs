@@ -11,7 +11,6 @@ use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
 use crate::support::split::fault;
 use crate::support::workload::Load;
-use cli::dev::Cluster;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use std::time::{Duration, Instant};
@@ -53,16 +52,11 @@ fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
 
 /// Waits until a node does, or no longer does, relay its frames for `to` through a third node.
 fn relays(cluster: &mut TestCluster, from: u64, to: u64, wanted: bool) {
-    let trouble = |cluster: &Cluster| {
-        let view = match cluster.view(from) {
-            Ok(view) => view,
-            Err(error) => return Some(error.to_string()),
-        };
+    cluster.wait_for_view(from, |view| {
         let seen = view.nodes.iter().find(|seen| seen.id == to).expect("they are members");
         (seen.via.is_some() != wanted || seen.state != "up")
             .then(|| format!("node {from} sees node {to} as {} via {:?}", seen.state, seen.via))
-    };
-    cluster.wait_until(TIMEOUT, trouble).expect("frames find a way");
+    });
 }
 
 #[test]

@@ -7,7 +7,6 @@ use crate::support::process::{self, Process};
 use crate::support::socket::{Socket, until};
 use crate::support::web::{get, request, status_at};
 use crate::support::workload::Load;
-use cli::dev::Cluster;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use std::io::{ErrorKind, Read, Write};
@@ -39,16 +38,11 @@ fn expect_error(reply: &Reply, words: &[&str]) {
 /// Waits until one node receives from another on a direct link, or no longer does. Relayed frames
 /// do not count.
 fn wait_for_link(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
-    let trouble = |cluster: &Cluster| {
-        let view = match cluster.view(node) {
-            Ok(view) => view,
-            Err(error) => return Some(error.to_string()),
-        };
+    cluster.wait_for_view(node, |view| {
         let own = view.nodes.iter().find(|seen| seen.id == node).expect("it is a member");
         let is_heard = own.hears.iter().any(|(heard, _)| *heard == other);
         (is_heard != wanted).then(|| format!("node {node} hears {:?}", own.hears))
-    };
-    cluster.wait_until(TIMEOUT, trouble).expect("reachability follows the faults");
+    });
 }
 
 #[test]

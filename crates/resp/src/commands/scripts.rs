@@ -134,6 +134,11 @@ fn stored(name: &[u8]) -> Bytes {
     Database::SCRIPTS.stored(&Bytes::from(name.to_ascii_lowercase()))
 }
 
+/// A read from the database of stored scripts and libraries.
+pub(super) fn from_scripts(read: Read) -> Command {
+    Command::Read { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), read }
+}
+
 fn on_scripts(write: Write) -> Command {
     Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
 }
@@ -143,9 +148,8 @@ fn read_of(call: StoredCall, name: &Bytes) -> (Command, Awaited) {
     if call.is_function {
         return (functions::read(name), Awaited::Function { is_exact: true });
     }
-    let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
     let read = Read::String(StringRead::Get { key: stored(name) });
-    (Command::Read { slot, read }, Awaited::Script { name: name.to_ascii_lowercase().into() })
+    (from_scripts(read), Awaited::Script { name: name.to_ascii_lowercase().into() })
 }
 
 /// Sends a script to the caches of the other nodes.
@@ -277,10 +281,9 @@ pub(crate) fn plan(
             let cached = names.iter().map(|name| cache.find(&name.to_ascii_lowercase()));
             let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
             let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
-            let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
             let keys = names.iter().map(|name| stored(name)).collect();
             let read = Read::String(StringRead::MGet { keys });
-            Ok((Command::Read { slot, read }, ReplyTransform::ScriptExists(known)))
+            Ok((from_scripts(read), ReplyTransform::ScriptExists(known)))
         }
         ScriptCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
         ScriptCommand::Function(command) => functions::plan(connection, command, argv, cache.clock, core),

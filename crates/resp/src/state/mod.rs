@@ -4,7 +4,7 @@
 //! * `settings`: the parameters of CONFIG.
 //! * `slow_log`, `latency`, `rates`: the records behind SLOWLOG, LATENCY and the rates in INFO.
 //! * `client_cache`: the tracking table for client-side caching.
-//! * `trace`: the recorder for QUARTET TRACE.
+//! * `trace`: the recorder for QUARTET TRACE. `tallies`: counts for the metrics.
 
 pub(super) mod client_cache;
 pub(crate) mod command_stats;

@@ -59,6 +59,14 @@ impl TestCluster {
         until(&format!("node {id} shows {what}"), || self.view(id).is_ok_and(|view| holds(&view)));
     }
 
+    /// Waits until a node's status shows no `problem`. Fails at once if any node exits.
+    #[track_caller]
+    pub(crate) fn wait_for_view(&mut self, id: u64, problem: impl Fn(&View) -> Option<String>) {
+        let problem =
+            |cluster: &Cluster| cluster.view(id).map_or_else(|why| Some(why.to_string()), |it| problem(&it));
+        self.wait_until(TIMEOUT, problem).expect("the status changes");
+    }
+
     /// Waits until every node uses the newest peer protocol.
     pub(crate) fn upgraded(self) -> TestCluster {
         for id in self.ids() {

@@ -96,10 +96,7 @@ fn described(library: &Library, code: Option<Bytes>) -> Reply {
 }
 
 fn on_libraries(read: HashRead) -> Command {
-    Command::Read {
-        slot: Database::SCRIPTS.slot().expect("the script database has one slot"),
-        read: Read::Hash(read),
-    }
+    super::scripts::from_scripts(Read::Hash(read))
 }
 
 fn stored(key: &'static [u8]) -> Bytes {
