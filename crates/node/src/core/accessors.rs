@@ -331,7 +331,7 @@ impl Core {
         self.env.tail_bytes()
     }
 
-    /// Reloads each local shard (`shard::reload`), in time proportional to its data. This
+    /// Reloads each local shard (`StateMachine::reload`), in time proportional to its data. This
     /// is not an input, because it changes no replicated state and has no output.
     ///
     /// # Errors

@@ -165,7 +165,8 @@ impl StrongWrite<'_> {
         }
     }
 
-    /// Deletes the keys of one database. The time of the flush stands for the histories of all of them.
+    /// Deletes the keys of one database. The time of the flush stands for the histories of all of
+    /// them.
     fn flush_database(&mut self, database: Database) -> (Applied, Dots) {
         let at = self.at;
         self.state.advance(at);
@@ -178,8 +179,8 @@ impl StrongWrite<'_> {
         (Applied { reply: Reply::OK, version: Timestamp::ZERO }, Dots::NONE)
     }
 
-    /// The FLUSHDB of protocol 14 and earlier. If the shard has keys of other databases, each deleted
-    /// key leaves a tombstone. If it has none and no quota, this is a FLUSHALL.
+    /// The FLUSHDB of protocol 14 and earlier. If the shard has keys of other databases, each
+    /// deleted key leaves a tombstone. If it has none and no quota, this is a FLUSHALL.
     fn original_flush_database(&mut self, database: Database) -> (Applied, Dots) {
         let at = self.at;
         let has_quota = self.state.records_births();
@@ -221,8 +222,8 @@ impl StrongWrite<'_> {
         (applied, dots)
     }
 
-    /// Applies a multi-key or blind write. A key's new content can come from any of the other keys, so
-    /// each key gets the dots of all, if the write read them.
+    /// Applies a multi-key or blind write. A key's new content can come from any of the other keys,
+    /// so each key gets the dots of all, if the write read them.
     fn several(&mut self, keys: &[&Bytes], looks: bool) -> (Applied, Dots) {
         let at = self.at;
         let were_there: Vec<bool> = keys.iter().map(|key| self.state.get(key).is_some()).collect();
@@ -316,8 +317,8 @@ impl StrongWrite<'_> {
         self.arbitration.keys.put(key, history);
     }
 
-    /// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
-    /// asserts presence or absence.
+    /// Whether a write that changed nothing counts as a write. It does if it succeeded and its
+    /// reply asserts presence or absence.
     fn counts_as_write(&self, key: &[u8], applied: &Applied) -> bool {
         let may_be_restored = || self.state.records_births() && self.state.get(key).is_none();
         !applied.reply.is_error()

@@ -1,7 +1,7 @@
 //! A shard's side of a batch's two-phase commit (`docs/internals/transactions.md`).
 //!
 //! `BatchPrepare` stores the shard's part and locks its keys (`locks`). The leader then runs the
-//! part on copies and votes (`trial`). `BatchOutcome` applies or drops the part (`trial`); in the
+//! part on copies and votes (`trial`). `BatchOutcome` applies or drops the part; in the
 //! home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a locked
 //! key (`group::leader::admission`).
 //!

@@ -79,7 +79,7 @@ fn wrong(explanation: String) -> Failure {
     Failure::safety("collections match the log", explanation)
 }
 
-/// Elements popped from a queue or a pool are checked through the replies (`workload::together`,
+/// Elements popped from a queue or a pool are checked through the replies (`workload::atomic`,
 /// `workload::transacting`), collections that expire by `lifetimes`, and those of `drills` there.
 fn is_checked_elsewhere(write: &Write) -> bool {
     match write {
