@@ -1,7 +1,7 @@
 //! The files and functions that the protocol page and the architecture overview name must exist.
 //!
-//! A file is a path in backticks that ends in `.rs`. It is relative to the repository, to
-//! `crates/node/src`, or to the `src` directory of the crate that its first segment names. Names in
+//! A file is a path in backticks that ends in `.rs`. It is relative to the repository, or to the
+//! `src` directory of the crate that its first segment names. Names in
 //! backticks that directly follow it, separated by commas, are functions in that file:
 //! `` `group/mod.rs` `propose`, `apply` ``.
 
@@ -51,7 +51,7 @@ fn resolve<'a>(tree: &'a Tree, file: &str) -> Option<&'a str> {
         let (name, rest) = file.split_once('/')?;
         tree.text(&format!("crates/{name}/src/{rest}"))
     };
-    tree.text(file).or_else(|| tree.text(&format!("crates/node/src/{file}"))).or_else(in_crate)
+    tree.text(file).or_else(in_crate)
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     fn findings(page: &str) -> usize {
         check(&Tree::of(&[
             (PAGES[0], page),
-            ("crates/node/src/group/mod.rs", "fn propose() {}\nfn apply_all() {}\n// fn notify()"),
+            ("crates/group/src/mod.rs", "fn propose() {}\nfn apply_all() {}\n// fn notify()"),
             ("crates/server/src/driver.rs", "pub fn read<T>() {}"),
         ]))
         .len()
