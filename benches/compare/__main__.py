@@ -9,36 +9,42 @@ import argparse
 import datetime
 import os
 import platform
-import resource
 import shutil
-import signal
 import sys
 from collections import defaultdict
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from statistics import median
 
-import stores
-from applications import applications
-from bigset import bigset
-from cache import cache
-from costs import background, idle, size
-from cpu import cpu
-from disk import disk
-from encryption import encryption
-from failover import failover
-from levels import levels
-from limit import limit
-from measuring import bench, sync_us, table
-from memory import memory
-from overload import overload
-from partitions import SHAPES, partitions
-from profiling import profile
-from recovery import recovery
-from regions import regions
-from shapes import add_shape_arguments
-from transactions import add_arguments, transactions
-from watches import watches
+if not __package__:
+    # The manual starts this program by its path, which gives it no package to import from.
+    os.environ["PYTHONPATH"] = str(Path(__file__).resolve().parents[2])
+    os.execv(sys.executable, [sys.executable, "-m", "benches.compare", *sys.argv[1:]])
+
+from tests.lab import raise_file_limit, unwind_on_sigterm
+
+from . import stores
+from .applications import applications
+from .bigset import bigset
+from .cache import cache
+from .costs import background, idle, size
+from .cpu import cpu
+from .disk import disk
+from .encryption import encryption
+from .failover import failover
+from .levels import levels
+from .limit import limit
+from .measuring import bench, sync_us, table
+from .memory import memory
+from .overload import overload
+from .partitions import SHAPES, partitions
+from .profiling import profile
+from .recovery import recovery
+from .regions import regions
+from .shapes import add_shape_arguments
+from .transactions import add_arguments, transactions
+from .watches import watches
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
@@ -102,7 +108,7 @@ def cores(options):
     loads = [(name, words) for name, words, like in LOADS if not like and "--keys" not in words]
     for count in options.cores or [2]:
         with ExitStack() as stack:
-            one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, stores.node_port(at))) for at, its in enumerate([1, count, *[1] * count]))
+            one, more, *singles = (stack.enter_context(stores.quartet(options.quartet, count=1, flags=f"--cores {its}", first_node=at)) for at, its in enumerate([1, count, *[1] * count]))
             for store in (one, more, *singles):
                 bench(options, store, "--keys 100000 --load put --pipeline 16 --for 2s")
             apart = stores.Store("redis", [store.ports[0] for store in singles], [store.processes[0] for store in singles], None)
@@ -135,13 +141,12 @@ def main():
     options = parser.parse_args()
     if options.quick:
         options.runs, options.keys, options.span = 1, 1000, "200ms"
-    # Unwind on SIGTERM too, so that the stores are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    unwind_on_sigterm()
     options.before = {"before" if len(options.before) == 1 else os.path.relpath(binary): binary for binary in options.before}
     for program in (options.quartet, "redis-server", "redis-cli", "curl"):
         if not shutil.which(program):
             parser.error(f"{program} is missing: see docs/reference/benchmarks.md")
-    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    raise_file_limit()
     print(f"{datetime.date.today()}, {os.cpu_count()} CPUs, {platform.platform()}, load average before: {os.getloadavg()[0]:.2f}\n")
     selected = dict.fromkeys(name for given in options.questions for name in (everyday if given == "all" else [given]))
     # A question returns an error message if its requests failed. The other questions still run.

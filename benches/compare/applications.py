@@ -2,51 +2,23 @@
 
 import json
 import selectors
-import socket
 import time
 from collections import defaultdict
 from statistics import median
 
-import stores
-from measuring import table
+from tests.lab import encode
+
+from . import stores
+from .measuring import table
 
 RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
 
 
-def encoded(*words):
-    return (f"*{len(words)}\r\n" + "".join(f"${len(str(word))}\r\n{word}\r\n" for word in words)).encode()
-
-
-class Client:
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=30)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.file = self.socket.makefile("rb")
-
-    def reply(self):
-        line = self.file.readline()
-        if line[:1] in b"-":
-            raise ConnectionError(line)
-        if line.startswith(b"$-1"):
-            return None
-        if line.startswith(b"*"):
-            return [self.reply() for _ in range(int(line[1:]))]
-        return (self.file.read(int(line[1:]) + 2) if line.startswith(b"$") else line[1:]).strip().decode()
-
-    def pipeline(self, *commands):
-        self.socket.sendall(b"".join(encoded(*command) for command in commands))
-        return [self.reply() for _ in commands]
-
-    def do(self, *commands):
-        """Pipelines the commands and returns the last reply."""
-        return self.pipeline(*commands)[-1]
-
-
 def latencies_ms(store):
     """One client, which does these things in turns."""
-    client = Client(store.ports[0])
-    release = client.do(["SCRIPT", "LOAD", RELEASE])
-    both = client.do(["SCRIPT", "LOAD", "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])"])
+    client = stores.connect(store.ports[0])
+    release = client.run(["SCRIPT", "LOAD", RELEASE])
+    both = client.run(["SCRIPT", "LOAD", "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])"])
     near, far = ([["SET", f"{tag}key{number}", "v"] for number in range(10)] for tag in ("{one}", ""))
     things = {
         "10 writes in a pipeline, one shard": near,
@@ -60,28 +32,28 @@ def latencies_ms(store):
     took = {name: [] for name in things}
     for _ in range(100):
         for name, commands in things.items():
-            client.do(["SET", "lock", "token"])
+            client.run(["SET", "lock", "token"])
             begun = time.perf_counter()
-            client.do(*commands)
+            client.run(*commands)
             took[name].append(1000 * (time.perf_counter() - begun))
     return {f"{name}, ms": median(times) for name, times in took.items()}
 
 
 def jobs_a_second(store, workers=1000, jobs=20_000, at_once=100):
     """The next jobs are pushed when the last ones are taken, so most workers always wait."""
-    waiting, pop = selectors.DefaultSelector(), encoded("BLPOP", "queue", 0)
+    waiting, pop = selectors.DefaultSelector(), encode(["BLPOP", "queue", 0])
     for number in range(workers):
-        worker = Client(store.ports[number % len(store.ports)])
+        worker = stores.connect(store.ports[number % len(store.ports)])
         worker.socket.sendall(pop)
         waiting.register(worker.socket, selectors.EVENT_READ, worker)
-    producer, taken, begun = Client(store.ports[0]), [], time.perf_counter()
+    producer, taken, begun = stores.connect(store.ports[0]), [], time.perf_counter()
     for first in range(0, jobs, at_once):
-        producer.do(["RPUSH", "queue", *range(first, first + at_once)])
+        producer.run(["RPUSH", "queue", *range(first, first + at_once)])
         while len(taken) < first + at_once:
             ready = waiting.select(30)
             assert ready, "no worker received the job"
             for key, _ in ready:
-                taken.append(int(key.data.reply()[1]))
+                taken.append(int(key.data.read().value()[1]))
                 key.fileobj.sendall(pop)
     assert sorted(taken) == list(range(jobs)), "a job was lost or doubled"
     return jobs / (time.perf_counter() - begun)
@@ -89,11 +61,11 @@ def jobs_a_second(store, workers=1000, jobs=20_000, at_once=100):
 
 def after_a_kill(store, victim, others, jobs=2000):
     """Pushes jobs and takes half of them at one node, which is killed at once. How many has the best of the others lost, or would hand out again?"""
-    client = Client(store.ports[victim])
-    client.do(*(["RPUSH", "killed", number] for number in range(jobs)), ["LPOP", "killed", jobs // 2])
+    client = stores.connect(store.ports[victim])
+    client.run(*(["RPUSH", "killed", number] for number in range(jobs)), ["LPOP", "killed", jobs // 2])
     store.processes[victim].kill()
-    expected = {str(number) for number in range(jobs // 2, jobs)}
-    return min(len(expected ^ set(Client(port).do(["LRANGE", "killed", 0, -1]))) for port in others)
+    expected = {b"%d" % number for number in range(jobs // 2, jobs)}
+    return min(len(expected ^ set(stores.connect(port).run(["LRANGE", "killed", 0, -1]))) for port in others)
 
 
 def applications(options):
@@ -112,7 +84,7 @@ def applications(options):
 
 
 def leader(store, key):
-    client = Client(store.ports[0])
-    node = json.loads(client.do(["QUARTET", "WHERE", key]))["leader"]
-    (address,) = [one["resp"] for one in json.loads(client.do(["QUARTET", "STATUS"]))["nodes"] if one["id"] == node]
+    client = stores.connect(store.ports[0])
+    node = json.loads(client.run(["QUARTET", "WHERE", key]))["leader"]
+    (address,) = [one["resp"] for one in json.loads(client.run(["QUARTET", "STATUS"]))["nodes"] if one["id"] == node]
     return store.addresses.split(",").index(address)

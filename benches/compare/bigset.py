@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 from typing import Any
 
-import applications
-import stores
-from measuring import bench_command, pick, report, table
+from tests.lab import Connection
+
+from . import stores
+from .measuring import bench_command, pick, report, table
 
 # The key that `quartet bench --load toggle --tags s` uses.
 SET_KEY = "{s}key:set"
@@ -25,7 +26,7 @@ def bigset(options: Namespace) -> None:
     windows: list[list[dict[str, Any]]] = []
     has_snapshot: list[bool] = []
     with stores.quartet(options.quartet) as store, ThreadPoolExecutor() as pool:
-        clients = [applications.Client(port) for port in store.ports]
+        clients = [stores.connect(port) for port in store.ports]
         shard = create_set(clients[0], members)
         common = f"--tags s --no-fill --warmup 0 --for {duration}"
         commands = [bench_command(options, store, f"{words} {common}") for words in loads.values()]
@@ -44,18 +45,18 @@ def bigset(options: Namespace) -> None:
     table([*head, "worst p99.9 µs", "errors"], [[*key, *summary(groups[key])] for key in sorted(groups)])
 
 
-def create_set(client: applications.Client, members: int) -> int:
+def create_set(client: Connection, members: int) -> int:
     """Fills the set and returns its shard."""
-    client.do(["CONSISTENCY", "linearizable", "DEADLINE", 60_000])
+    client.run(["CONSISTENCY", "linearizable", "DEADLINE", 60_000])
     for first in range(0, members, MEMBERS_PER_COMMAND):
         numbers = range(first, min(first + MEMBERS_PER_COMMAND, members))
-        client.do(["SADD", SET_KEY, *(f"m{number:08}" for number in numbers)])
-    return int(json.loads(client.do(["QUARTET", "WHERE", SET_KEY]))["shard"])
+        client.run(["SADD", SET_KEY, *(f"m{number:08}" for number in numbers)])
+    return int(json.loads(client.run(["QUARTET", "WHERE", SET_KEY]))["shard"])
 
 
-def snapshot_indexes(clients: list[applications.Client], shard: int) -> list[int]:
+def snapshot_indexes(clients: list[Connection], shard: int) -> list[int]:
     """Returns the log index of the shard's latest snapshot at each node."""
-    views = [json.loads(client.do(["QUARTET", "STATUS"])) for client in clients]
+    views = [json.loads(client.run(["QUARTET", "STATUS"])) for client in clients]
     return [one["local"]["snapshot"] for view in views for one in view["shards"] if one["shard"] == shard]
 
 

@@ -5,33 +5,34 @@ import random
 from itertools import accumulate
 from statistics import median
 
-import stores
-from applications import Client
-from measuring import bench, pick, table
+from tests.lab import Connection
+
+from . import stores
+from .measuring import bench, pick, table
 
 VALUE = "v" * 1000
 PIPELINE = 200
 
 
-def hit_percent(clients: list[Client], read: str, trace: list[int]) -> float:
+def hit_percent(clients: list[Connection], read: str, trace: list[int]) -> float:
     """Reads each key, always at the same node, and writes it after a miss. The second half counts."""
     misses = 0
     for first in range(0, len(trace), PIPELINE):
         for node, client in enumerate(clients):
             keys = [f"key:{key}" for key in trace[first : first + PIPELINE] if key % len(clients) == node]
-            values = client.pipeline(*([read, key] for key in keys))
-            absent = [key for key, value in zip(keys, values, strict=True) if value is None]
-            client.pipeline(*(["SET", key, VALUE] for key in absent))
+            values = client.require_all([[read, key] for key in keys])
+            absent = [key for key, value in zip(keys, values, strict=True) if value.is_nil]
+            client.require_all([["SET", key, VALUE] for key in absent])
             misses += len(absent) * (first >= len(trace) // 2)
     return 100 - 200 * misses / len(trace)
 
 
-def limit_redis(client: Client, policy: str, keys: int) -> None:
+def limit_redis(client: Connection, policy: str, keys: int) -> None:
     """Sets the limit to the memory that this many keys need."""
     for first in range(0, keys, 20):
-        client.pipeline(*(["SET", f"key:{key}", VALUE] for key in range(first, first + 20)))
-    fields = dict(line.split(":", 1) for line in client.do(["INFO", "memory"]).split() if ":" in line)
-    client.do(["FLUSHALL"], ["CONFIG", "SET", "appendonly", "no", "maxmemory-policy", policy, "maxmemory", fields["used_memory"]])
+        client.require_all([["SET", f"key:{key}", VALUE] for key in range(first, first + 20)])
+    used = client.info("memory", "used_memory")
+    client.run(["FLUSHALL"], ["CONFIG", "SET", "appendonly", "no", "maxmemory-policy", policy, "maxmemory", used])
 
 
 def hit_ratios(options: argparse.Namespace) -> None:
@@ -43,14 +44,14 @@ def hit_ratios(options: argparse.Namespace) -> None:
         row: list[object] = [policy]
         for read in ("GET", "GET@eventual"):
             with stores.quartet(options.quartet) as store:
-                clients = [Client(port) for port in store.ports]
-                clients[0].do(["CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", keys * 118])
+                clients = [stores.connect(port) for port in store.ports]
+                clients[0].run(["CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", keys * 118])
                 row.append(f"{hit_percent(clients, read, trace):.1f}")
-                held = int(clients[0].do(["DBSIZE"]))
+                held = int(clients[0].run(["DBSIZE"]))
         with stores.redis() as store:
-            client = Client(store.ports[0])
+            client = stores.connect(store.ports[0])
             limit_redis(client, policy, held)
-            rows.append([*row, f"{hit_percent([client], 'GET', trace):.1f}", held, int(client.do(["DBSIZE"]))])
+            rows.append([*row, f"{hit_percent([client], 'GET', trace):.1f}", held, int(client.run(["DBSIZE"]))])
     table(["policy", "hits, %", "at `eventual`", "Redis", "keys", "keys in Redis"], rows)
 
 
@@ -58,7 +59,7 @@ def write_rates(options: argparse.Namespace) -> None:
     """Nearly every SET adds a key, and so evicts one at the limit."""
     rows: list[list[object]] = []
     with stores.quartet(options.quartet) as unlimited, stores.quartet(options.quartet, first_node=3) as full:
-        Client(full.ports[0]).do(["CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "32mb"])
+        stores.connect(full.ports[0]).run(["CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "32mb"])
         for store in (unlimited, full):
             bench(options, store, "--keys 200000 --for 10ms")
         for name, load in (("SET, 64", "put"), ("SET, 64, pipeline 16", "put --pipeline 16")):

@@ -5,9 +5,10 @@ import shutil
 import time
 from pathlib import Path
 
-import applications
-import stores
-from measuring import bench, pick, table
+from tests.lab import encode
+
+from . import stores
+from .measuring import bench, pick, table
 
 KEY_AND_VALUE_BYTES = 116
 
@@ -26,10 +27,10 @@ def idle(options):
 
     with stores.quartet(options.quartet) as store:
         rows = [row("32 shards", store)]
-        clients = [applications.Client(store.ports[number % 3]) for number in range(connections)]
+        clients = [stores.connect(store.ports[number % 3]) for number in range(connections)]
         rows.append(row(f"and {connections:,} connections", store))
         for client in clients:
-            client.socket.sendall(applications.encoded("BLPOP", "queue", 0))
+            client.socket.sendall(encode(["BLPOP", "queue", 0]))
         rows.append(row("that all wait in `BLPOP`", store))
     for who, binary in {"Quartet": options.quartet, **options.before}.items():
         with stores.quartet(binary, shards=shards) as store:
@@ -85,12 +86,12 @@ def background(options):
         large = f"bench --at {store.addresses} --no-fill --keys 200 --load put --value-size 60000 --rate 100 --for 20s"
         with stores.running("", [], [(options.quartet, large)]):
             rows.append(row("6 MB/s of large values", store, counts(store)))
-        client, due_ms = applications.Client(store.ports[0]), int(1000 * time.time()) + pick(options, 12_000, 2_200)
+        client, due_ms = stores.connect(store.ports[0]), int(1000 * time.time()) + pick(options, 12_000, 2_200)
         for first in range(0, pick(options, 100_000, 1000), 1000):
-            client.do(*(["SET", f"brief{number}", "v", "PXAT", due_ms] for number in range(first, first + 1000)))
+            client.run(*(["SET", f"brief{number}", "v", "PXAT", due_ms] for number in range(first, first + 1000)))
         time.sleep(max(0, due_ms / 1000 - time.time() - 2))
         rows.append(row("keys that expire at once", store, counts(store)))
         before = counts(store)
-        with stores.running("", [], [(options.quartet, stores.start(stores.node_port(3), f"--join 127.0.0.1:{store.ports[0] + 2}"))]):
+        with stores.add_node(store.data_dir, options.quartet, stores.node_port(3), [f"--join=127.0.0.1:{store.ports[0] + 2}"]):
             rows.append(row("a fourth node joins", store, before))
     table(["3,000 SET/s during", "snapshots", "expired", "replicas moved", "p50 ms", "p99 ms", "p99.9 ms"], rows)

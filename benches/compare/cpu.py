@@ -7,17 +7,17 @@ import argparse
 import hashlib
 import itertools
 import operator
-import socket
-import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from statistics import median
 from typing import NamedTuple
 
-import stores
-from measuring import pick, table
-from pipelines import TIMEOUT_S, Command, connect, encode
-from shapes import fill, mix, selected, text
+from tests.lab import Command, encode
+
+from . import stores
+from .measuring import pick, table
+from .pipelines import BulkConnection
+from .shapes import fill, mix, selected, text
 
 SCRIPT = "for i = 1, ARGV[1] do redis.call('HINCRBY', KEYS[1], 'f', 1) end"
 VALUE = text(0, 100)
@@ -139,11 +139,6 @@ CASES = [
 ]
 
 
-def cpu_s(store: stores.Store) -> float:
-    """Like `Store.cpu_s`, but with the resolution of clock_getcpuclockid(3)."""
-    return sum(time.clock_gettime(~process.pid << 3 | 2) for process in store.processes)
-
-
 def operations(case: Case, size: int) -> Iterator[list[str]]:
     keys = " ".join(f"k{key}" for key in range(size)) if "{keys}" in case.operation else ""
     return (case.operation.format(n=n, any=mix(n) % size, size=size, keys=keys).split(";") for n in itertools.count(1))
@@ -152,21 +147,19 @@ def operations(case: Case, size: int) -> Iterator[list[str]]:
 @contextmanager
 def prepared(options: argparse.Namespace, store: stores.Store, case: Case, size: int) -> Iterator[Callable[[], float]]:
     """Builds the data. Yields a function that runs a round, and returns the CPU µs of all processes per command."""
-    with connect(store.ports[0]) as connection, ExitStack() as subscribers:
-        connection.do("FLUSHALL")
+    with BulkConnection(store.ports[0]) as connection, ExitStack() as subscribers:
+        connection.run("FLUSHALL")
         connection.load(case.build(size))
         for port in itertools.islice(itertools.cycle(store.ports), size * case.has_subscribers):
-            subscriber = subscribers.enter_context(socket.create_connection(("127.0.0.1", port), TIMEOUT_S))
-            subscriber.sendall(encode(f"SUBSCRIBE news{size}"))
-            subscriber.recv(100)
+            subscribers.enter_context(stores.connect(port)).require("SUBSCRIBE", f"news{size}")
         pending, count = operations(case, size), 4
 
         def run() -> tuple[float, int]:
             commands = list(itertools.chain.from_iterable(itertools.islice(pending, count)))
-            pipeline = b"".join(map(encode, commands))
-            before_s = cpu_s(store)
-            connection.send(pipeline)
-            return cpu_s(store) - before_s, len(commands)
+            pipeline = encode(*commands)
+            before_s = store.cpu_s()
+            connection.transfer(pipeline)
+            return store.cpu_s() - before_s, len(commands)
 
         most = pick(options, MAX_MESSAGES if case.has_subscribers else MAX_OPERATIONS, 4)
         while count < most and run()[0] < ROUND_S:

@@ -5,11 +5,11 @@ import itertools
 import time
 from pathlib import Path
 
-import stores
-from costs import restart_s
-from measuring import pick, table
-from pipelines import connect
-from shapes import mix, scale, text
+from . import stores
+from .costs import restart_s
+from .measuring import pick, table
+from .pipelines import BulkConnection
+from .shapes import mix, scale, text
 
 KEYS, HOT_KEYS = 1_000_000, 1000
 KEY_BYTES, VALUE = 16, text(0, 1000)
@@ -29,7 +29,7 @@ def disk(options: argparse.Namespace) -> None:
 
     def overwrite(store: stores.Store, among: int, count: int) -> float:
         before, began = written_bytes(store), time.monotonic()
-        with connect(store.ports[0]) as connection:
+        with BulkConnection(store.ports[0]) as connection:
             for done in range(0, count, PIPELINE):
                 time.sleep(max(0, began + done / WRITES_PER_S - time.monotonic()))
                 connection.load(f"SET key:{mix(number) % among:012} {VALUE}" for number in itertools.islice(numbers, PIPELINE))
@@ -41,7 +41,7 @@ def disk(options: argparse.Namespace) -> None:
 
     def row(who: str, binary: str) -> list[str | float]:
         with stores.quartet(binary, count=1, flags="--cores 1") as store:
-            with connect(store.ports[0]) as connection:
+            with BulkConnection(store.ports[0]) as connection:
                 connection.load(f"SET key:{key:012} {VALUE}" for key in range(keys))
             # The loaded keys get their snapshots first.
             overwrite(store, HOT_KEYS, keys)

@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 
-import stores
-from measuring import bench, table
+from . import stores
+from .measuring import bench, table
 
 LOADS = [
     ("SET, 1", "put -c 1"),

@@ -7,9 +7,8 @@ from argparse import Namespace
 from collections import defaultdict
 from statistics import median
 
-import applications
-import stores
-from measuring import bench_command, pick, report, table
+from . import stores
+from .measuring import bench_command, pick, report, table
 
 
 def failover(options: Namespace) -> None:
@@ -44,10 +43,10 @@ def busiest_node(binary: str, store: stores.Store) -> int:
 def idle_pause_ms(store: stores.Store, victim: int, run: int) -> float:
     """Kills a node, and returns the time until another has acknowledged a write to every shard."""
     writes = [["SET", f"key{number}", "v"] for number in range(256)]
-    client = applications.Client(store.ports[victim - 1])
-    client.do(*writes)
+    client = stores.connect(store.ports[victim - 1])
+    client.run(*writes)
     time.sleep(0.5 + run % 10 / 100)  # vary the phase of the heartbeats
     store.processes[victim].kill()
     start = time.monotonic()
-    client.do(*writes)
+    client.run(*writes)
     return 1000 * (time.monotonic() - start)

@@ -6,7 +6,6 @@ value in a reply may contain a line break or start with `$`, `*` or `-`, except 
 
 import random
 import select
-import socket
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Sequence
@@ -15,8 +14,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
 
-import stores
-from applications import encoded
+from . import stores
 
 # How long requests may still take after the end of a run. It exceeds the server's deadline.
 DRAIN_S = 10
@@ -70,11 +68,9 @@ class Tally:
 
 class Client:
     def __init__(self, port: int, database: int, start: Callable[[], Steps], tally: Tally) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=10)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket.sendall(encoded("SELECT", database))
-        if (reply := self.socket.recv(1 << 10)) != b"+OK\r\n":
-            raise SystemExit(f"SELECT {database} failed at port {port}: {reply!r}")
+        self.connection = stores.connect(port)
+        self.connection.require("SELECT", database)
+        self.socket = self.connection.socket
         self.socket.settimeout(None)
         self.start, self.steps, self.tally = start, start(), tally
         self.since, self.missing, self.partial_line = 0.0, 0, b""
@@ -123,7 +119,7 @@ def run(target: Target, groups: Sequence[tuple[Load, int]], seconds: float) -> l
             for _ in range(count):
                 port = target.ports[len(clients) % len(target.ports)]
                 clients.append(Client(port, target.database, partial(load, draw, prefix), tally))
-                stack.enter_context(clients[-1].socket)
+                stack.enter_context(clients[-1].connection)
         cpu_s = drive(target.store, clients, seconds)
     for tally in tallies:
         tally.cpu_s = cpu_s

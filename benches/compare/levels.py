@@ -1,13 +1,14 @@
 """The latency of each consistency level, on loopback and with a delay between the nodes."""
 
-import subprocess
 import sys
 import time
 from argparse import Namespace
 from typing import Any
 
-import stores
-from measuring import bench_command, pick, report, table
+from tests.lab import output
+
+from . import stores
+from .measuring import bench_command, pick, report, table
 
 DELAY_MS = 10
 
@@ -16,8 +17,7 @@ def levels(options: Namespace) -> None:
     with stores.quartet(options.quartet, flags="--allow-faults") as store:
         store.addresses = store.addresses.split(",")[0]
         loopback = measure(options, store, pick(options, "40s", "100ms"))
-        fault = [options.quartet, "fault", "--at", store.addresses, "delay", str(DELAY_MS)]
-        subprocess.run(fault, stdout=subprocess.DEVNULL, check=True)
+        output(options.quartet, "fault", "--at", store.addresses, "delay", DELAY_MS)
         time.sleep(1)
         delayed = measure(options, store, pick(options, "80s", "100ms"))
     rows = []

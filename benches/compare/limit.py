@@ -8,10 +8,12 @@ from contextlib import closing
 from functools import partial
 from typing import NamedTuple
 
-import stores
-from measuring import pick, table
-from pipelines import Connection, Rejected
-from shapes import MIB, scale, selected, settled_bytes, status_bytes, text
+from tests.lab import MIB, ErrorReply
+
+from . import stores
+from .measuring import pick, table
+from .pipelines import BulkConnection
+from .shapes import scale, selected, settled_bytes, text
 
 LIMIT_BYTES = 256 * MIB
 
@@ -25,7 +27,7 @@ class Run:
 
     def __init__(self, options: argparse.Namespace, store: stores.Store, limit_bytes: int) -> None:
         self.options, self.store, self.limit_bytes = options, store, limit_bytes
-        self.connection = Connection(store.ports[0])
+        self.connection = BulkConnection(store.ports[0])
 
     def close(self) -> None:
         self.connection.close()
@@ -43,7 +45,7 @@ class Run:
 
 
 def small_cache(run: Run) -> None:
-    run.connection.do("CONFIG SET maxmemory-policy allkeys-lru")
+    run.connection.run("CONFIG SET maxmemory-policy allkeys-lru")
     run.connection.load(itertools.islice(values(100), run.limit_bytes // 140))
 
 
@@ -56,7 +58,7 @@ def mostly_deleted(run: Run, lengths: tuple[int, ...] = (200,)) -> None:
 
 def flushed(run: Run) -> None:
     run.fill(1000, 0.9)
-    run.connection.do("FLUSHALL")
+    run.connection.run("FLUSHALL")
 
 
 def overwritten(run: Run, command: str = "SET") -> None:
@@ -71,11 +73,11 @@ def restarted(run: Run) -> None:
     run.close()
     run.store.restart(0)
     stores.until("Quartet", lambda: stores.status(run.options.quartet, run.store).get("ready"))
-    run.connection = Connection(run.store.ports[0])
+    run.connection = BulkConnection(run.store.ports[0])
 
 
 def watched(run: Run) -> None:
-    run.connection.do("XINFO STREAM __changes__:key")
+    run.connection.run("XINFO STREAM __changes__:key")
     overwritten(run)
 
 
@@ -131,12 +133,12 @@ def limit(options: argparse.Namespace) -> str | None:
                 run.pause(3)
             try:
                 load.apply(run)
-            except Rejected as rejected:
+            except ErrorReply as rejected:
                 failures.append(f"{load.name}: {rejected}")
-            pid = store.processes[0].pid
-            resident, accounted = settled_bytes(pid, pick(options, 30, 0)), run.connection.accounted_bytes()
-            sizes = (accounted, resident, 1.15 * accounted + 64 * MIB, status_bytes(pid, "VmHWM"), peak_target)
-            return [load.name, f"{int(run.connection.do('DBSIZE')[1:]):,}", *(f"{size / MIB:,.0f}" for size in sizes)]
+            process = store.processes[0]
+            resident, accounted = settled_bytes(process, pick(options, 30, 0)), run.connection.accounted_bytes()
+            sizes = (accounted, resident, 1.15 * accounted + 64 * MIB, process.memory_bytes("VmHWM"), peak_target)
+            return [load.name, f"{run.connection.run('DBSIZE'):,}", *(f"{size / MIB:,.0f}" for size in sizes)]
 
     table([f"MiB, with a limit of {limit_bytes / MIB:,.0f}", "keys", "accounted", "resident", "target", "peak", "target"], map(row, selected(options, LOADS)))
     return "; ".join(failures) or None

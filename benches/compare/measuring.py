@@ -9,7 +9,7 @@ import time
 from itertools import chain
 from statistics import median
 
-import stores
+from . import stores
 
 
 def table(head, rows):

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-import stores
-from measuring import pick, table
-from pipelines import connect, pipelines
-from shapes import fill, mix, scale, selected, settled_bytes, text
+from . import stores
+from .measuring import pick, table
+from .pipelines import BulkConnection, pipelines
+from .shapes import fill, mix, scale, selected, settled_bytes, text
 
 PEERS = {"Redis": "redis-server", "Valkey": "valkey-server"}
 
@@ -131,13 +131,13 @@ SHAPES = [
 
 def growth(options: argparse.Namespace, store: stores.Store, encoded: list[bytes]) -> tuple[int, int]:
     """By how much the resident and the accounted size grow. A warm-up allocates the buffers that any load needs."""
-    pid, settle_s = store.processes[0].pid, pick(options, 3, 0)
-    with connect(store.ports[0]) as connection:
+    process, settle_s = store.processes[0], pick(options, 3, 0)
+    with BulkConnection(store.ports[0]) as connection:
         connection.load(f"SET warm:{key % 1000} {text(key, 100)}" for key in range(3000))
-        resident, accounted = settled_bytes(pid, settle_s), connection.accounted_bytes()
+        resident, accounted = settled_bytes(process, settle_s), connection.accounted_bytes()
         for pipeline in encoded:
-            connection.send(pipeline)
-        return settled_bytes(pid, settle_s) - resident, connection.accounted_bytes() - accounted
+            connection.transfer(pipeline)
+        return settled_bytes(process, settle_s) - resident, connection.accounted_bytes() - accounted
 
 
 def memory(options: argparse.Namespace) -> None:

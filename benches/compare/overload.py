@@ -4,15 +4,12 @@ It runs on three nodes that share the CPUs with the generator, and on one node w
 """
 
 import os
-import shlex
 import sys
 from argparse import Namespace
-from collections.abc import Iterator
-from contextlib import contextmanager
 from itertools import product
 
-import stores
-from measuring import bench_command, pick, report, table
+from . import stores
+from .measuring import bench_command, pick, report, table
 
 RATES = ("capacity", "offered", "completed", "rejected")
 
@@ -25,7 +22,8 @@ def overload(options: Namespace) -> None:
     for is_pinned, operation, run in product(pinning, ["SET", "GET"], range(options.runs)):
         nodes = "1, own CPU" if is_pinned else "3"
         print(f"run {run + 1} of {options.runs}: {operation}, nodes: {nodes}", file=sys.stderr)
-        with pinned_node(options.quartet, cpus[0]) if is_pinned else stores.quartet(options.quartet) as store:
+        pinned = {"count": 1, "flags": "--cores 1", "wrapper": ["taskset", "-c", str(cpus[0])]}
+        with stores.quartet(options.quartet, **(pinned if is_pinned else {})) as store:
             pids = ",".join(str(process.pid) for process in store.processes)
             words = f"overload {size} --pids {pids} {'--reads' if operation == 'GET' else ''}"
             taskset = ["taskset", "-c", str(cpus[1])] if is_pinned else []
@@ -38,13 +36,3 @@ def overload(options: Namespace) -> None:
         rows.append([nodes, operation, *rates, *probe, *memory, recovery, codes])
     head = ["nodes", "load", *(f"{name}/s" for name in RATES), "probe p99 ms, idle", "overloaded"]
     table([*head, "MiB before", "MiB peak", "recovery, s", "errors"], rows)
-
-
-@contextmanager
-def pinned_node(binary: str, cpu: int) -> Iterator[stores.Store]:
-    """Starts a single-node cluster on one CPU."""
-    port = stores.node_port(0)
-    words = f"-c {cpu} {shlex.quote(binary)} {stores.start(port, '--cores 1')}"
-    with stores.running("quartet", [port], [("taskset", words)]) as store:
-        stores.until("Quartet", lambda: stores.status(binary, store).get("ready"))
-        yield store

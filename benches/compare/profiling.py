@@ -10,8 +10,8 @@ from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 
-import stores
-from measuring import bench, table
+from . import stores
+from .measuring import bench, table
 
 # The first that matches counts. These are searched in the thread's name and the kernel's functions.
 KERNEL_PARTS = {

@@ -1,14 +1,16 @@
 """The duration of a backup, a restore and the replacement of a node, and their effect on writes."""
 
-import subprocess
 import time
 from argparse import Namespace
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
-import stores
-from measuring import bench_command, pick, report, table
+from tests.lab import attempt, output
+
+from . import stores
+from .measuring import bench_command, pick, report, table
 
 VALUE_BYTES = 4096
 
@@ -22,11 +24,7 @@ def recovery(options: Namespace) -> None:
         at = ["--at", survivors.addresses]
         backups, restored = (str(Path(cluster.data_dir, name)) for name in ("backups", "restored"))
 
-        def quartet(*words: str, check: bool = True) -> bool:
-            done = subprocess.run([options.quartet, *words], capture_output=True, text=True, check=False)
-            if check and done.returncode != 0:
-                raise SystemExit(f"quartet {' '.join(words)} failed: {done.stderr}")
-            return done.returncode == 0
+        quartet = partial(output, options.quartet, limit_s=None)
 
         def replace_node() -> None:
             address = cluster.addresses.split(",")[3]
@@ -34,7 +32,7 @@ def recovery(options: Namespace) -> None:
             (node_id,) = [node["id"] for node in nodes if node["resp"] == address]
             cluster.processes[3].kill()
             quartet("remove", str(node_id), "--force", *at)
-            stores.until("a healthy cluster", lambda: quartet("doctor", *at, check=False))
+            stores.until("a healthy cluster", lambda: attempt(options.quartet, "doctor", *at).returncode == 0)
 
         report(bench_command(options, survivors, f"--load fill --keys {keys} --value-size {VALUE_BYTES}"))
         tasks: dict[str, Callable[[], object]] = {

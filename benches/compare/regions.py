@@ -6,28 +6,22 @@ The nodes and the network are those of `tests/endurance`. Clients run in their n
 import itertools
 import os
 import random
-import sys
-import tempfile
 import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from statistics import median
 
-import stores
-from measuring import pick, table
+from tests.endurance.cases import Case, Fault
+from tests.endurance.cluster import CaseCluster, shard_tags
+from tests.endurance.scenario import wait_until_stable
+from tests.lab import MIB, Argv, Connection, Node, Reply, round_trip_ms, wait_for, words
 
-sys.path += [str(Path(__file__).resolve().parents[2] / "tests" / name) for name in ("endurance", "differential", "monitoring")]
-
-from cases import MIB, Case, Fault
-from cluster import Cluster, Node
-from network import round_trip_ms
-from resp import Argv, Connection, Reply, words
-from scenario import wait_until_stable
-from waiting import wait_until
+from . import stores
+from .measuring import pick, table
 
 NAMES = ("us", "eu", "ap")
 VALUE = "v" * 100
@@ -53,15 +47,16 @@ def require_success(replies: Sequence[Reply]) -> None:
 
 
 class Regions:
-    def __init__(self, options: Namespace, cluster: Cluster) -> None:
+    def __init__(self, options: Namespace, cluster: CaseCluster) -> None:
         self.options, self.cluster = options, cluster
         # One node of each region.
         self.entries = cluster.nodes[: len(NAMES)]
         self.voters_in(*NAMES)
-        self.tags = self.entries[0].tags()
+        self.tags = shard_tags(self.entries[0])
 
     def voters_in(self, *names: str) -> None:
-        self.cluster.configure("--voter-regions", ",".join(names), "--stable-reads=on", "--allow-unsafe")
+        settings = ("settings", "--voter-regions", ",".join(names), "--stable-reads=on", "--allow-unsafe")
+        wait_for("the settings", lambda: self.entries[0].cli(*settings).returncode == 0)
 
         def is_placed() -> bool:
             status = self.entries[0].status()
@@ -69,22 +64,22 @@ class Regions:
             voters = {regions[node] for it in status["shards"] for node in it["replicas"] if node not in it["followers"]}
             return voters == set(names) and all(regions.get(it["leader"]) == names[0] and not it["next"] for it in status["shards"])
 
-        wait_until("replicas and leaders to move", is_placed)
+        wait_for("replicas and leaders to move", is_placed)
         wait_until_stable(self.cluster)
-        wait_until("stable reads", lambda: all(node.status()["stable_reads"]["status"] == "on" for node in self.cluster.nodes))
+        wait_for("stable reads", lambda: all(node.status()["stable_reads"]["status"] == "on" for node in self.cluster.nodes))
 
     def key(self, name: str, number: int) -> str:
         return f"{self.tags[number % len(self.tags)]}{name}"
 
     def samples(self, node: Node, sample: Sample, count: int) -> list[float]:
-        with closing(node.connect()) as connection:
+        with node.connect() as connection:
             return sorted(sample(node, connection, number) for number in range(pick(self.options, count, 1)))
 
     def delivery(self, wait: Callable[[str], Argv], write: Callable[[str], Argv], name: Callable[[Node, int], str]) -> Sample:
         """The time from a write until a waiting client in the same region has it."""
 
         def sample(node: Node, waiter: Connection, number: int) -> float:
-            with closing(node.connect()) as writer:
+            with node.connect() as writer:
                 waiter.send([wait(name(node, number))])
                 time.sleep(1)
                 began = time.monotonic()
@@ -117,7 +112,7 @@ class Regions:
         def mget(_: Node, connection: Connection, number: int) -> float:
             return timed(connection, words("MGET", *(self.key("old", number + step) for step in range(3))))
 
-        with closing(self.entries[0].connect()) as connection:
+        with self.entries[0].connect() as connection:
             timed(connection, *(words("SET", tag + "old", VALUE) for tag in self.tags))
         yield ["L, the round trip to the leaders", "", *(str(round_trip_ms(0, region)) for region in range(len(NAMES)))]
         yield from map(self.weak_sessions, ("eventual", "causal"))
@@ -145,7 +140,7 @@ class Regions:
         """The traffic between regions while 20 clients in eu write, and until it has settled."""
         network, seconds = self.cluster.network, pick(self.options, 6, 1)
         with ExitStack() as stack:
-            clients = [stack.enter_context(closing(self.entries[1].connect())) for _ in range(20)]
+            clients = [stack.enter_context(self.entries[1].connect()) for _ in range(20)]
             turns = list(itertools.islice(itertools.cycle(clients), seconds * writes_per_s))
             before, began = network.far_bytes(), time.monotonic()
             for number, client in enumerate(turns):
@@ -170,27 +165,26 @@ class Regions:
         def write_until_failure() -> None:
             nonlocal acknowledged
             # A node without a quorum may close the connection.
-            with closing(self.entries[0].connect()) as connection, suppress(ConnectionError):
+            with self.entries[0].connect() as connection, suppress(ConnectionError):
                 while not connection.call("SET", f"kept:{acknowledged}", 1).is_error:
                     acknowledged += 1
 
         def resume(tag: str) -> float:
-            with closing(self.entries[1].connect()) as connection:
-                connection.require("CONSISTENCY", "linearizable", "DEADLINE", 1000)
-                wait_until("writes to resume", lambda: not connection.call("SET", tag, 1).is_error)
+            with self.entries[1].session("linearizable", 1000) as connection:
+                wait_for("writes to resume", lambda: not connection.call("SET", tag, 1).is_error)
             return time.monotonic()
 
         with ThreadPoolExecutor(1 + len(self.tags)) as pool:
             writer = pool.submit(write_until_failure)
             time.sleep(3)
-            self.cluster.network.isolate_regions(0)
+            self.cluster.network.isolate(*(host for host in self.cluster.network.hosts if host.region == 0))
             began = time.monotonic()
             took_s = max(pool.map(resume, self.tags)) - began
             writer.result()
-        with closing(self.entries[1].connect()) as connection:
+        with self.entries[1].connect() as connection:
             kept = sum(reply.data == b"1" for reply in connection.pipeline([words("GET", f"kept:{number}") for number in range(acknowledged)]))
         print(f"After us is cut off, all shards accept writes in {took_s:.1f} s, and have {kept} of its {acknowledged} acknowledged ones.\n")
-        self.cluster.network.isolate_regions()
+        self.cluster.network.isolate()
         if kept != acknowledged:
             raise SystemExit("acknowledged writes were lost")
 
@@ -206,10 +200,9 @@ def regions(options: Namespace) -> None:
         if count % len(NAMES) or count <= 0:
             raise SystemExit(f"`regions` needs a multiple of {len(NAMES)} nodes")
         with ExitStack() as stack:
-            directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=stores.DATA_ROOT)))
             layout = NAMES * (count // len(NAMES))
             case = Case("regions", Fault.CUT_OFF, count, workers=1, is_far=True, regions=layout, memory_limit_bytes=1024 * MIB)
-            measured = Regions(options, Cluster(stack, Path(options.quartet), directory, case))
+            measured = Regions(options, CaseCluster(stack, Path(options.quartet), case, stores.DATA_ROOT))
             table([f"{count} nodes, ms", "target", *NAMES], measured.latencies())
             measured.traffic()
             measured.failover()

@@ -4,10 +4,10 @@ import argparse
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator
-from pathlib import Path
 from typing import Protocol, TypeVar
 
-MIB = 1 << 20
+from tests.lab import Process
+
 QUICK_SCALE = 0.01
 
 
@@ -49,14 +49,10 @@ def fill(command: str, count: int, element: Callable[[int], str]) -> Iterator[st
         yield f"{command} " + " ".join(map(element, range(first, min(count, first + 500))))
 
 
-def status_bytes(pid: int, field: str) -> int:
-    return 1024 * int(Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0])
-
-
-def settled_bytes(pid: int, within_s: float) -> int:
+def settled_bytes(process: Process, within_s: float) -> int:
     """The lowest resident size within this time, without mapped files."""
-    sizes = [status_bytes(pid, "RssAnon")]
+    sizes = [process.memory_bytes("RssAnon")]
     for _ in range(int(within_s * 4)):
         time.sleep(0.25)
-        sizes.append(status_bytes(pid, "RssAnon"))
+        sizes.append(process.memory_bytes("RssAnon"))
     return min(sizes)

@@ -5,15 +5,23 @@ import os
 import re
 import shlex
 import shutil
-import subprocess
 import tempfile
-import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+
+from tests.lab import HOST, Cluster, Connection, Node, Process, attempt, wait_for
 
 DATA_ROOT = os.environ.get("BENCH_DIR", "/var/tmp")
 # Redis and etcd use the first 20 ports. Each Quartet node uses three: clients, HTTP and peers.
 FIRST_PORT = int(os.environ.get("BENCH_PORT", "17400"))
+
+
+# Three nodes and the generator share the machine.
+CORES = {"QUARTET_CORES": os.environ.get("QUARTET_CORES", str(min(max(os.cpu_count() // 4, 1), 32)))}
+
+
+def connect(port):
+    return Connection((HOST, port))
 
 
 def node_port(node):
@@ -35,26 +43,16 @@ def etcd_leader(store):
 
 
 def says(*command):
-    return subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False).stdout
+    return attempt(*command, limit_s=None).stdout
 
 
 def until(what, is_true):
-    end = time.monotonic() + 120
-    while not is_true():
-        if time.monotonic() > end:
-            raise SystemExit(f"timed out waiting for {what}; if the ports from {FIRST_PORT} are in use, set BENCH_PORT")
-        time.sleep(0.1)
+    wait_for(f"{what}; if the ports from {FIRST_PORT} are in use, set BENCH_PORT", is_true, 120)
 
 
 def used_s(task):
     stat = (task / "stat").read_text().rsplit(")", 1)[1].split()
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def spawn(words, data_dir):
-    # Three nodes and the generator share the machine.
-    environment = {"QUARTET_CORES": str(min(max(os.cpu_count() // 4, 1), 32)), **os.environ}
-    return subprocess.Popen(words, cwd=data_dir, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
 class Store:
@@ -66,7 +64,7 @@ class Store:
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
     def cpu_s(self):
-        return sum(used_s(Path(f"/proc/{process.pid}")) for process in self.processes)
+        return sum(process.cpu_s() for process in self.processes)
 
     def cores_s(self):
         """The CPU time of each core of the first node."""
@@ -74,9 +72,7 @@ class Store:
         return [used_s(task) for task in sorted(Path(f"/proc/{pid}/task").iterdir()) if task.name == str(pid) or "-core-" in (task / "comm").read_text()]
 
     def restart(self, node):
-        self.processes[node].kill()
-        self.processes[node].wait()
-        self.processes[node] = spawn(self.processes[node].args, self.data_dir)
+        self.processes[node] = self.processes[node].restarted()
 
     def resident_bytes(self):
         return sum(int(Path(f"/proc/{process.pid}/statm").read_text().split()[1]) for process in self.processes) * os.sysconf("SC_PAGE_SIZE")
@@ -85,19 +81,21 @@ class Store:
 @contextmanager
 def running(kind, ports, commands):
     with tempfile.TemporaryDirectory(dir=DATA_ROOT, ignore_cleanup_errors=True) as data_dir:
-        processes = [spawn([program, *shlex.split(words)], data_dir) for program, words in commands]
+        processes = [Process([program, *shlex.split(words)], Path(os.devnull), cwd=data_dir) for program, words in commands]
         try:
             yield Store(kind, ports, processes, data_dir)
         finally:
             for process in processes:
-                process.kill()
-                process.wait()
+                process.end()
             # A child of Redis may still be writing a file.
             until("the data to be removed", lambda: shutil.rmtree(data_dir, ignore_errors=True) or not os.path.exists(data_dir))
 
 
-def start(port, more):
-    return f"start --data {port} --resp-port {port} --http-port {port + 1} --peer-port {port + 2} {more}"
+def add_node(data_dir, binary, port, options):
+    """Starts a further node, and returns its process."""
+    added = Node(Path(data_dir, str(port)), options, binary, range(port, port + 3), environment=CORES)
+    added.start()
+    return added.process
 
 
 def status(binary, store):
@@ -105,28 +103,24 @@ def status(binary, store):
 
 
 @contextmanager
-def alone(binary, cores, port):
-    """A cluster of one node."""
-    with running("quartet", [port], [(binary, start(port, f"--cores {cores}"))]) as store:
-        until("Quartet", lambda: status(binary, store).get("ready"))
-        yield store
-
-
-@contextmanager
-def quartet(binary, shards=32, count=3, flags="", first_node=0, standalone=False):
+def quartet(binary, shards=32, count=3, flags="", first_node=0, standalone=False, wrapper=()):
     """A cluster whose shards all have a leader. With three nodes, it also waits until the leaders are balanced.
 
     Clusters that run at the same time need different ports, which `first_node` selects.
     """
     ports = [node_port(first_node + node) for node in range(count)]
-    bootstrap = f"--shards {shards} {flags} --bootstrap-expect {count} --join " + ",".join(f"127.0.0.1:{port + 2}" for port in ports)
-    nodes = [(binary, start(port, bootstrap + f" --standalone-port {standalone_port(port)}" * standalone)) for port in ports]
 
     def is_even():
         leaders = [shard["leader"] for shard in status(binary, store).get("shards", [])]
         return leaders and all(leaders) and (count != 3 or all(leaders.count(node) >= shards // 3 for node in (1, 2, 3)))
 
-    with running("quartet", ports, nodes) as store:
+    with ExitStack() as stack, running("quartet", ports, []) as store:
+        cluster = Cluster(stack, DATA_ROOT, limit_s=120)
+        for port in ports:
+            options = f"--shards {shards} {flags}" + f" --standalone-port {standalone_port(port)}" * standalone
+            cluster.define(*shlex.split(options), binary=binary, ports=range(port, port + 3), environment=CORES, wrapper=wrapper)
+        cluster.bootstrap()
+        store.processes += [node.process for node in cluster.nodes]
         until("Quartet", is_even)
         yield store
 

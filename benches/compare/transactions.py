@@ -19,12 +19,10 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
-import applications
-import generator
-import stores
-from generator import Tally, Target
-from measuring import pick, table
-from workloads import BULK, LOADS, SCRIPTS, bulk
+from . import generator, stores
+from .generator import Tally, Target
+from .measuring import pick, table
+from .workloads import BULK, LOADS, SCRIPTS, bulk
 
 HERE = Path(__file__).resolve().parent
 # Where `.ci/run --soak` installs BullMQ. NODE_PATH takes precedence.
@@ -120,8 +118,8 @@ def start(stack: ExitStack, options: Namespace, nodes: int, cores: int) -> dict[
         databases = (0, 1) if "db1" in options.stores else (0,)
         targets |= {f"{build} db{number}": Target(store, store.ports, number) for number in databases}
     for target in targets.values():
-        client = applications.Client(target.ports[0])
-        client.do(*(["SCRIPT", "LOAD", text] for text in SCRIPTS))
+        client = stores.connect(target.ports[0])
+        client.run(*(["SCRIPT", "LOAD", text] for text in SCRIPTS))
     return targets
 
 
@@ -200,7 +198,7 @@ class Comparison:
     def bulk_loads(self, loads: list[str]) -> None:
         def from_empty(load: generator.Load, count: int, target: Target) -> list[Tally]:
             # Lists would otherwise grow from run to run.
-            applications.Client(target.ports[0]).do(["FLUSHALL"])
+            stores.connect(target.ports[0]).run(["FLUSHALL"])
             return self.generate([(load, count)], target)
 
         def rows() -> Iterator[list[str]]:

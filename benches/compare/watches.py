@@ -15,8 +15,10 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing
 from statistics import median
 
-import stores
-from measuring import pick, table
+from tests.lab import encode
+
+from . import stores
+from .measuring import pick, table
 
 TIMEOUT_S = 30
 # A name, the prefix, and the number of watchers.
@@ -53,8 +55,7 @@ class Connection:
 class Quartet(Connection):
     def send(self, *words: bytes) -> None:
         self.received = b""
-        parts = (b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(parts))
+        self.socket.sendall(encode(words))
 
     def put(self, key: bytes, value: bytes) -> None:
         self.send(b"SET", key, value)

@@ -4,12 +4,13 @@ import hashlib
 import random
 from collections.abc import Callable
 
-from applications import encoded
-from generator import Draw, Load, Mark, Steps
+from tests.lab import encode
+
+from .generator import Draw, Load, Mark, Steps
 
 KEYS = 100_000
 VALUE = "x" * 100
-MULTI, EXEC = encoded("MULTI"), encoded("EXEC")
+MULTI, EXEC = encode(["MULTI"]), encode(["EXEC"])
 
 LIMITER = """
 local mine, all = redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])
@@ -33,9 +34,14 @@ return redis.call('LREM', KEYS[1], -1, ARGV[2])"""
 SCRIPTS = {text: hashlib.sha1(text.encode()).hexdigest() for text in (LIMITER, ADD, TAKE, POP, FINISH)}
 
 
+def template(*words: object) -> bytes:
+    """An encoded command that takes a number for each `######`. That is faster than encoding."""
+    return encode(words).replace(b"######", b"%06d")
+
+
 def multi(count: int) -> Load:
     """A transaction that increments `count` random keys."""
-    increment = b"*2\r\n$4\r\nINCR\r\n$8\r\nn:%06d\r\n"
+    increment = template("INCR", "n:######")
 
     def load(draw: Draw, _prefix: str) -> Steps:
         while True:
@@ -53,10 +59,10 @@ def watch(accounts: int) -> Load:
             first = draw(accounts)
             a, b = f"{prefix}:{first}", f"{prefix}:{(first + 1 + draw(accounts - 1)) % accounts}"
             while True:
-                lines = yield encoded("WATCH", a, b) + encoded("GET", a) + encoded("GET", b), 3
+                lines = yield encode(["WATCH", a, b]) + encode(["GET", a]) + encode(["GET", b]), 3
                 values = [line for line in lines[1:] if line[:1] != b"$" or line == b"$-1"]
                 x, y = (0 if value == b"$-1" else int(value) for value in values)
-                lines = yield MULTI + encoded("SET", a, x - 1) + encoded("SET", b, y + 1) + EXEC, 4
+                lines = yield MULTI + encode(["SET", a, x - 1]) + encode(["SET", b, y + 1]) + EXEC, 4
                 if lines[-1] != b"*-1":
                     break
                 yield Mark.AGAIN
@@ -69,7 +75,7 @@ def limiter(draw: Draw, prefix: str) -> Steps:
     """A rate limiter with a counter per user and one for all users."""
     while True:
         user = f"{prefix}:user:{draw(1000)}"
-        yield encoded("EVALSHA", SCRIPTS[LIMITER], 2, user, f"{prefix}:all", 100, 10**9), 1
+        yield encode(["EVALSHA", SCRIPTS[LIMITER], 2, user, f"{prefix}:all", 100, 10**9]), 1
         yield Mark.DONE
 
 
@@ -78,22 +84,22 @@ def queue(_draw: Draw, prefix: str) -> Steps:
     names = ("id", "wait", "active", "done", "job:")
     ids, wait, active, done, job = (f"{prefix}:{name}" for name in names)
     while True:
-        yield encoded("EVALSHA", SCRIPTS[ADD], 2, ids, wait, job, VALUE), 1
-        lines = yield encoded("EVALSHA", SCRIPTS[TAKE], 2, wait, active, job), 1
+        yield encode(["EVALSHA", SCRIPTS[ADD], 2, ids, wait, job, VALUE]), 1
+        lines = yield encode(["EVALSHA", SCRIPTS[TAKE], 2, wait, active, job]), 1
         if lines[0] != b"$-1":
-            yield encoded("EVALSHA", SCRIPTS[FINISH], 2, active, done, job, lines[1].decode()), 1
+            yield encode(["EVALSHA", SCRIPTS[FINISH], 2, active, done, job, lines[1].decode()]), 1
             yield Mark.DONE
 
 
 def backlog(draw: Draw, prefix: str) -> Steps:
     """A direct push and a script's pop, on one of four lists of 200,000 jobs."""
-    if (yield encoded("SETNX", "backlog:filled", 1), 1) == [b":1"]:
+    if (yield encode(["SETNX", "backlog:filled", 1]), 1) == [b":1"]:
         for number in range(4 * 100):
-            yield encoded("RPUSH", f"backlog:{number % 4}", *["waiting-job"] * 2_000), 1
+            yield encode(["RPUSH", f"backlog:{number % 4}", *["waiting-job"] * 2_000]), 1
     while True:
         jobs = f"backlog:{draw(4)}"
-        yield encoded("LPUSH", jobs, VALUE), 1
-        yield encoded("EVALSHA", SCRIPTS[POP], 2, jobs, f"{prefix}:current"), 1
+        yield encode(["LPUSH", jobs, VALUE]), 1
+        yield encode(["EVALSHA", SCRIPTS[POP], 2, jobs, f"{prefix}:current"]), 1
         yield Mark.DONE
 
 
@@ -101,22 +107,20 @@ def pushpop(_draw: Draw, prefix: str) -> Steps:
     """A job as in Sidekiq: a transaction pushes it, BRPOP takes it, and a transaction counts it."""
     jobs, counter = f"{prefix}:q", f"{prefix}:processed"
     while True:
-        push = encoded("SADD", f"{prefix}:queues", "q") + encoded("LPUSH", jobs, VALUE)
+        push = encode(["SADD", f"{prefix}:queues", "q"]) + encode(["LPUSH", jobs, VALUE])
         yield MULTI + push + EXEC, 4
-        yield encoded("BRPOP", jobs, 2), 1
-        yield MULTI + encoded("INCR", counter) + encoded("INCR", f"{counter}:today") + EXEC, 4
+        yield encode(["BRPOP", jobs, 2]), 1
+        yield MULTI + encode(["INCR", counter]) + encode(["INCR", f"{counter}:today"]) + EXEC, 4
         yield Mark.DONE
 
 
 def strings(name: bytes, count: int) -> Load:
     """SET, GET, MSET or MGET of `count` random keys."""
-    value = b"$%d\r\n%s\r\n" % (len(VALUE), VALUE.encode()) if name.endswith(b"SET") else b""
-    head = b"*%d\r\n$%d\r\n%s\r\n" % (1 + count * (2 if value else 1), len(name), name)
+    command = template(name, *(["s:######", VALUE] if name.endswith(b"SET") else ["s:######"]) * count)
 
     def load(draw: Draw, _prefix: str) -> Steps:
         while True:
-            keys = (b"$8\r\ns:%06d\r\n%s" % (draw(KEYS), value) for _ in range(count))
-            yield head + b"".join(keys), 1
+            yield command % tuple(draw(KEYS) for _ in range(count)), 1
             yield Mark.DONE
 
     return load
@@ -139,19 +143,19 @@ LOADS: dict[str, Load] = {
 
 # The number of keys that one record writes, and its commands for a random number below KEYS.
 BULK: dict[str, tuple[int, Callable[[int], list[bytes]]]] = {
-    "bulk-set": (1, lambda n: [encoded("SET", f"s:{n}", VALUE)]),
-    "bulk-rpush": (1, lambda n: [encoded("RPUSH", f"l:{n}", VALUE)]),
+    "bulk-set": (1, lambda n: [encode(["SET", f"s:{n}", VALUE])]),
+    "bulk-rpush": (1, lambda n: [encode(["RPUSH", f"l:{n}", VALUE])]),
     "bulk-hset-zadd": (
         2,
-        lambda n: [encoded("HSET", f"h:{n}", "data", VALUE), encoded("ZADD", "index", n, n)],
+        lambda n: [encode(["HSET", f"h:{n}", "data", VALUE]), encode(["ZADD", "index", n, n])],
     ),
     "bulk-set-rpush": (
         2,
-        lambda n: [encoded("SET", f"s:{n}", VALUE), encoded("RPUSH", f"q:{n % 100}", n)],
+        lambda n: [encode(["SET", f"s:{n}", VALUE]), encode(["RPUSH", f"q:{n % 100}", n])],
     ),
     "bulk-mset10": (
         10,
-        lambda n: [encoded("MSET", *(it for i in range(10) for it in (f"s:{n + i}", VALUE)))],
+        lambda n: [encode(["MSET", *(it for i in range(10) for it in (f"s:{n + i}", VALUE))])],
     ),
 }
 

@@ -11,7 +11,8 @@ from urllib.parse import urlsplit
 
 import pytest
 from quartet_client import Quartet
-from support import NODES, PORTS, isolated, listen, plain, until
+from support import NODES, PORTS, isolated, plain, until
+from tests.lab import free_port
 
 from shop import Shop
 
@@ -33,8 +34,7 @@ class Browser:
 def shops(request):
     urls = []
     for node in NODES:
-        with listen() as free:
-            port = free.getsockname()[1]
+        port = free_port()
         module = f"{Path(__file__).parent.name}.shop"
         process = subprocess.Popen([sys.executable, "-m", module, node["resp"], str(port)])
         request.addfinalizer(process.wait)
@@ -85,8 +85,7 @@ def test_the_cart_works_in_a_partition_and_the_checkout_waits(shops):
 
 
 def test_a_shop_without_its_node_is_unavailable():
-    with listen() as free:
-        port = free.getsockname()[1]
+    port = free_port()
     statuses = []
     with Quartet(plain(port, retry=None), retry_for=0) as db:
         Shop(db)(

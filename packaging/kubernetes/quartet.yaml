@@ -1,4 +1,4 @@
-# Generated from packaging/helm/quartet by `python3 tests/kubernetes/run.py --update`.
+# Generated from packaging/helm/quartet by `python3 -m tests.kubernetes.run --update`.
 # It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
 ---
 # Source: quartet/templates/disruption-budget.yaml

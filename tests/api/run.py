@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Holds a running cluster to its own `/openapi.json`, with schemathesis: requests that fit the document and requests that do not, and
 chains of requests along the document's links (write, read what was written, write over that version, delete, find it gone).
 
-Always the same seed and a bounded number of examples, so that what passes on one machine passes on the next; `run.py --max-examples 500`
+Always the same seed and a bounded number of examples, so that what passes on one machine passes on the next; `python3 -m tests.api.run --max-examples 500`
 looks further (what stands behind the name goes to schemathesis). Needs QUARTET_BIN, and the package that .ci/run installs.
 The nodes do not allow faults, so those are refused behind the checks that are of interest here: nobody pauses a node for a minute.
 """
@@ -13,18 +12,17 @@ import re
 import subprocess
 import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "clients"))
+from tests.lab import DevCluster
 
-from cluster import Cluster  # noqa: E402  (found by the line above)
+HERE = pathlib.Path(__file__).resolve().parent
+
 
 BOUNDS = ["--seed", "7", "--generation-database", "none", "--max-examples", "100", "--phases", "examples,coverage,fuzzing,stateful"]
 LIMIT_S = 110
 
 
 def main():
-    cluster = Cluster()
-    try:
+    with DevCluster() as cluster:
         host, port = cluster.http(0)
         command = [sys.executable, "-m", "schemathesis.cli", "--config-file", str(HERE / "schemathesis.toml"), "run"]
         command += [f"http://{host}:{port}/openapi.json", *BOUNDS, "--no-shrink", "--continue-on-failure", "--warnings", "off"]
@@ -35,8 +33,6 @@ def main():
         except subprocess.TimeoutExpired as error:
             print((error.stdout or b"").decode(errors="replace")[-4000:])
             sys.exit(f"schemathesis was not at its end after {LIMIT_S} s")
-    finally:
-        cluster.stop()
     print(run.stdout[-20_000:])
     if run.returncode != 0:
         sys.exit(run.returncode)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What applications do with Redis, done by the packages that they use, on the database that DATABASE names.
 
 Each test does the main job of one package. It prints `ok NAME` or `not ok NAME: WHY`, as the scripts for node do.
@@ -8,30 +7,21 @@ Needs the packages that .ci/run installs for it; the arguments are the addresses
 import asyncio
 import logging
 import os
+import runpy
 import subprocess
 import sys
 import tempfile
 import textwrap
 import threading
-import time
-import traceback
 import uuid
+
+from tests.lab import Results, eventually
 
 NODES = sys.argv[1:]
 PORT = int(NODES[0].rsplit(":", 1)[1])
 # Workers tell each step, and tell it to people.
 logging.disable(logging.WARNING)
 URL = f"redis://127.0.0.1:{PORT}/{os.environ['DATABASE']}"
-
-
-def until(condition, seconds=15):
-    """Waits for a condition, and says whether it came true."""
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if condition():
-            return True
-        time.sleep(0.02)
-    return False
 
 
 def program(text, *arguments, **options):
@@ -96,14 +86,12 @@ def test_celery_with_broker_and_results():
     """
     worker, folder = program(application, "-m", "celery", "-A", "application", "worker", "--pool", "solo", "--loglevel", "WARNING")
     try:
-        sys.path.insert(0, folder)
         os.environ["REDIS_URL"] = URL
-        import application as made
+        add = runpy.run_path(os.path.join(folder, "application.py"), run_name="application")["add"]
 
-        results = [made.add.delay(number, number) for number in range(20)]
+        results = [add.delay(number, number) for number in range(20)]
         assert [result.get(timeout=30) for result in results] == [2 * number for number in range(20)]
     finally:
-        sys.path.remove(folder)
         worker.terminate()
         worker.wait()
 
@@ -154,7 +142,7 @@ def test_dramatiq_runs_actors():
     try:
         for number in range(10):
             note.send(number)
-        assert until(lambda: sorted(done) == list(range(10))), done
+        assert eventually(lambda: sorted(done) == list(range(10)), 15), done
     finally:
         worker.stop()
         broker.close()
@@ -288,16 +276,7 @@ def test_messages_between_nodes():
 
 
 def main():
-    wanted = os.environ.get("ONLY", "")
-    for name, test in list(globals().items()):
-        if name.startswith("test_") and wanted in name:
-            title = name.removeprefix("test_").replace("_", " ")
-            try:
-                test()
-                print(f"ok {title}", flush=True)
-            except Exception:
-                why = " | ".join(traceback.format_exc().strip().splitlines()[-6:])
-                print(f"not ok {title}: {why}", flush=True)
+    Results().run_tests(globals(), lambda test: test(), os.environ.get("ONLY", ""))
 
 
 if __name__ == "__main__":

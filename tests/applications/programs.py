@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The main jobs of Webdis, twemproxy, IRedis, RedBeat, SAQ and Pottery, on the database that DATABASE names.
 
 Each test prints `ok NAME` or `not ok NAME: WHY`. The arguments are the addresses of three nodes.
@@ -8,16 +7,13 @@ import asyncio
 import json
 import logging
 import os
-import socket
 import subprocess
 import sys
-import tempfile
-import time
-import traceback
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -28,58 +24,31 @@ import redbeat
 import redis
 import saq
 
-TESTS = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(TESTS / "clients"))
+from tests.clients.expect import same
+from tests.lab import HOST, TOOLS, Process, Results, expect, free_port, is_listening, scratch, wait_for
 
-from cluster import random_port  # noqa: E402
-from expect import holds, same  # noqa: E402
-
-PACKAGES = TESTS.parent / "target/gate/applications"
-HOST = "127.0.0.1"
+PACKAGES = TOOLS / "applications"
 NODES = sys.argv[1:]
 DATABASE = int(os.environ["DATABASE"])
 URLS = [f"redis://{node}/{DATABASE}" for node in NODES]
 # Only a hang reaches this limit.
 LIMIT_S = 60
+wait_until = partial(wait_for, limit_s=LIMIT_S, ignoring=())
 
 
 def connect(node: int) -> redis.Redis:
     return redis.Redis.from_url(URLS[node], socket_timeout=LIMIT_S)
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + LIMIT_S
-    while not condition():
-        holds(time.monotonic() < deadline, f"timed out waiting for {what}")
-        time.sleep(0.05)
-
-
-def free_port(other_than: int = 0) -> int:
-    while True:
-        port: int = random_port()
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind((HOST, port))
-            if port != other_than:
-                return port
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex((HOST, port)) == 0
-
-
 @contextmanager
 def running(directory: Path, *command: object) -> Iterator[None]:
     """Runs a program during the block, and prints its output if the block fails."""
-    log = directory / "output"
-    with log.open("w") as output, subprocess.Popen(list(map(str, command)), cwd=directory, stdout=output, stderr=output) as process:
+    with Process(command, directory / "output", cwd=directory) as process:
         try:
             yield
         except Exception:
-            print(log.read_text())
+            print(process)
             raise
-        finally:
-            process.kill()
 
 
 def test_webdis_serves_commands_and_messages_over_http(directory: Path) -> None:
@@ -101,20 +70,20 @@ def test_webdis_serves_commands_and_messages_over_http(directory: Path) -> None:
             return http.getresponse().read()
 
     with running(directory, PACKAGES / "proxies/usr/bin/webdis", "webdis.json"):
-        wait_for("Webdis", lambda: is_listening(port) and b"PONG" in request("/PING"))
+        wait_until("Webdis", lambda: is_listening(port) and b"PONG" in request("/PING"))
         image = bytes(range(256))
         same(json.loads(request("/SET/webdis:image", image)), {"SET": [True, "OK"]})
         same(request("/GET/webdis:image.png"), image)
         same(connect(1).get("webdis:image"), image)
         same(json.loads(request("/HSET/webdis:user/name/ann/age/30")), {"HSET": 2})
         same(json.loads(request("/HGETALL/webdis:user")), {"HGETALL": {"name": "ann", "age": "30"}})
-        holds(b"WRONGTYPE" in request("/INCR/webdis:user"), "the error is not passed on")
+        expect(b"WRONGTYPE" in request("/INCR/webdis:user"), "the error is not passed on")
         same(json.loads(request("/INFO"))["INFO"]["aof_enabled"], "1")
         with closing(HTTPConnection(HOST, port, LIMIT_S)) as http:
             http.request("GET", "/SUBSCRIBE/webdis:news")
             events = http.getresponse()
             same(json.loads(events.read1()), {"SUBSCRIBE": ["subscribe", "webdis:news", 1]})
-            wait_for("the subscription", lambda: connect(1).publish("webdis:news", "hello"))
+            wait_until("the subscription", lambda: connect(1).publish("webdis:news", "hello"))
             same(json.loads(events.read1()), {"SUBSCRIBE": ["message", "webdis:news", "hello"]})
 
 
@@ -124,9 +93,9 @@ def test_twemproxy_spreads_commands_over_the_nodes(directory: Path) -> None:
     (directory / "pool.yml").write_text(
         f"pool:\n  listen: {HOST}:{port}\n  hash: md5\n  distribution: modula\n  redis: true\n  redis_db: {DATABASE}\n  servers:\n{servers}"
     )
-    options = ["--conf-file=pool.yml", "--output=/dev/stderr", f"--stats-addr={HOST}", f"--stats-port={free_port(other_than=port)}"]
+    options = ["--conf-file=pool.yml", "--output=/dev/stderr", f"--stats-addr={HOST}", f"--stats-port={free_port()}"]
     with running(directory, PACKAGES / "proxies/usr/sbin/nutcracker", *options):
-        wait_for("twemproxy", lambda: is_listening(port))
+        wait_until("twemproxy", lambda: is_listening(port))
         # twemproxy supports neither HELLO nor CLIENT SETINFO.
         proxy = redis.Redis(HOST, port, protocol=2, lib_name="", lib_version="", socket_timeout=LIMIT_S)
         values = {f"twemproxy:{number}": b"%d" % number for number in range(50)}
@@ -151,7 +120,7 @@ def test_iredis_runs_commands_and_inspects_keys(directory: Path) -> None:
     same(replies.split(), ["OK", "QUEUED", "QUEUED", "2", "1"])
     report = shell(1, "PEEK iredis:list", "PEEK iredis:hash")
     for part in ("key: list", "llen: 2", "second", "key: hash", "hlen: 1", "ann"):
-        holds(part in report, f"{part!r} is missing in {report!r}")
+        expect(part in report, f"{part!r} is missing in {report!r}")
 
 
 def test_redbeat_sends_tasks_from_a_stored_schedule(directory: Path) -> None:
@@ -161,10 +130,10 @@ def test_redbeat_sends_tasks_from_a_stored_schedule(directory: Path) -> None:
     (directory / "celeryconfig.py").write_text(f"broker_url = redbeat_redis_url = {URLS[1]!r}\nredbeat_lock_timeout = 3600\n")
     client = connect(2)
     with running(directory, sys.executable, "-m", "celery", "--broker", URLS[1], "beat", "-S", "redbeat.RedBeatScheduler", "--max-interval=1"):
-        wait_for("three tasks", lambda: client.llen("redbeat-ticks") >= 3)
+        wait_until("three tasks", lambda: client.llen("redbeat-ticks") >= 3)
         same(client.exists("redbeat::lock"), 1)
     same({json.loads(message)["headers"]["task"] for message in client.lrange("redbeat-ticks", 0, -1)}, {"tasks.tick"})
-    holds(redbeat.RedBeatSchedulerEntry.from_key(entry.key, app=application).total_run_count >= 2, "the runs are not recorded")
+    expect(redbeat.RedBeatSchedulerEntry.from_key(entry.key, app=application).total_run_count >= 2, "the runs are not recorded")
     entry.delete()
     same(client.zscore("redbeat::schedule", entry.key), None)
 
@@ -224,15 +193,8 @@ def main() -> None:
     # SAQ logs each planned failure.
     logging.getLogger("saq").setLevel(logging.CRITICAL)
     warnings.filterwarnings("ignore", "Doing an O", module="pottery")
-    for name, test in list(globals().items()):
-        if name.startswith("test_") and os.environ.get("ONLY", "") in name:
-            title = name.removeprefix("test_").replace("_", " ")
-            try:
-                with tempfile.TemporaryDirectory() as directory:
-                    test(Path(directory))
-                print(f"ok {title}", flush=True)
-            except Exception as error:
-                print(f"not ok {title}: {error!r}\n{traceback.format_exc()}", flush=True)
+    with ExitStack() as stack:
+        Results().run_tests(globals(), lambda test: test(scratch(stack)), os.environ.get("ONLY", ""))
 
 
 if __name__ == "__main__":

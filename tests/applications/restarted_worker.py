@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Kills the idle worker of each Python queue, starts a new one, and enqueues jobs: every job must run once.
 
 A blocking pop that outlives its worker would take the first job. The queues are configured to block for longer than the test takes, so a
@@ -10,11 +9,10 @@ import logging
 import multiprocessing
 import os
 import sys
-import time
-import traceback
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import NamedTuple
 
 import arq
@@ -29,9 +27,11 @@ from huey import RedisHuey
 from taskiq.api import run_receiver_task
 from taskiq_redis import ListQueueBroker
 
+from tests.lab import Results, eventually
+
 WORKER_URL, PRODUCER_URL = (f"redis://{address}/{os.environ['DATABASE']}" for address in sys.argv[1:3])
 BLOCK_S = 120
-LIMIT_S = 15
+until = partial(eventually, limit_s=15)
 JOBS = [1, 2, 3, 4, 5]
 logging.disable(logging.WARNING)
 warnings.filterwarnings("ignore", message="You're running the worker with superuser privileges")
@@ -110,16 +110,6 @@ def taskiq_queue(url: str) -> Queue:
     return Queue(lambda number: asyncio.run(enqueue(number)), lambda: asyncio.run(run_receiver_task(broker)))
 
 
-def until(condition: Callable[[], bool]) -> bool:
-    """Waits for a condition, and returns whether it came true."""
-    end = time.monotonic() + LIMIT_S
-    while not condition():
-        if time.monotonic() > end:
-            return False
-        time.sleep(0.02)
-    return True
-
-
 def clients(kind: str) -> int:
     return server.info("clients")[f"{kind}_clients"]
 
@@ -163,12 +153,8 @@ def restart(name: str, make: Callable[[str], Queue]) -> None:
 def main() -> None:
     for make in (celery_queue, rq_queue, huey_queue, dramatiq_queue, arq_queue, taskiq_queue):
         name = make.__name__.removesuffix("_queue")
-        title = f"{name}: every job runs after a restart of the idle worker"
-        try:
+        with Results().case(f"{name}: every job runs after a restart of the idle worker"):
             restart(name, make)
-            print(f"ok {title}", flush=True)
-        except Exception:
-            print(f"not ok {title}: {' | '.join(traceback.format_exc().strip().splitlines()[-3:])}", flush=True)
 
 
 if __name__ == "__main__":

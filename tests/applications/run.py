@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What applications do with Redis, done by the packages that they use, on a cluster of three nodes.
 
 The files `packages.*` do the main job of each package, in database 0, which is in all shards, and in database 1, which is in one.
@@ -9,7 +8,7 @@ Those named `killed_leader.*` fill queues, and the leader of their database is k
 `sessions.py` keeps web sessions active through a partition, on a cluster of its own.
 Everything in Python runs with each version of redis-py in REDIS_PY.
 
-Needs QUARTET_BIN, and the packages that .ci/run installs below target/gate/applications. `run.py WORD` runs the tests whose name contains WORD.
+Needs QUARTET_BIN, and the packages that .ci/run installs below target/gate/applications. `python3 -m tests.applications.run WORD` runs the tests whose name contains WORD.
 """
 
 import json
@@ -21,11 +20,10 @@ import sys
 import threading
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "clients"))
+from tests.lab import ROOT, Connection, DevCluster, run_suite
 
-from cluster import Cluster  # noqa: E402 - it is in a folder beside this one
-from wire import Wire  # noqa: E402
+HERE = Path(__file__).resolve().parent
+
 
 PACKAGES = HERE.parents[1] / "target/gate/applications"
 REDIS_PY = ("6.4.0", "8.2.1")
@@ -43,35 +41,30 @@ def start(command, addresses, database=1):
     return process
 
 
-def report(process, seen=lambda line: None):
-    """Prints what a script says. Returns how many tests passed, and how many failed."""
-    passed = failed = 0
-    for line in process.stdout:
-        print(line, end="", flush=True)
-        passed += line.startswith("ok ")
-        failed += line.startswith("not ok ")
-        seen(line.strip())
-    return passed, failed + (process.wait() != 0 or passed + failed == 0)
+def report(results, process):
+    results.relay(" ".join(process.args), process.stdout, process.wait)
 
 
-def under_kills(cluster, command):
+def under_kills(results, cluster, command):
     """Kills the node that leads database 1 once half of the work is done. The clients are at another one."""
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         leader = json.loads(wire.do("QUARTET", "WHERE", DATABASE_1 + b"k"))["leader"]
     others = [node["resp"] for node in cluster.nodes if node["id"] != leader]
     (pid,) = [node["pid"] for node in cluster.nodes if node["id"] == leader]
+    process = start(command, others)
     killed = []
 
     def seen(line):
-        if line == "half":
+        if line.strip() == "half":
             os.kill(pid, signal.SIGKILL)
             killed.append(pid)
+        return line
 
-    passed, failed = report(start(command, others), seen)
-    return passed, failed + (not killed)
+    results.relay(command[-1], map(seen, process.stdout), process.wait)
+    results.check(killed, f"{command[-1]}: no node was killed")
 
 
-def redis_py(cluster, version):
+def redis_py(results, cluster, version):
     """Its tests of commands, pipelines, locks and scripts. Those of SORT look keys up by patterns, which takes a numbered database."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([os.environ["PYTHONPATH"], str(HERE)])}
     files = [f"tests/test_{name}.py" for name in ["commands", "pipeline", "lock", "scripting"]]
@@ -81,24 +74,13 @@ def redis_py(cluster, version):
         command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, "--redis-mod-url", url, *files]
         ran = subprocess.run(command, cwd=PACKAGES / f"redis-{version}", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
         print(ran.stdout, ran.stderr, flush=True)
-        yield sum(map(int, re.findall(r"(\d+) passed", ran.stdout))), int(ran.returncode != 0)
+        results.passed += sum(map(int, re.findall(r"(\d+) passed", ran.stdout)))
+        results.failed += ran.returncode != 0
 
 
-def on_a_cluster(tests):
-    cluster = Cluster()
-    try:
-        return list(tests(cluster))
-    finally:
-        try:
-            cluster.stop()
-        except RuntimeError as error:
-            # One of its nodes was killed.
-            print(str(error).splitlines()[0])
-
-
-def run(word, version):
-    """Returns the results of the tests whose name contains the word. Those in other languages run with the first version only."""
-    os.environ["PYTHONPATH"] = os.pathsep.join([str(PACKAGES / f"redis-{version}/installed"), str(PACKAGES / "python")])
+def run(results, word, version):
+    """Runs the tests whose name contains the word. Those in other languages run with the first version only."""
+    os.environ["PYTHONPATH"] = os.pathsep.join([str(ROOT), str(PACKAGES / f"redis-{version}/installed"), str(PACKAGES / "python")])
     programs = {".py": sys.executable} | ({".js": "node", ".rb": "ruby", ".php": "php"} if version == REDIS_PY[0] else {})
     found = subprocess.run([sys.executable, "-c", "import redis; print(redis.__version__)"], capture_output=True, text=True).stdout.strip()
     if found != version:
@@ -108,28 +90,27 @@ def run(word, version):
     def commands(name):
         return [[programs[path.suffix], str(path)] for path in sorted(HERE.glob(f"{name}.*")) if word in path.name and path.suffix in programs]
 
-    def packages(cluster):
+    with DevCluster() as cluster:
         ports = {"restarted_worker": "resp", "packages": "resp", "programs": "resp", "balanced": "standalone", "serverless": "http"}
         scripts = [(command, [node[port] for node in cluster.nodes]) for name, port in ports.items() for command in commands(name)]
-        return [report(start(command, addresses, database)) for database in (1, 0) for command, addresses in scripts]
+        for database in (1, 0):
+            for command, addresses in scripts:
+                report(results, start(command, addresses, database))
 
-    results = on_a_cluster(packages)
     if word in "redis-py":
-        results += on_a_cluster(lambda cluster: redis_py(cluster, version))
+        with DevCluster() as cluster:
+            redis_py(results, cluster, version)
     for command in commands("killed_leader"):
-        results += on_a_cluster(lambda cluster, command=command: [under_kills(cluster, command)])
-    return results + [report(start(command, [])) for command in commands("sessions")]
+        with DevCluster() as cluster:
+            under_kills(results, cluster, command)
+    for command in commands("sessions"):
+        report(results, start(command, []))
 
 
-def main():
-    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ.get("QUARTET_BIN", ""))
-    if not os.access(os.environ["QUARTET_BIN"], os.X_OK):
-        sys.exit("QUARTET_BIN must name the quartet binary")
-    results = [result for version in REDIS_PY for result in run(" ".join(sys.argv[1:]), version)]
-    passed, failed = (sum(column) for column in zip(*results, strict=True))
-    print(f"{passed} passed, {failed} failed, 0 skipped")
-    return 1 if failed else 0
+def main(results):
+    for version in REDIS_PY:
+        run(results, " ".join(sys.argv[1:]), version)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Web sessions at a node that is cut off for longer than their sliding expiry.
 
 express-session with connect-redis uses an `eventual` level port, and Django's cache sessions one with the
@@ -6,9 +5,8 @@ ladder `linearizable, eventual`. Neither is changed. Active visitors must keep t
 partition and the return, and idle ones must lose them. Each test prints `ok NAME` or `not ok NAME: WHY`.
 """
 
-import os
+import shlex
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -25,11 +23,10 @@ import django.test
 import django.urls
 import redis
 
-HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "differential"))
+from tests.lab import HOST, LIMIT_S, Results, free_port, start_cluster, wait_for
 
-import partitioned  # noqa: E402
-from partitioned import HOST  # noqa: E402
+HERE = Path(__file__).resolve().parent
+
 
 LADDER = "linearizable, eventual"
 # At the ladder, a page of Django can take three seconds.
@@ -82,7 +79,7 @@ def start_express(stack: ExitStack, url: str) -> Callable[[], Browser]:
         headers: dict[str, str] = {}
 
         def get(path: str) -> int:
-            with closing(HTTPConnection(HOST, port, partitioned.LIMIT_S)) as http:
+            with closing(HTTPConnection(HOST, port, LIMIT_S)) as http:
                 http.request("GET", path, headers=headers)
                 response = http.getresponse()
                 if cookie := response.getheader("Set-Cookie"):
@@ -105,11 +102,8 @@ def browse(browser: Browser, clicks: int, keeps_clicking: bool, stopping: thread
 
 
 def report(name: str, test: Callable[[], None]) -> None:
-    try:
+    with Results().case(name):
         test()
-        print(f"ok {name}")
-    except (AssertionError, ValueError, redis.RedisError) as error:
-        print(f"not ok {name}: {error!r}")
 
 
 class Site:
@@ -150,8 +144,10 @@ def check_needs_quorum(browser: Browser) -> None:
 
 def main() -> None:
     with ExitStack() as stack:
-        cluster = stack.enter_context(partitioned.start(os.environ["QUARTET_BIN"], ["--shards=4"], ["eventual", LADDER]))
-        urls = {ladder: f"redis://{HOST}:{port}" for ladder, port in cluster.victim.level_ports.items()}
+        ports = {ladder: free_port() for ladder in ("eventual", LADDER)}
+        level_ports = shlex.join(f"--level-port={ladder}={port}" for ladder, port in ports.items())
+        cluster = stack.enter_context(start_cluster(["--shards=4", "--shards=4", f"--shards=4 {level_ports}"]))
+        victim, urls = cluster.victim, {ladder: f"redis://{HOST}:{port}" for ladder, port in ports.items()}
         browsers = start_express(stack, urls["eventual"]), start_django(urls[LADDER])
         pool, stopping = stack.enter_context(ThreadPoolExecutor(2 * VISITORS + 1)), threading.Event()
         stack.callback(stopping.set)
@@ -159,7 +155,8 @@ def main() -> None:
         # A strong write that is on its way at the cut has an unknown outcome, and would supersede the weak ones.
         cluster.converge()
         cluster.isolate()
-        cluster.wait_until_victim_notices()
+        # Its strong writes then fail without being sent.
+        wait_for("the node to notice", lambda: not victim.metric("peer_heard") and all(it["leader"] is None for it in victim.status()["shards"]))
         express.begin()
         site.begin()
         express.add_visitor()
@@ -167,7 +164,7 @@ def main() -> None:
         report("express-session: an idle session expires at an isolated node", express.check_idle)
         report("django: a new session needs a quorum", lambda: check_needs_quorum(site.browser()))
         cluster.heal()
-        partitioned.wait_for("the return", lambda: cluster.victim.status()["ready"])
+        cluster.wait_until_ready(victim)
         time.sleep(EXPIRY_S / 3)
         stopping.set()
         cluster.converge()

@@ -2,8 +2,9 @@
 
 import re
 
-from expect import holds, refusal, same
-from wire import Error, Wire, encode
+from tests.lab import Connection, Error, encode
+
+from .expect import holds, refusal, same
 
 TABLE = "../../docs/reference/commands.md"
 # They change the connection so that the next reply would not come.
@@ -24,7 +25,7 @@ def test_every_documented_command_is_there(cluster):
     for name in names:
         if name in SILENT or name == TRANSFER:
             continue
-        with Wire(cluster.resp(0)) as wire:
+        with Connection(cluster.resp(0)) as wire:
             # Without arguments only FLUSHALL and FLUSHDB would change data, so they get an invalid mode.
             words = name.split() + (["NOSUCHMODE"] if name.startswith("FLUSH") else [])
             reply = wire.do(*words)
@@ -34,7 +35,7 @@ def test_every_documented_command_is_there(cluster):
 
 def test_command_lists_exactly_the_documented_ones(cluster):
     top_level = {name.split()[0].lower() for name in documented()}
-    with Wire(cluster.resp(1)) as wire:
+    with Connection(cluster.resp(1)) as wire:
         listed = {row[0].decode().lower() for row in wire.do("COMMAND")}
         same(wire.do("COMMAND", "COUNT"), len(listed))
         same(sorted(top_level - listed), [])
@@ -42,7 +43,7 @@ def test_command_lists_exactly_the_documented_ones(cluster):
 
 
 def test_command_finds_the_keys(cluster):
-    with Wire(cluster.resp(2)) as wire:
+    with Connection(cluster.resp(2)) as wire:
         same(wire.do("COMMAND", "GETKEYS", "MSET", "a", "1", "b", "2"), [b"a", b"b"])
         same(wire.do("COMMAND", "GETKEYS", "RENAME", "a", "b"), [b"a", b"b"])
         same(wire.do("COMMAND", "GETKEYS", "ZUNIONSTORE", "d", "2", "a", "b", "WEIGHTS", "1", "2"), [b"d", b"a", b"b"])
@@ -57,7 +58,7 @@ def test_command_finds_the_keys(cluster):
 
 def test_no_other_command_of_redis_is_half_there(cluster):
     names = ["VADD", "ARGET", "DEBUG", "SWAPDB", "MIGRATE", "XNACK"]
-    with Wire(cluster.resp(0)) as wire:
-        wire.raw(b"".join(encode([name, "a", "b", "c"]) for name in names))
+    with Connection(cluster.resp(0)) as wire:
+        wire.socket.sendall(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:
-            refusal(wire.reply(), f"ERR not supported yet: {name}; ")
+            refusal(wire.read().value(), f"ERR not supported yet: {name}; ")

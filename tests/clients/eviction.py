@@ -1,15 +1,16 @@
 """A cache beside other data: its settings, events and statistics."""
 
 import itertools
-import os
 import subprocess
 
 import redis
-from cluster import Cluster
-from expect import holds, refused, same, wait_until
+
+from tests.lab import DevCluster, quartet_binary
+
+from .expect import holds, refused, same, wait_until
 
 
-def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: Cluster) -> None:
+def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: DevCluster) -> None:
     nodes = [redis.Redis(*cluster.resp(node), decode_responses=True) for node in range(3)]
     first, second, _ = nodes
     first.flushall()
@@ -43,7 +44,7 @@ def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: Cluster) -> 
             return first.execute_command("OBJECT@eventual", "FREQ", "lock")
 
         uses = uses_after("PING")
-        subprocess.run([os.environ["QUARTET_BIN"], "export", "--at", cluster.nodes[0]["resp"]], check=True, capture_output=True)
+        subprocess.run([quartet_binary(), "export", "--at", cluster.nodes[0]["resp"]], check=True, capture_output=True)
         same(uses_after("EXISTS", "lock"), uses)
         same(uses_after("GET", "lock"), uses + 1)
         first.client_no_touch("on")

@@ -3,22 +3,16 @@
 import time
 from collections.abc import Callable
 
+from tests.lab import eventually, expect as holds
+
 
 def same(found, wanted):
     if type(found) is not type(wanted) or found != wanted:
         raise AssertionError(f"found {found!r} ({type(found).__name__}), wanted {wanted!r} ({type(wanted).__name__})")
 
 
-def holds(condition, what):
-    if not condition:
-        raise AssertionError(what)
-
-
 def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 30
-    while not condition():
-        holds(time.monotonic() < deadline, "timed out")
-        time.sleep(0.02)
+    holds(eventually(condition, 30), "timed out")
 
 
 def is_left(seconds: float, whole: float, begun: float) -> bool:

@@ -1,12 +1,12 @@
 """Commands over HTTP, as docs/reference/http.md describes them. The differential test compares their replies with Redis."""
 
 import json
-import os
 import subprocess
 
-from expect import holds, same, wait_until
-from http_client import ask
-from wire import Wire
+from tests.lab import Connection, quartet_binary
+
+from .expect import holds, same, wait_until
+from .http_client import ask
 
 
 def post(cluster, body, route="", node=0, **headers):
@@ -72,7 +72,7 @@ def test_a_restricted_user_gets_the_denials_of_the_redis_protocol(cluster):
     script = "return redis.call('GET', 'secret')"
     commands = [["GET", "secret"], ["DEL", "shop:1"], ["MGET", "shop:1", "secret"], ["PUBLISH", "news", "x"], ["EVAL", script, "0"]]
     login = {"Authorization": "Bearer shop:pass:word"}
-    with Wire(cluster.resp(0)) as admin, Wire(cluster.resp(0)) as shop:
+    with Connection(cluster.resp(0)) as admin, Connection(cluster.resp(0)) as shop:
         admin.do("ACL", "SETUSER", "shop", "on", ">pass:word", "~shop:*", "+@read", "+eval", "+publish", "+hotkeys")
         try:
             shop.do("AUTH", "shop", "pass:word")
@@ -92,12 +92,12 @@ def test_a_restricted_user_gets_the_denials_of_the_redis_protocol(cluster):
 def test_node_scope_hides_no_key_from_http_or_the_command_line(cluster):
     keys = sorted(f"scope:{number}" for number in range(60))
     post(cluster, [["SET", key, 1] for key in keys], "/pipeline")
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         wire.do("CONFIG", "SET", "cluster-node-scope", "yes")
         try:
             wait_until(lambda: len(wire.do("KEYS", "scope:*")) < len(keys))
             same(sorted(post(cluster, ["KEYS", "scope:*"]).json["result"]), keys)
-            exported = subprocess.check_output([os.environ["QUARTET_BIN"], "export", "--at", cluster.nodes[0]["resp"]], stderr=subprocess.DEVNULL)
+            exported = subprocess.check_output([quartet_binary(), "export", "--at", cluster.nodes[0]["resp"]], stderr=subprocess.DEVNULL)
             same(exported.count(b'"scope:'), len(keys))
         finally:
             for node in range(3):

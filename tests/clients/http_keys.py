@@ -2,9 +2,10 @@
 
 import time
 
-from expect import holds, is_left, same
-from http_client import ask, is_described, key_path
-from wire import Wire
+from tests.lab import Connection
+
+from .expect import holds, is_left, same
+from .http_client import ask, is_described, key_path
 
 
 def answered(cluster, node, wanted, method, path, body=None, **headers):
@@ -55,7 +56,7 @@ def test_keys_and_values_are_bytes(cluster):
     value = bytes(range(256))
     answered(cluster, 0, 201, "PUT", "/kvs/http%3A%FF%00/slash", value)
     same(answered(cluster, 1, 200, "GET", "/kvs/http%3A%FF%00/slash").body, value)
-    with Wire(cluster.resp(2)) as wire:
+    with Connection(cluster.resp(2)) as wire:
         same(wire.do("GET", b"http:\xff\x00/slash"), value)
 
 
@@ -90,7 +91,7 @@ def test_if_match_is_compare_and_set(cluster):
 def test_browsers_reach_the_keys_that_look_like_steps(cluster):
     for key in ["..", "."]:
         answered(cluster, 0, 201, "PUT", f"/kvs/?key={key}", b"a step")
-        with Wire(cluster.resp(1)) as wire:
+        with Connection(cluster.resp(1)) as wire:
             same(wire.do("GET", key), b"a step")
         answered(cluster, 2, 200, "DELETE", f"/kvs/?key={key}")
 
@@ -104,7 +105,7 @@ def test_a_value_is_written_whole_or_not_at_all(cluster):
 
 
 def test_a_key_of_another_type_is_a_conflict(cluster):
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         wire.do("HSET", "http:hash", "field", "value")
     refused(cluster, 409, "wrong_type", "GET", key_path("http:hash"))
     answered(cluster, 1, 200, "DELETE", key_path("http:hash"))
@@ -143,7 +144,7 @@ def test_time_to_live(cluster):
     answered(cluster, 0, 200, "PUT", path + "?ttl=400ms", b"v")
     time.sleep(0.5)
     answered(cluster, 2, 404, "GET", path)
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         for ttl, seconds in [("100", 100), ("30s", 30), ("5m", 300), ("2h", 7200)]:
             begun = time.monotonic()
             answered(cluster, 1, 201, "PUT", path + f"?ttl={ttl}", b"v")

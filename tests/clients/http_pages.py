@@ -4,9 +4,10 @@ import json
 import subprocess
 import time
 
-from expect import holds, same
-from http_client import ask, key_path
-from wire import Wire
+from tests.lab import Connection
+
+from .expect import holds, same
+from .http_client import ask, key_path
 
 
 def test_health_and_readiness(cluster):
@@ -24,7 +25,7 @@ def test_status_is_json_and_what_the_redis_front_says(cluster):
     answer = ask(cluster.http(0), "GET", "/admin/status")
     same(answer.status, 200)
     status = json.loads(answer.body)
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         other = json.loads(wire.do("QUARTET", "STATUS"))
     for found in (status, other):
         same([node["resp"] for node in found["nodes"]], [node["resp"] for node in cluster.nodes])
@@ -48,7 +49,7 @@ def test_metrics_count_requests(cluster):
 
     name = "quartet_requests_total"
     before = counter(scrape(), name)
-    with Wire(cluster.resp(1)) as wire:
+    with Connection(cluster.resp(1)) as wire:
         for i in range(10):
             wire.do("SET", f"pages:{i}", "v")
     text = scrape()

@@ -3,9 +3,10 @@
 import redis
 from redis.cluster import RedisCluster
 
-from expect import holds, refusal, refused, same
-from http_client import ask, key_path
-from wire import Simple, Wire
+from tests.lab import Connection, Simple
+
+from .expect import holds, refusal, refused, same
+from .http_client import ask, key_path
 
 
 def plain(cluster, node, **options):
@@ -41,7 +42,7 @@ def test_a_suffix_with_redis_cluster(cluster):
 
 
 def test_consistency_of_a_connection(cluster):
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         same(wire.do("CONSISTENCY"), b"linearizable")
         same(wire.do("CONSISTENCY", "linearizable;50ms, sequential", "MAXSTALE", "9000"), Simple("OK"))
         shown = wire.do("CONSISTENCY")
@@ -59,7 +60,7 @@ def test_consistency_of_a_connection(cluster):
 def test_a_token_goes_from_client_to_client(cluster):
     for i in range(20):
         key = f"level:token:{i}"
-        with Wire(cluster.resp(i)) as wire:
+        with Connection(cluster.resp(i)) as wire:
             wire.do("SET", key, "v")
             token = wire.do("SESSION", "TOKEN").decode()
         other = plain(cluster, i + 1, single_connection_client=True)

@@ -1,29 +1,15 @@
 """Two of three nodes stand still: the third answers in time, and says whether a write may have been applied. Afterwards all is as before."""
 
-import contextlib
 import json
-import os
-import signal
 import time
 
-from expect import holds, refusal, same
-from http_client import ask, key_path
-from wire import Simple, Wire
+from tests.lab import Connection, Simple, frozen
+
+from .expect import holds, refusal, same
+from .http_client import ask, key_path
 
 # A node that has just lost its peers may still hand a write over; one that has long lost them has nobody to hand it to.
 UNDECIDED = ("NOQUORUM", "UNKNOWN", "CLUSTERDOWN")
-
-
-@contextlib.contextmanager
-def only_the_first(cluster):
-    others = [node["pid"] for node in cluster.nodes[1:]]
-    try:
-        for pid in others:
-            os.kill(pid, signal.SIGSTOP)
-        yield
-    finally:
-        for pid in others:
-            os.kill(pid, signal.SIGCONT)
 
 
 def within(least_s, most_s, call, *arguments, **options):
@@ -36,11 +22,11 @@ def within(least_s, most_s, call, *arguments, **options):
 
 def test_both_fronts_answer_by_the_deadline(cluster):
     path = key_path("lost:k")
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         same(wire.do("SET", "lost:k", "v"), Simple("OK"))
         # This keeps the connection open without a majority, even at Sentinel's master.
         wire.do("QUARTET", "STATUS")
-        with only_the_first(cluster):
+        with frozen(*(node["pid"] for node in cluster.nodes[1:])):
             time.sleep(1)
             refusal(within(0, 6, wire.do, "GET", "lost:k"), "CLUSTERDOWN")
             refusal(within(0, 4, wire.do, "WITH", "lost:k", "linearizable", "DEADLINE", "300", "DO", "GET", "lost:k"), "NOQUORUM")
@@ -63,7 +49,7 @@ def test_both_fronts_answer_by_the_deadline(cluster):
 def test_it_serves_again_when_they_go_on(cluster):
     deadline = time.monotonic() + 30
     for node in range(3):
-        with Wire(cluster.resp(node)) as wire:
+        with Connection(cluster.resp(node)) as wire:
             while wire.do("SET", f"lost:after:{node}", "v") != "OK":
                 holds(time.monotonic() < deadline, "no majority 30 s after the nodes go on")
             holds(wire.do("GET", "lost:k") in (b"v", b"w", b"x"), "one of the values that were written")

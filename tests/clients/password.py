@@ -7,9 +7,10 @@ import subprocess
 import redis
 from redis.cluster import RedisCluster
 
-from expect import holds, refusal, refused, same
-from http_client import ask, key_path
-from wire import Simple, Wire
+from tests.lab import Connection, Simple
+
+from .expect import holds, refusal, refused, same
+from .http_client import ask, key_path
 
 PASSWORD = "open sesame"
 
@@ -19,7 +20,7 @@ def basic(password, user="default"):
 
 
 def test_nothing_without_it(cluster):
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         for words in (["GET", "k"], ["SET", "k", "v"], ["CLUSTER", "SLOTS"], ["QUARTET", "STATUS"], ["FLUSHALL"], ["WITH", "k", "linearizable", "DO", "GET", "k"]):
             refusal(wire.do(*words), "NOAUTH Authentication required.")
         refusal(wire.do("HELLO", "3"), "NOAUTH")
@@ -29,22 +30,22 @@ def test_nothing_without_it(cluster):
 
 
 def test_auth_and_hello(cluster):
-    with Wire(cluster.resp(1)) as wire:
+    with Connection(cluster.resp(1)) as wire:
         same(wire.do("AUTH", PASSWORD), Simple("OK"))
         same(wire.do("SET", "k", "v"), Simple("OK"))
         same(wire.do("RESET"), Simple("RESET"))
         refusal(wire.do("GET", "k"), "NOAUTH")
         same(wire.do("AUTH", "default", PASSWORD), Simple("OK"))
         same(wire.do("GET", "k"), b"v")
-    with Wire(cluster.resp(2)) as wire:
+    with Connection(cluster.resp(2)) as wire:
         same(wire.do("HELLO", "3", "AUTH", "default", PASSWORD)[b"proto"], 3)
         same(wire.do("GET", "k"), b"v")
 
 
 def test_a_large_request_before_it_is_refused(cluster):
-    with Wire(cluster.resp(0)) as wire:
-        wire.raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n")
-        refusal(wire.reply(), "ERR Protocol error: unauthenticated bulk length")
+    with Connection(cluster.resp(0)) as wire:
+        wire.socket.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n")
+        refusal(wire.read().value(), "ERR Protocol error: unauthenticated bulk length")
 
 
 def test_http_basic(cluster):

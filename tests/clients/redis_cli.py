@@ -3,8 +3,9 @@
 import os
 import subprocess
 
-from expect import holds, same
-from wire import encode
+from tests.lab import encode
+
+from .expect import holds, same
 
 LIMIT_S = 120
 

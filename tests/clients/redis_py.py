@@ -6,7 +6,9 @@ import time
 import redis
 from redis.cache import CacheConfig
 
-from expect import holds, is_left, refused, same
+from tests.lab import wait_for
+
+from .expect import holds, is_left, refused, same
 
 
 def client(cluster, node, **options):
@@ -453,11 +455,7 @@ def test_one_client_ends_another(cluster):
 
 
 def until(look, seconds=20):
-    end = time.monotonic() + seconds
-    while not (found := look()):
-        holds(time.monotonic() < end, "in time")
-        time.sleep(0.01)
-    return found
+    return wait_for("a condition", look, seconds, pause_s=0.01, ignoring=())
 
 
 def test_copies_at_the_client_are_dropped_when_their_key_changes(cluster):

@@ -2,8 +2,8 @@
 
 from redis.cluster import RedisCluster
 
-from expect import same
-from topology import settled
+from .expect import same
+from .topology import settled
 
 
 def client(cluster, node, **options):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """go-redis in Sentinel mode keeps working when its node is killed, and its queue loses no job.
 
 It runs in plain text, and with TLS as an ACL user.
@@ -10,21 +9,19 @@ import shutil
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-from cluster import Cluster
-from expect import holds, same
-from tls_cluster import ADMIN_PASSWORD, PASSWORD, TlsCluster
-from topology import by_slots, slots_of
-from wire import Simple, Wire
+from tests.lab import TOOLS, Connection, DevCluster, Results, Simple, expect, run_suite, wait_for
+
+from .expect import same
+from .tls_cluster import ADMIN_PASSWORD, PASSWORD, TlsCluster
+from .topology import by_slots, slots_of
 
 SOURCE = Path(__file__).resolve().with_name("go_redis_sentinel.go")
-TOOLS = SOURCE.parents[2] / "target/gate"
 JOBS = 40
-CASES = ((Cluster, 0), (Cluster, 1), (TlsCluster, 0), (TlsCluster, 1))
+CASES = ((DevCluster, 0), (DevCluster, 1), (TlsCluster, 0), (TlsCluster, 1))
 USER = "queue"
 QUEUE_RULES = ("~idle", "~waiting", "~taken", "+@list", "+select", "+ping", "+client|info", "+client|setinfo")
 # go-redis subscribes to both channels in one command.
@@ -46,36 +43,31 @@ def lint_and_build(directory: Path, source: Path = SOURCE) -> Path:
         "CGO_ENABLED": "0",
     }
     unformatted = subprocess.check_output([TOOLS / "go/bin/gofmt", "-l", source], text=True)
-    holds(not unformatted, f"run gofmt on {unformatted}")
+    expect(not unformatted, f"run gofmt on {unformatted}")
     for action in ("vet", "build"):
         subprocess.run([TOOLS / "go/bin/go", action], cwd=package, env=environment, check=True)
     return package / "queue"
 
 
-def admin(cluster: Cluster, node: int) -> Wire:
-    host, port = cluster.resp(node)
-    wire = Wire((host, port))
-    if isinstance(cluster, TlsCluster):
-        wire.stream.close()
-        wire.socket = ssl.create_default_context(cafile=cluster.ca).wrap_socket(wire.socket, server_hostname=host)
-        wire.stream = wire.socket.makefile("rb")
-        same(wire.do("AUTH", ADMIN_PASSWORD), Simple("OK"))
+def admin(cluster: DevCluster, node: int) -> Connection:
+    if not isinstance(cluster, TlsCluster):
+        return Connection(cluster.resp(node))
+    wire = Connection(cluster.resp(node), ssl.create_default_context(cafile=cluster.ca))
+    same(wire.do("AUTH", ADMIN_PASSWORD), Simple("OK"))
     return wire
 
 
-def wait_for_spread_leaders(cluster: Cluster) -> None:
-    deadline = time.monotonic() + 60
-    while True:
+def wait_for_spread_leaders(cluster: DevCluster) -> None:
+    def are_spread() -> bool:
         maps = []
         for node in range(len(cluster.nodes)):
             with admin(cluster, node) as wire:
                 maps.append(by_slots(wire))
         counts = sorted(len(slots_of(ranges)) for ranges in maps[0].values())
         # 32 shards of 512 slots: 10 or 11 for each node.
-        if all(found == maps[0] for found in maps) and counts == [10 * 512, 11 * 512, 11 * 512]:
-            return
-        holds(time.monotonic() < deadline, f"the leaders did not spread; slots by node: {counts}")
-        time.sleep(0.5)
+        return all(found == maps[0] for found in maps) and counts == [10 * 512, 11 * 512, 11 * 512]
+
+    wait_for("the leaders to spread", are_spread, 60, pause_s=0.5, ignoring=())
 
 
 def add_user(cluster: TlsCluster) -> dict[str, str]:
@@ -85,7 +77,7 @@ def add_user(cluster: TlsCluster) -> dict[str, str]:
     return {"QUEUE_CA": cluster.ca, "QUEUE_USER": USER, "QUEUE_PASSWORD": PASSWORD}
 
 
-def survives_the_loss_of_its_node(program: Path, cluster: Cluster, database: int) -> None:
+def survives_the_loss_of_its_node(program: Path, cluster: DevCluster, database: int) -> None:
     environment = add_user(cluster) if isinstance(cluster, TlsCluster) else {}
     # Until then the master can change, and the client with it.
     wait_for_spread_leaders(cluster)
@@ -98,7 +90,7 @@ def survives_the_loss_of_its_node(program: Path, cluster: Cluster, database: int
             node = addresses.index(client.stdout.readline().strip())
             with admin(cluster, node) as wire:
                 while b"blocked_clients:1\r\n" not in wire.do("INFO", "clients"):
-                    holds(client.poll() is None, "the idle worker never blocked")
+                    expect(client.poll() is None, "the idle worker never blocked")
                     time.sleep(0.05)
             os.kill(cluster.nodes[node]["pid"], signal.SIGKILL)
             client.communicate("\n")
@@ -115,22 +107,14 @@ def survives_the_loss_of_its_node(program: Path, cluster: Cluster, database: int
             same(wire.do("ACL", "LOG"), [])
 
 
-def main() -> None:
-    if not os.path.isfile(os.environ.get("QUARTET_BIN", "")):
-        sys.exit("QUARTET_BIN must name the quartet binary")
-    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ["QUARTET_BIN"])
+def main(results: Results) -> None:
     with tempfile.TemporaryDirectory() as directory:
         program = lint_and_build(Path(directory))
         for start, database in CASES:
-            cluster = start()
-            try:
-                survives_the_loss_of_its_node(program, cluster, database)
-            finally:
-                cluster.stop()
             login = ", with TLS and a user" if start is TlsCluster else ""
-            print(f"ok      go-redis survives the loss of its node in database {database}{login}")
-    print(f"{len(CASES)} passed, 0 failed, 0 skipped")
+            with results.case(f"go-redis survives the loss of its node in database {database}{login}"), start() as cluster:
+                survives_the_loss_of_its_node(program, cluster, database)
 
 
 if __name__ == "__main__":
-    main()
+    run_suite(main)

@@ -4,14 +4,13 @@ import contextlib
 import os
 import pathlib
 import re
-import signal
-import socket
 import subprocess
 import tempfile
 import time
 
-from expect import holds, same
-from wire import Error, Simple, Wire
+from tests.lab import Connection, Node, Simple, attempt, quartet_binary, wait_for
+
+from .expect import holds, same
 
 PLACE = "s3://backups/of/the shop"
 # The file of a shard with these has more than the 16 MiB that are sent in one request.
@@ -33,41 +32,25 @@ def server():
 
 
 def quartet(environment, *words):
-    command = [os.environ["QUARTET_BIN"], *words]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
+    done = attempt(quartet_binary(), *words, **environment)
     return done.returncode, done.stdout.strip(), done.stderr
 
 
 @contextlib.contextmanager
 def started(data):
     """Starts a node with this folder, and is connected to it once it serves."""
-    with contextlib.ExitStack() as taken:
-        sockets = [taken.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
-        ports = [taken.getsockname()[1] for taken in sockets]
-    options = [word for front, port in zip(("resp", "http", "peer"), ports) for word in (f"--{front}-port", str(port))]
-    process = subprocess.Popen([os.environ["QUARTET_BIN"], "start", "--data", data, *options], stderr=subprocess.DEVNULL)
-    try:
-        end = time.monotonic() + 60
-        while True:
-            try:
-                wire = Wire(("127.0.0.1", ports[0]))
-                if not isinstance(wire.do("GET", "any"), Error):
-                    break
-            except OSError:
-                pass
-            holds(time.monotonic() < end and process.poll() is None, "the node does not serve")
-            time.sleep(0.1)
-        with wire:
+    node = Node(pathlib.Path(data))
+    node.start()
+    with node.process:
+        wait_for("the node to serve", lambda: node.connect().require("GET", "any"), 60)
+        with node.connect() as wire:
             yield wire
-    finally:
-        process.send_signal(signal.SIGTERM)
-        process.wait()
 
 
 def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
     at = cluster.nodes[0]["resp"]
     large = os.urandom(7_000_000)
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         same(wire.do("CONSISTENCY", "linearizable", "DEADLINE", "60000"), Simple("OK"))
         for key in LARGE:
             same(wire.do("SET", key, large), Simple("OK"))
@@ -118,5 +101,5 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
             holds(code == 3 and f"{PLACE}/{third}/snapshot-" in said and "nothing was restored" in said, said)
         code, _, said = quartet({**environment, "AWS_ACCESS_KEY_ID": "nobody"}, "backup", PLACE, "--verify")
         holds(code == 3 and "InvalidAccessKeyId" in said, said)
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         wire.do("DEL", "in the bucket", *LARGE)

@@ -3,18 +3,19 @@
 import os
 import signal
 import subprocess
-import time
 
 import redis
-from cluster import Cluster
-from expect import holds, same
 from redis.sentinel import Sentinel
+
+from tests.lab import DevCluster, wait_for
+
+from .expect import same
 
 JOBS = 40
 LIMIT_S = 90
 
 
-def test_redis_py_and_ioredis_survive_the_loss_of_their_node(cluster: Cluster) -> None:
+def test_redis_py_and_ioredis_survive_the_loss_of_their_node(cluster: DevCluster) -> None:
     addresses = [node["standalone"] or node["resp"] for node in cluster.nodes]
     ports = [int(address.rpartition(":")[2]) for address in addresses]
     sentinel = Sentinel([("127.0.0.1", port) for port in ports])
@@ -41,20 +42,20 @@ def test_redis_py_and_ioredis_survive_the_loss_of_their_node(cluster: Cluster) -
         jobs = queue.lrange(f"{name}:waiting", 0, -1) + queue.lrange(f"{name}:taken", 0, -1)
         same({int(job) for job in jobs}, set(range(JOBS)))
 
-    survivor, deadline = redis.Redis(*cluster.resp((ports.index(port) + 1) % 3)), time.monotonic() + LIMIT_S
-    while sum(node["flags"] == "master,fail" and not node["connected"] for node in survivor.cluster("NODES").values()) != 1:
-        holds(time.monotonic() < deadline, "CLUSTER NODES does not show the killed node as failed")
-        time.sleep(0.05)
+    survivor = redis.Redis(*cluster.resp((ports.index(port) + 1) % 3))
+
+    def failed_nodes() -> int:
+        return sum(node["flags"] == "master,fail" and not node["connected"] for node in survivor.cluster("NODES").values())
+
+    wait_for("CLUSTER NODES to show the killed node as failed", lambda: failed_nodes() == 1, LIMIT_S)
 
 
 def push_and_take(queue: redis.Redis, job: int) -> None:
     """Retries, as applications do while a failover is in progress."""
-    deadline = time.monotonic() + LIMIT_S
-    while True:
-        try:
-            queue.rpush("python:waiting", job)
-            queue.blmove("python:waiting", "python:taken", LIMIT_S)
-            return
-        except redis.RedisError as error:
-            holds(time.monotonic() < deadline, f"no failover: {error}")
-            time.sleep(0.05)
+
+    def has_run() -> bool:
+        queue.rpush("python:waiting", job)
+        queue.blmove("python:waiting", "python:taken", LIMIT_S)
+        return True
+
+    wait_for("the failover", has_run, LIMIT_S, ignoring=(redis.RedisError,))

@@ -1,23 +1,18 @@
 """TLS, users and client certificates with redis-cli, redis-py, curl and `quartet import`."""
 
 import os
-import shutil
 import ssl
-import subprocess
-from contextlib import contextmanager
-from pathlib import Path
 
 import redis
 from redis.backoff import NoBackoff
 from redis.cluster import RedisCluster
 from redis.retry import Retry
 
-from cluster import random_port
-from expect import holds, refused, same
-from tls_cluster import ADMIN_PASSWORD, LIMIT_S, PASSWORD, execute, output
-from wire import Error, Wire
+from tests.lab import Connection, Error, attempt, default_redis, free_port, output, start_redis
 
-INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
+from .expect import holds, refused, same
+from .tls_cluster import ADMIN_PASSWORD, LIMIT_S, PASSWORD
+
 SHOP = {"username": "shop", "password": PASSWORD}
 
 
@@ -56,7 +51,7 @@ def test_redis_cli_with_a_certificate(cluster):
 
 
 def test_a_plain_client_is_told_to_use_tls(cluster):
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         reply = wire.do("PING")
     holds(isinstance(reply, Error) and "TLS" in reply, reply)
 
@@ -127,36 +122,16 @@ def test_curl_with_a_certificate(cluster):
     same(curl(cluster, 2, "/kvs/robot:curl", "--user", "robot:")[0], 401)
 
 
-@contextmanager
-def redis_with_tls(cluster):
-    """Yields the port of a Redis that has a certificate of the other CA."""
-    server = os.environ.get("REDIS_SERVER") or shutil.which(INSTALLED_REDIS) or "redis-server"
-    options = ["--bind", "127.0.0.1", "--port", "0", "--dir", cluster.directory, "--save", "", "--tls-auth-clients", "no"]
-    options += ["--tls-cert-file", f"{cluster.other_tls}/node.crt", "--tls-key-file", f"{cluster.other_tls}/node.key"]
-    # The port may be taken.
-    for _ in range(5):
-        port, log = random_port(), []
-        with subprocess.Popen([server, *options, "--tls-port", str(port)], stdout=subprocess.PIPE, text=True) as process:
-            try:
-                for line in process.stdout:
-                    log.append(line)
-                    if "Ready to accept connections" in line:
-                        yield port
-                        return
-            finally:
-                process.kill()
-    raise RuntimeError(f"{server} did not start:\n{''.join(log)}")
-
-
 def test_import_from_a_redis_with_tls(cluster):
     source_ca = f"{cluster.other_tls}/ca.crt"
-    with redis_with_tls(cluster) as port:
+    port, files = free_port(), ["--tls-cert-file", f"{cluster.other_tls}/node.crt", "--tls-key-file", f"{cluster.other_tls}/node.key"]
+    with start_redis(default_redis(), "--save", "", "--tls-port", port, "--tls-auth-clients", "no", *files):
         with redis.Redis("127.0.0.1", port, ssl=True, ssl_ca_certs=source_ca) as source:
             source.set("shop:imported", "v")
             source.rpush("shop:imported-list", "a", "b")
         command = [os.environ["QUARTET_BIN"], "import", "--at", f"rediss://{cluster.nodes[0]['resp']}", "--cacert", cluster.ca]
         command += ["--from-redis", f"rediss://127.0.0.1:{port}", "--source-cacert"]
-        untrusted = execute(*command, cluster.ca, QUARTET_REQUIREPASS=ADMIN_PASSWORD)
+        untrusted = attempt(*command, cluster.ca, QUARTET_REQUIREPASS=ADMIN_PASSWORD)
         holds(untrusted.returncode != 0 and "certificate" in untrusted.stderr, f"the source is not verified: {untrusted}")
         output(*command, source_ca, QUARTET_REQUIREPASS=ADMIN_PASSWORD)
     with connect(redis.Redis, cluster, 2, **SHOP) as client:

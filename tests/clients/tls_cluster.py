@@ -1,9 +1,6 @@
 """A `quartet dev --tls` cluster with a password, two users and their client certificates."""
 
-import os
-import subprocess
-
-from cluster import Cluster
+from tests.lab import DevCluster, output, quartet_binary
 
 ADMIN_PASSWORD = "open sesame"
 PASSWORD = "swordfish"
@@ -11,24 +8,11 @@ PASSWORD = "swordfish"
 LIMIT_S = 120
 
 
-def execute(*command, **environment):
-    words = [str(word) for word in command]
-    return subprocess.run(words, capture_output=True, text=True, timeout=LIMIT_S, env={**os.environ, **environment})
-
-
-def output(*command, **environment):
-    """The stdout of a command that must succeed."""
-    done = execute(*command, **environment)
-    if done.returncode != 0:
-        raise AssertionError(f"{done.args} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
-    return done.stdout
-
-
-class TlsCluster(Cluster):
+class TlsCluster(DevCluster):
     """`shop` logs in with a password and `robot` with a certificate. Each may use the keys with its name as prefix."""
 
     def __init__(self):
-        super().__init__({"QUARTET_REQUIREPASS": ADMIN_PASSWORD}, ["--tls"])
+        super().__init__("--tls", QUARTET_REQUIREPASS=ADMIN_PASSWORD)
         self.tls = f"{self.directory}/data/tls"
         self.ca = f"{self.tls}/ca.crt"
         # The certificate of `robot`, and one with the same name from another CA.
@@ -37,8 +21,8 @@ class TlsCluster(Cluster):
         self.other_robot = f"{self.other_tls}/robot.crt", f"{self.other_tls}/robot.key"
 
     def add_users(self):
-        output(os.environ["QUARTET_BIN"], "certs", self.tls, "--user", "robot")
-        output(os.environ["QUARTET_BIN"], "certs", self.other_tls, "--user", "robot", "--host", "127.0.0.1")
+        output(quartet_binary(), "certs", self.tls, "--user", "robot")
+        output(quartet_binary(), "certs", self.other_tls, "--user", "robot", "--host", "127.0.0.1")
         for user, password in [("shop", f">{PASSWORD}"), ("robot", "resetpass")]:
             rules = ["on", password, f"~{user}:*", "+@all", "-@dangerous", "+info"]
             reply = self.redis_cli(0, "ACL", "SETUSER", user, *rules, REDISCLI_AUTH=ADMIN_PASSWORD)

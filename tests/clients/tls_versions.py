@@ -2,8 +2,9 @@
 
 from xml.etree import ElementTree
 
-from expect import holds, same
-from tls_cluster import output
+from tests.lab import output
+
+from .expect import holds, same
 
 OFFERED = {"ssl 2": "0", "ssl 3": "0", "tls 1.0": "0", "tls 1.1": "0", "tls 1.2": "1", "tls 1.3": "1"}
 

@@ -3,8 +3,9 @@
 import json
 import time
 
-from expect import holds, same
-from wire import Wire
+from tests.lab import Connection
+
+from .expect import holds, same
 
 SLOTS = 16_384
 
@@ -62,7 +63,7 @@ def settled(cluster):
     while time.monotonic() < deadline:
         maps = []
         for node in range(3):
-            with Wire(cluster.resp(node)) as wire:
+            with Connection(cluster.resp(node)) as wire:
                 maps += [owners(by_slots(wire)), owners(by_shards(wire)), owners(by_nodes(wire))]
         counts = sorted(list(maps[0].values()).count(node) for node in set(maps[0].values()))
         # 32 shards of 512 slots: 10 or 11 for each node.
@@ -81,7 +82,7 @@ def test_every_slot_has_one_owner_and_leaders_are_spread(cluster):
 
 def test_the_owner_is_the_leader_that_where_names(cluster):
     owner = settled(cluster)
-    with Wire(cluster.resp(0)) as wire:
+    with Connection(cluster.resp(0)) as wire:
         for i in range(20):
             key = f"topology:{i}"
             where = json.loads(wire.do("QUARTET", "WHERE", key))
@@ -93,7 +94,7 @@ def test_the_owner_is_the_leader_that_where_names(cluster):
 
 def test_each_node_marks_itself(cluster):
     for node in range(3):
-        with Wire(cluster.resp(node)) as wire:
+        with Connection(cluster.resp(node)) as wire:
             own = [line for line in wire.do("CLUSTER", "NODES").decode().splitlines() if "myself" in line]
             same(len(own), 1)
             same(own[0].split()[0].encode(), wire.do("CLUSTER", "MYID"))
@@ -101,7 +102,7 @@ def test_each_node_marks_itself(cluster):
 
 
 def test_info_says_that_all_is_well(cluster):
-    with Wire(cluster.resp(1)) as wire:
+    with Connection(cluster.resp(1)) as wire:
         lines = dict(line.split(":", 1) for line in wire.do("CLUSTER", "INFO").decode().splitlines())
         same(lines["cluster_state"], "ok")
         same(lines["cluster_slots_assigned"], str(SLOTS))
@@ -109,7 +110,7 @@ def test_info_says_that_all_is_well(cluster):
 
 
 def test_slots_of_keys_and_keys_of_slots(cluster):
-    with Wire(cluster.resp(2)) as wire:
+    with Connection(cluster.resp(2)) as wire:
         # The check value of CRC16/XMODEM, and the example of Redis's specification.
         same(wire.do("CLUSTER", "KEYSLOT", "123456789"), 0x31C3)
         same(wire.do("CLUSTER", "KEYSLOT", "{user1000}.following"), wire.do("CLUSTER", "KEYSLOT", "user1000"))

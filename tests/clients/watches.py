@@ -5,8 +5,9 @@ import subprocess
 from contextlib import contextmanager
 
 import redis
-from expect import holds, refused, same
-from redis_cli import run
+
+from .expect import holds, refused, same
+from .redis_cli import run
 
 # Only a failing test waits this long.
 LIMIT_S = 60

@@ -298,9 +298,9 @@ async function manyNodes(cluster, browser) {
 const RELEASED = {
   options: ['--shards', '4'],
   get binary() {
-    const build = 'import run; print(run.build_release(run.PREVIOUS_RELEASE))';
-    const options = { cwd: `${__dirname}/../upgrade` };
-    return process.env.QUARTET_RELEASED_BIN ?? execFileSync('python3', ['-c', build], options).toString().trim();
+    const build = 'from tests.lab import released_binary; print(released_binary())';
+    const options = { cwd: `${__dirname}/../..` };
+    return execFileSync('python3', ['-c', build], options).toString().trim();
   },
 };
 const SUITES = [

@@ -1,6 +1,6 @@
 """Runs generated commands on a Redis with an append-only file, imports that file, and compares the data.
 
-    QUARTET_BIN=target/debug/quartet python3 tests/differential/aof.py --seed 1 --seeds 10
+    QUARTET_BIN=target/debug/quartet python3 -m tests.differential.aof --seed 1 --seeds 10
 
 Redis logs many commands in another form than it received them. The import must accept every such form,
 and produce the data that Redis itself loads from the file.
@@ -8,24 +8,21 @@ and produce the data that Redis itself loads from the file.
 
 import argparse
 import math
-import signal
 import subprocess
-import sys
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from random import Random
 
-import known
-import servers
-from checker import Checker, Statistics
-from clients import Client, Clients
-from command import command
-from generator import Generator
-from normalize import normalize
-from resp import Argv, Connection, Reply, words
-from run import parse_with_server_options
-from templates import FAMILIES
+from tests.lab import Argv, Connection, Reply, Results, quartet_binary, run_suite, wait_for, words
+
+from . import known, servers
+from .checker import Checker, Statistics
+from .clients import Client, Clients
+from .command import command
+from .generator import Generator
+from .normalize import normalize
+from .templates import FAMILIES
 
 DATABASES = (0, 1)
 ROUNDS = 300
@@ -80,8 +77,7 @@ def rewrite(redis: Connection, has_preamble: bool) -> None:
     redis.require("CONFIG", "SET", "aof-use-rdb-preamble", "yes" if has_preamble else "no")
     redis.require("BGREWRITEAOF")
     states = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    if not servers.wait_until(lambda: all(redis.info("persistence", each) == "0" for each in states), servers.START_TIMEOUT_S):
-        raise servers.SetupError("Redis did not finish rewriting its AOF")
+    wait_for("Redis to rewrite its AOF", lambda: all(redis.info("persistence", each) == "0" for each in states))
 
 
 def adopt_released(client: Client, key: bytes) -> None:
@@ -105,7 +101,7 @@ def is_documented(case: known.Case, redis: Reply, quartet: Reply) -> bool:
     return case.named("ZRANGE") and math.isclose(known.number(redis) or math.nan, known.number(quartet) or math.nan, rel_tol=1e-9)
 
 
-def run_seed(seed: int, running: servers.Servers, quartet: str) -> list[str]:
+def run_seed(seed: int, running: servers.Servers) -> list[str]:
     """Returns the differences."""
     random, clients, checker = Random(seed), Clients(running, standalone=False), Checker(Statistics(), False)
     generator, redis = Generator(random, list(FAMILIES)), clients.open(0, 0, 2).redis
@@ -121,7 +117,7 @@ def run_seed(seed: int, running: servers.Servers, quartet: str) -> list[str]:
     redis.require("DEBUG", "LOADAOF")
     directory = Path(redis.require("CONFIG", "GET", "dir").items[1].data.decode(), "appendonlydir")
     host, port = running.nodes[0]
-    result = subprocess.run([quartet, "import", str(directory), "--at", f"{host}:{port}"], capture_output=True, check=False)
+    result = subprocess.run([quartet_binary(), "import", str(directory), "--at", f"{host}:{port}"], capture_output=True, check=False)
     *issues, summary = result.stderr.decode(errors="replace").splitlines()
     found = [issue for issue in issues if "without its records of XADD IDMP" not in issue]
     if result.returncode != (INCOMPLETE if issues else 0):
@@ -140,24 +136,17 @@ def run_seed(seed: int, running: servers.Servers, quartet: str) -> list[str]:
     return found
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--seed", type=int, default=time.time_ns() // 1000, help="the first seed (default: a fresh one)")
     parser.add_argument("--seeds", type=int, default=1, help="how many consecutive seeds to run (default: 1)")
-    options = parse_with_server_options(parser)
-    # Unwind on SIGTERM too, so that the servers are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    failed = 0
+    options = servers.parse_options(parser)
     redis_options = ("--appendonly", "yes", "--enable-debug-command", "local")
-    with servers.start(options.redis, options.quartet, 1, options.ports, redis_options) as running:
+    with servers.start(options.redis, 1, *redis_options) as running:
         for seed in range(options.seed, options.seed + options.seeds):
-            differences = run_seed(seed, running, options.quartet)
-            failed += bool(differences)
-            for difference in differences:
-                print(f"FAILED seed {seed}: {difference}", flush=True)
-    print(f"{options.seeds - failed} passed, {failed} failed")
-    return int(failed > 0)
+            differences = run_seed(seed, running)
+            results.check(not differences, "\n  ".join([f"seed {seed}:", *differences]))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -3,11 +3,12 @@
 import hashlib
 from dataclasses import replace
 
-from clients import Client
-from command import Command, command
-from episode import Episode
-from reference import is_overloaded
-from resp import Argv, Reply, words
+from tests.lab import Argv, Reply, words
+
+from .clients import Client
+from .command import Command, command
+from .episode import Episode
+from .reference import is_overloaded
 
 # ARGV holds the protocol for `redis.setresp`, then each command preceded by its length.
 INTERPRETER = """

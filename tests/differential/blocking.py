@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass
 
-from arguments import keys_of
-from clients import Client, ids_of, settles
-from command import Command, command
-from episode import Episode
-from resp import ENDINGS, Reply
+from tests.lab import ENDINGS, Reply
+
+from .arguments import keys_of
+from .clients import Client, ids_of, settles
+from .command import Command, command
+from .episode import Episode
 
 GROUP = ("GROUP", "g", "alice")
 

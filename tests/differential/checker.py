@@ -10,12 +10,13 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-import known
-from clients import Client
-from command import Command, Context, command
-from normalize import differences, normalize
-from reference import CLOCK_SLACK_MS
-from resp import Reply, quote
+from tests.lab import Reply, quote
+
+from . import known
+from .clients import Client
+from .command import Command, Context, command
+from .normalize import differences, normalize
+from .reference import CLOCK_SLACK_MS
 
 # For each type, the commands that read all of a value.
 READERS: dict[bytes, list[tuple[str | None, ...]]] = {

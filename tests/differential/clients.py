@@ -3,12 +3,11 @@
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from command import Context
-from resp import Connection
-from servers import Servers, wait_until
+from tests.lab import DEADLINE_MS, Connection, eventually
 
-# Long enough that a busy machine causes no timeout, and shorter than the socket's own.
-DEADLINE_MS = 60_000
+from .command import Context
+from .servers import Servers
+
 CONDITION_TIMEOUT_S = 30
 
 
@@ -84,4 +83,4 @@ def ids_of(client: Client) -> list[bytes]:
 
 
 def settles(condition: Callable[[], bool]) -> bool:
-    return wait_until(condition, CONDITION_TIMEOUT_S)
+    return eventually(condition, CONDITION_TIMEOUT_S)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from functools import cached_property
 
-from resp import Argv, show, words
+from tests.lab import Argv, show, words
 
 CONTAINERS = frozenset(("CLIENT", "FUNCTION", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "XGROUP", "XINFO"))
 # These depend on every key of the database.

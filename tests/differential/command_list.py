@@ -1,10 +1,11 @@
 """Checks the generators against the commands that Quartet lists in its reply to COMMAND."""
 
-from command import command
-from generator import split
-from resp import Connection, Reply
-from scenarios import SCENARIOS
-from templates import FAMILIES
+from tests.lab import Connection, Reply
+
+from .command import command
+from .generator import split
+from .scenarios import SCENARIOS
+from .templates import FAMILIES
 
 DATA_CATEGORIES = {b"@read", b"@write", b"@keyspace", b"@pubsub", b"@scripting", b"@transaction", b"@blocking"}
 # Commands in these categories that a single Redis server has no counterpart for.

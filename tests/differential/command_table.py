@@ -1,23 +1,20 @@
 """Compares what ACL rules depend on with Redis: the categories and key flags of every shared command.
 
-    QUARTET_BIN=target/debug/quartet python3 tests/differential/command_table.py
+    QUARTET_BIN=target/debug/quartet python3 -m tests.differential.command_table
 
 A wrong category or flag makes a rule that was written for Redis grant other rights here.
 """
 
 import argparse
 import re
-import signal
-import sys
 from collections.abc import Iterator
-from contextlib import closing
 from random import Random
 
-import run
-import servers
-from generator import Generator, split
-from resp import Argv, Connection, Reply, show, words
-from templates import FAMILIES
+from tests.lab import Argv, Connection, Reply, Results, run_suite, show, words
+
+from . import servers
+from .generator import Generator, split
+from .templates import FAMILIES
 
 # Accepted differences: a pattern for the request, and the reason. An entry that matches nothing fails the test.
 EXCEPTIONS = {
@@ -118,38 +115,32 @@ def compare(redis: Connection, quartet: Connection) -> Iterator[Comparison]:
             yield "sample", name, f"whether EXAMPLES or templates.py has {name}", True, name in sampled
 
 
-def check(running: servers.Servers) -> tuple[int, int]:
-    """Returns how many checks passed and failed: one for each aspect of each command."""
-    checked, different, used = set(), set(), set()
-    with closing(Connection(running.redis)) as redis, closing(Connection(running.nodes[0])) as quartet:
+def check(results: Results, running: servers.Servers) -> None:
+    """Counts one check for each aspect of each command, and one for each exception."""
+    subjects: dict[tuple[str, str], list[str]] = {}
+    used = set()
+    with Connection(running.redis) as redis, Connection(running.nodes[0]) as quartet:
         for aspect, name, asked, expected, found in compare(redis, quartet):
-            subject = (aspect, name)
-            checked.add(subject)
+            differences = subjects.setdefault((aspect, name), [])
             if expected == found:
                 continue
-            accepted = next((pattern for pattern in EXCEPTIONS if re.fullmatch(pattern, asked)), None)
-            if accepted:
+            if accepted := next((pattern for pattern in EXCEPTIONS if re.fullmatch(pattern, asked)), None):
                 used.add(accepted)
-            elif subject not in different:
-                different.add(subject)
-                print(f"FAILED {aspect}: {asked}\n  Redis:   {expected}\n  Quartet: {found}")
-    unused = sorted(EXCEPTIONS.keys() - used)
-    for pattern in unused:
-        print(f"FAILED: no difference matches {pattern!r}; delete the exception")
-    print(f"compared {len({name for _, name in checked})} commands with Redis {running.redis_version}")
-    return len(checked - different), len(different) + len(unused)
+            else:
+                differences.append(f"{aspect}: {asked}\n  Redis:   {expected}\n  Quartet: {found}")
+    for differences in subjects.values():
+        results.check(not differences, "".join(differences[:1]))
+    for pattern in EXCEPTIONS:
+        results.check(pattern in used, f"no difference matches {pattern!r}; delete the exception")
+    print(f"compared {len({name for _, name in subjects})} commands with Redis {running.redis_version}")
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    options = run.parse_with_server_options(parser)
-    # Unwind on SIGTERM too, so that the servers are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with servers.start(options.redis, options.quartet, 1, options.ports) as running:
-        passed, failed = check(running)
-    print(f"{passed} passed, {failed} failed")
-    return int(failed > 0 or passed == 0)
+    options = servers.parse_options(parser)
+    with servers.start(options.redis, 1) as running:
+        check(results, running)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -1,16 +1,13 @@
 """Compares the values that CONFIG SET accepts, and its errors, with Redis.
 
-    QUARTET_BIN=target/debug/quartet python3 tests/differential/config_values.py
+    QUARTET_BIN=target/debug/quartet python3 -m tests.differential.config_values
 """
 
 import argparse
-import signal
-import sys
-from contextlib import closing
 
-import run
-import servers
-from resp import Connection, show, words
+from tests.lab import Connection, Results, run_suite, show, words
+
+from . import servers
 
 # These describe the node or belong to the cluster, and have rules of their own.
 OWN_RULES = {
@@ -27,9 +24,7 @@ VALUES = [
 LISTS = ("save", "latency-tracking-info-percentiles", "client-output-buffer-limit")
 
 
-def check(redis: Connection, quartet: Connection) -> tuple[int, int]:
-    """Returns the numbers of equal and of different replies."""
-    passed = failed = 0
+def check(results: Results, redis: Connection, quartet: Connection) -> None:
     redis.require("CLIENT", "NO-EVICT", "ON")
     for parameter, initial in quartet.require("CONFIG", "GET", "*").pairs():
         name = parameter.data.decode()
@@ -40,25 +35,16 @@ def check(redis: Connection, quartet: Connection) -> tuple[int, int]:
         requests += [(*reset, *reset[2:]), reset]
         for request, expected, found in zip(requests, redis.pipeline(requests), quartet.pipeline(requests), strict=True):
             # Whether Redis can defragment depends on its allocator.
-            if expected == found or b"Jemalloc" in expected.data:
-                passed += 1
-            else:
-                failed += 1
-                print(f"FAILED {show(request)}\n  Redis:   {expected}\n  Quartet: {found}")
-    return passed, failed
+            results.check(expected == found or b"Jemalloc" in expected.data, f"{show(request)}\n  Redis:   {expected}\n  Quartet: {found}")
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    options = run.parse_with_server_options(parser)
-    # Unwind on SIGTERM too, so that the servers are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with servers.start(options.redis, options.quartet, 1, options.ports) as running:
-        with closing(Connection(running.redis)) as redis, closing(Connection(running.nodes[0])) as quartet:
-            passed, failed = check(redis, quartet)
-    print(f"{passed} passed, {failed} failed")
-    return int(failed > 0 or passed == 0)
+    options = servers.parse_options(parser)
+    with servers.start(options.redis, 1) as running:
+        with Connection(running.redis) as redis, Connection(running.nodes[0]) as quartet:
+            check(results, redis, quartet)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -3,13 +3,13 @@
 In database 0 without a hash tag, their keys are in different shards. Elsewhere they run as a control.
 """
 
+from tests.lab import Reply, words
 
-from batches import INTERPRETER, interpret, transaction
-from clients import Client, settles
-from command import Command, command
-from episode import DATABASES, Episode
-from pubsub import drain
-from resp import Reply, words
+from .batches import INTERPRETER, interpret, transaction
+from .clients import Client, settles
+from .command import Command, command
+from .episode import DATABASES, Episode
+from .pubsub import drain
 
 SETUP = (
     "SADD set number... number...",

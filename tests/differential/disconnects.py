@@ -1,9 +1,10 @@
 """A scenario in which a client disconnects inside a transaction or in the middle of a command."""
 
-from clients import ids_of
-from command import command
-from episode import Episode
-from resp import ENDINGS, encode
+from tests.lab import ENDINGS, encode
+
+from .clients import ids_of
+from .command import command
+from .episode import Episode
 
 
 def interrupted(episode: Episode) -> None:
@@ -15,14 +16,14 @@ def interrupted(episode: Episode) -> None:
     complete = [each for each in generator.commands(5) if not each.name.startswith(("BL", "BR", "BZ")) and not each.has("BLOCK")]
     unfinished = generator.commands(4)
     if random.random() < 0.5:
-        tail = encode(each.argv for each in (command("MULTI"), *unfinished, command("EXEC")))
-        tail = tail[: -len(encode([(b"EXEC",)])) if random.random() < 0.5 else random.randrange(1, len(tail))]
+        tail = encode(*(each.argv for each in (command("MULTI"), *unfinished, command("EXEC"))))
+        tail = tail[: -len(encode((b"EXEC",))) if random.random() < 0.5 else random.randrange(1, len(tail))]
     else:
         unfinished = unfinished[:1]
-        tail = encode([unfinished[0].argv])
+        tail = encode(unfinished[0].argv)
         tail = tail[: random.randrange(1, len(tail))]
 
-    client.quartet.socket.sendall(encode(each.argv for each in complete) + tail)
+    client.quartet.socket.sendall(encode(*(each.argv for each in complete)) + tail)
     if how == "half-close":
         # The replies to complete commands must still arrive.
         client.quartet.end(how)

@@ -2,14 +2,15 @@
 
 from random import Random
 
-import known
-from checker import Checker
-from clients import Client, Clients
-from command import Command
-from generator import Generator
-from normalize import restore_types, saturate
-from reference import Reference, reference
-from resp import Reply
+from tests.lab import Reply
+
+from . import known
+from .checker import Checker
+from .clients import Client, Clients
+from .command import Command
+from .generator import Generator
+from .normalize import restore_types, saturate
+from .reference import Reference, reference
 
 DATABASES = (0, 1)
 

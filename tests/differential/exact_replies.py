@@ -1,18 +1,16 @@
 """Compares replies with Redis's without any normalization: the order of small collections, and strings beyond 8 MiB.
 
-    QUARTET_BIN=target/debug/quartet python3 tests/differential/exact_replies.py
+    QUARTET_BIN=target/debug/quartet python3 -m tests.differential.exact_replies
 """
 
 import argparse
-import sys
 from collections.abc import Iterator
 from random import Random
 
-import servers
-from resp import Connection, words
-from run import parse_with_server_options
+from tests.lab import MIB, Connection, Results, run_suite
 
-MIB = 1024 * 1024
+from . import servers
+
 STEPS = 300
 
 
@@ -38,21 +36,17 @@ def long_strings(random: Random) -> Iterator[str]:
     yield from (f"SETBIT e {2**32 - 1} 1", "STRLEN e", "BITPOS e 1", f"SETBIT e {2**32} 1", f"SETRANGE e {2**29} x")
 
 
-def main() -> int:
-    options = parse_with_server_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
-    failures = 0
-    with servers.start(options.redis, options.quartet, 3, options.ports) as running:
+def main(results: Results) -> None:
+    options = servers.parse_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
+    with servers.start(options.redis, 3) as running:
         both = [Connection(running.redis), Connection(running.standalone[0])]
         for commands in (small_collections, long_strings):
             lines = list(commands(Random(1)))
-            redis, quartet = (connection.pipeline([words(*line.split()) for line in lines]) for connection in both)
+            redis, quartet = (connection.pipeline(lines) for connection in both)
             different = [case for case in zip(lines, redis, quartet, strict=True) if case[1] != case[2]]
-            for line, expected, found in different[:3]:
-                print(f"FAILED {line}\n  Redis:   {str(expected)[:300]}\n  Quartet: {str(found)[:300]}")
-            failures += bool(different)
-    print(f"{2 - failures} passed, {failures} failed")
-    return int(failures > 0)
+            shown = (f"{line}\n  Redis:   {expected!s:.300}\n  Quartet: {found!s:.300}" for line, expected, found in different[:3])
+            results.check(not different, "\n".join(shown))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -3,10 +3,10 @@
 import re
 from random import Random
 
-from arguments import JUNK, Arguments
-from command import Command
-from grammar import Expansion, parse
-from templates import FAMILIES
+from .arguments import JUNK, Arguments
+from .command import Command
+from .grammar import Expansion, parse
+from .templates import FAMILIES
 
 MUTATION_PROBABILITY = 0.08
 PREFIXES = re.compile(r"(?:(\d+)\* )?(! )?(.*)")

@@ -2,10 +2,11 @@
 
 from collections import Counter
 
-from command import Command, command
-from episode import Episode
-from reference import scan_rows
-from resp import Connection, Reply
+from tests.lab import Connection, Reply
+
+from .command import Command, command
+from .episode import Episode
+from .reference import scan_rows
 
 SCANS = (
     "SCAN 0 [MATCH pattern] [TYPE type] COUNT positive",

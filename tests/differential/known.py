@@ -18,9 +18,10 @@ import re
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from arguments import MAX, MIN
-from command import Command, Context
-from resp import Argv, Reply
+from tests.lab import Argv, Reply
+
+from .arguments import MAX, MIN
+from .command import Command, Context
 
 
 class Case(NamedTuple):

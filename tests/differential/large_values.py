@@ -1,6 +1,6 @@
 """Compares scripts and transactions on large collections with Redis, on five nodes with two workers.
 
-    QUARTET_BIN=target/release/quartet python3 tests/differential/large_values.py
+    QUARTET_BIN=target/release/quartet python3 -m tests.differential.large_values
 
 Every reply must be equal, and no small operation may move many bytes between the nodes.
 """
@@ -8,21 +8,18 @@ Every reply must be equal, and no small operation may move many bytes between th
 import argparse
 import os
 import random
-import signal
-import sys
 import urllib.request
 from collections.abc import Iterator, Sequence
 
-import servers
-from resp import Argv, Connection, Reply, show, words
-from run import parse_with_server_options
+from tests.lab import Argv, Connection, Reply, Results, run_suite, show, words
+
+from . import servers
 
 NODES = 5
 # Of this many keys of each type, some are not on the node that runs cross-shard scripts.
 COPIES = 4
 MAX_BYTES = 60_000
 MAX_BYTES_OF_MANY_KEYS = 200_000
-HTTP_PORT_OFFSET = 100
 COUNTERS = ("quartet_sequencer_copied_bytes_total", "quartet_sequencer_shipped_bytes_total")
 
 # In a command, L, Z, H and S stand for large collections, and `#` for a number.
@@ -54,33 +51,29 @@ SEARCH = "local n = 0 while redis.call('LINDEX', ARGV[1], n) ~= 'end' do n = n +
 class Comparison:
     """Sends commands to both systems, and counts the checks."""
 
-    def __init__(self, running: servers.Servers) -> None:
+    def __init__(self, results: Results, running: servers.Servers) -> None:
         self.running, self.redis = running, Connection(running.redis)
         self.nodes = [Connection(address) for address in running.standalone]
-        self.passed = self.failed = self.most_bytes = 0
+        self.results = results
+        self.most_bytes = 0
 
     def moved_bytes(self) -> int:
         total = 0.0
-        for host, port in self.running.nodes:
-            with urllib.request.urlopen(f"http://{host}:{port + HTTP_PORT_OFFSET}/metrics") as page:
+        for host, port in self.running.http:
+            with urllib.request.urlopen(f"http://{host}:{port}/metrics") as page:
                 total += sum(float(line.split()[1]) for line in page.read().decode().splitlines() if line.startswith(COUNTERS))
         return int(total)
 
-    def check(self, holds: bool, failure: str) -> None:
-        self.passed, self.failed = self.passed + holds, self.failed + (not holds)
-        if not holds:
-            print(f"FAILED: {failure[:1500]}", flush=True)
-
     def compare(self, commands: Sequence[Argv], node: int = 0) -> None:
         expected, actual = self.redis.pipeline(commands), self.nodes[node].pipeline(commands)
-        self.check(actual == expected, f"{shown(commands)}: Redis {shown(expected)}, Quartet {shown(actual)}")
+        self.results.check(actual == expected, f"{shown(commands)}: Redis {shown(expected)}, Quartet {shown(actual)}")
 
     def compare_within(self, max_bytes: int, commands: Sequence[Argv], node: int = 0) -> None:
         before = self.moved_bytes()
         self.compare(commands, node)
         moved = self.moved_bytes() - before
         self.most_bytes = max(self.most_bytes, moved)
-        self.check(moved <= max_bytes, f"{shown(commands)} moved {moved} bytes")
+        self.results.check(moved <= max_bytes, f"{shown(commands)} moved {moved} bytes")
 
 
 def shown(items: Sequence[Argv] | Sequence[Reply]) -> str:
@@ -123,26 +116,23 @@ def dependent_reads(comparison: Comparison) -> None:
     comparison.compare_within(MAX_BYTES, [words("EVAL", "return redis.call('DBSIZE')", 0)])
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: a fresh one")
     parser.add_argument("--elements", type=int, default=200_000, help="the size of each collection (default: 200000)")
     parser.add_argument("--programs", type=int, default=500, help="the number of scripts and transactions (default: 500)")
-    options = parse_with_server_options(parser)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    options = servers.parse_options(parser)
     os.environ["QUARTET_CORES"] = "2"
     print(f"seed {options.seed}", flush=True)
-    with servers.start(options.redis, options.quartet, NODES, options.ports) as running:
-        comparison, draw = Comparison(running), random.Random(options.seed)
+    with servers.start(options.redis, NODES) as running:
+        comparison, draw = Comparison(results, running), random.Random(options.seed)
         for command in (*fills(options.elements), words("SADD", "pair", "m7", "absent")):
             comparison.compare([command])
         dependent_reads(comparison)
         for _ in range(options.programs):
             random_program(draw, comparison, options.elements)
     print(f"the largest request moved {comparison.most_bytes} bytes")
-    print(f"{comparison.passed} passed, {comparison.failed} failed")
-    return int(comparison.failed > 0)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -3,9 +3,9 @@
 import hashlib
 from random import Random
 
-from batches import transaction
-from command import Command, command
-from episode import Episode
+from .batches import transaction
+from .command import Command, command
+from .episode import Episode
 
 NUMBERS = ("0", "1", "-7", "3.99", "-0.5", "255", "1e14", "2^31", "2^53", "0.1", "1/3")
 STRINGS = ("''", "'a'", "'10'", "'two words'", r"'\255\0x'", r"'tab\t\"/'", "'é'", "ARGV[1]", "KEYS[1]")

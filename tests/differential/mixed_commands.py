@@ -3,9 +3,10 @@
 import random
 from dataclasses import dataclass
 
-from offline import transaction
-from resp import Argv, words
-from weak_commands import EXPIRIES, KINDS, REMOVALS, Generator, Key, Schedule
+from tests.lab import Argv, words
+
+from .offline import transaction
+from .weak_commands import EXPIRIES, KINDS, REMOVALS, Generator, Key, Schedule
 
 STRONG, WEAK = ("linearizable", "sequential"), ("causal", "eventual")
 SCRIPT = "return redis.pcall(unpack(ARGV))"

@@ -6,24 +6,21 @@ write whose key a strong write has changed in the same round, because its replic
 """
 
 import argparse
-import os
 import random
-import shutil
-import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-import partitioned
-import servers
-from mixed_commands import BRIEF_MS, STRONG, WEAK, Request, Requests
-from normalize import sort_items, sort_pairs
-from offline import GUARD_MS, UNAVAILABLE, Difference, check_coverage, now_ms
-from resp import Argv, Connection, Reply, show, words
-from weak_commands import KINDS, LONG_MS, Key, Schedule
+from tests.lab import DEADLINE_MS, Argv, Cluster, Connection, Reply, Results, run_suite, show, start_cluster, start_redis, wait_for, words
+
+from . import servers
+from .mixed_commands import BRIEF_MS, STRONG, WEAK, Request, Requests
+from .normalize import sort_items, sort_pairs
+from .offline import GUARD_MS, UNAVAILABLE, Difference, check_coverage, now_ms
+from .weak_commands import KINDS, LONG_MS, Key, Schedule
 
 POOL_SIZE, PAIRS_PER_KIND = 8, 4
 DAY_MS = 86_400_000
@@ -75,14 +72,14 @@ class Lag:
 class Run:
     """One seed. Odd seeds have stable reads."""
 
-    def __init__(self, stack: ExitStack, cluster: partitioned.Cluster, redis: Connection, seed: int) -> None:
+    def __init__(self, stack: ExitStack, cluster: Cluster, redis: Connection, seed: int) -> None:
         self.cluster, self.redis, self.rng = cluster, redis, random.Random(seed)
         self.start_ms = now_ms() - DAY_MS // 2
         self.requests = Requests(self.rng, Schedule(self.start_ms, DAY_MS))
         self.pairs = [[Key(f"{kind}:{seed}:{number}{it}", kind) for it in "ab"] for kind in KINDS for number in range(PAIRS_PER_KIND)]
         self.keys = [key for pair in self.pairs for key in pair]
-        self.pool = [stack.enter_context(closing(cluster.victim.connect())) for _ in range(POOL_SIZE)]
-        self.readers = [stack.enter_context(closing(node.connect())) for node in cluster.nodes]
+        self.pool = [stack.enter_context(cluster.victim.session()) for _ in range(POOL_SIZE)]
+        self.readers = [stack.enter_context(node.session()) for node in cluster.nodes]
         self.lags: dict[Key, Lag] = defaultdict(Lag)
         self.history: dict[Key, list[str]] = defaultdict(list)
         self.counts: Counter[str] = Counter()
@@ -109,7 +106,7 @@ class Run:
                 self.counts[f"made strong because {exception}"] += 1
                 request = replace(request, level="linearizable")
         expected = self.redis.pipeline(request.lines())[-1]
-        found = connection.pipeline([words("CONSISTENCY", request.level, "DEADLINE", partitioned.DEADLINE_MS), *request.lines()])[-1]
+        found = connection.pipeline([words("CONSISTENCY", request.level, "DEADLINE", DEADLINE_MS), *request.lines()])[-1]
         if request.expires_at_once():
             time.sleep((BRIEF_MS + GUARD_MS) / 1000)
         self.counts["strong writes" if request.level in STRONG else "weak writes"] += 1
@@ -148,7 +145,7 @@ class Run:
 
         self.cluster.converge()
         goals = times(self.readers[0], "eventual")
-        partitioned.wait_for(
+        wait_for(
             "the cuts", lambda: all(at >= goal for reader in self.readers for at, goal in zip(times(reader, "causal"), goals, strict=True))
         )
         self.lags.clear()
@@ -162,7 +159,7 @@ class Run:
             self.catch_up()
             self.compare_keys(self.readers[0])
         for reader in self.readers:
-            reader.require("CONSISTENCY", "eventual", "DEADLINE", partitioned.DEADLINE_MS)
+            reader.require("CONSISTENCY", "eventual", "DEADLINE", DEADLINE_MS)
             self.compare_keys(reader)
 
 
@@ -179,39 +176,27 @@ def errors(reply: Reply) -> list[int]:
     return [at for at, it in enumerate((reply, *reply.items)) if it.is_error]
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="the first seed (default: random)")
     parser.add_argument("--seeds", type=int, default=1, help="how many seeds (default: %(default)s)")
     parser.add_argument("--rounds", type=int, default=20, help="of about 180 writes each (default: %(default)s)")
     parser.add_argument("--nodes", type=int, default=3, choices=(3, 5), help="of five, each lacks some shards (default: %(default)s)")
     parser.add_argument("--round-trip", type=int, default=0, metavar="MS", help="from the node to the others (default: no delay)")
-    parser.add_argument("--redis", default=servers.default_redis(), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)")
-    options = parser.parse_args()
-    quartet = os.environ.get("QUARTET_BIN", "")
-    if not shutil.which(quartet) or not shutil.which(options.redis):
-        parser.error(f"QUARTET_BIN must name the quartet binary, and {options.redis} must exist")
+    options = servers.parse_options(parser)
     if min(options.seeds, options.rounds) < 1:
         parser.error("--seeds and --rounds must be at least 1")
-    failed = 0
-    with servers.start_redis(options.redis, range(12_000, 30_000)) as address, closing(Connection(address)) as redis:
+    with start_redis(options.redis, *servers.FAST_REDIS) as address, Connection(address) as redis:
         for seed in range(options.seed, options.seed + options.seeds):
-            with ExitStack() as stack:
-                cluster = stack.enter_context(partitioned.start(quartet, ["--shards=4", "--cores=2"], regions=[None] * options.nodes))
-                cluster.wait_for_protocol()
+            with results.case(f"seed {seed}"), ExitStack() as stack:
+                cluster = stack.enter_context(start_cluster(["--shards=4 --cores=2"] * options.nodes))
                 if options.round_trip:
                     cluster.delay(options.round_trip)
                 run = Run(stack, cluster, redis, seed)
-                try:
-                    check_coverage(run.readers[0])
-                    run.run(options.rounds)
-                    print(f"ok seed {seed}:", *(f"{count} {what}" for what, count in run.counts.most_common()), sep="\n  ")
-                except Difference as difference:
-                    print(f"not ok seed {seed}: {difference}")
-                    failed += 1
-    print(f"{options.seeds - failed} passed, {failed} failed, 0 skipped")
-    return int(failed > 0)
+                check_coverage(run.readers[0])
+                run.run(options.rounds)
+                print(*(f"{count} {what}" for what, count in run.counts.most_common()), sep="\n")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

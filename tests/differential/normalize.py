@@ -6,9 +6,10 @@ are equal if they are no further apart than the seed has been running.
 
 from collections.abc import Callable, Iterator
 
-from arguments import FAR_FUTURE_S, MAX, MIN
-from command import Command
-from resp import AGGREGATES, Reply
+from tests.lab import AGGREGATES, Reply
+
+from .arguments import FAR_FUTURE_S, MAX, MIN
+from .command import Command
 
 UNORDERED = frozenset(
     ("HKEYS", "HVALS", "KEYS", "SDIFF", "SINTER", "SMEMBERS", "SUNION", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS")

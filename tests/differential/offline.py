@@ -8,21 +8,17 @@ tests less, but does not fail.
 
 import argparse
 import itertools
-import os
 import random
-import shutil
-import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 
-import partitioned
-import servers
-import weak_commands
-from normalize import sort_items, sort_pairs
-from resp import Argv, Connection, Reply, show, words
-from weak_commands import KINDS, LONG_MS, Generator, Key, Schedule
+from tests.lab import DEADLINE_MS, Argv, Cluster, Connection, Node, Reply, Results, run_suite, show, start_cluster, start_redis, words
+
+from . import servers, weak_commands
+from .normalize import sort_items, sort_pairs
+from .weak_commands import KINDS, LONG_MS, Generator, Key, Schedule
 
 GUARD_MS = 40
 KEYS_PER_KIND = 4
@@ -42,7 +38,7 @@ def now_ms() -> int:
 class Run:
     """One seed. Odd seeds use database 1, and every other pair of seeds uses RESP3."""
 
-    def __init__(self, stack: ExitStack, cluster: partitioned.Cluster, redis: Connection, seed: int, window_ms: int) -> None:
+    def __init__(self, stack: ExitStack, cluster: Cluster, redis: Connection, seed: int, window_ms: int) -> None:
         self.stack, self.cluster, self.redis, self.seed = stack, cluster, redis, seed
         self.rng = random.Random(seed)
         self.schedule = Schedule(now_ms() - window_ms // 2, window_ms)
@@ -60,8 +56,8 @@ class Run:
         connection.require("SELECT", self.seed % 2)
         return connection
 
-    def connect(self, node: partitioned.Node, level: str) -> Connection:
-        return self.prepare(self.stack.enter_context(closing(node.connect(level))))
+    def connect(self, node: Node, level: str) -> Connection:
+        return self.prepare(self.stack.enter_context(node.session(level)))
 
     def window(self) -> int | None:
         """`None` near a boundary."""
@@ -121,7 +117,7 @@ class Run:
 
     def write(self, phase: str, windows: int, level: str = "eventual") -> None:
         self.phase, window = phase, -1
-        self.origin.require("CONSISTENCY", level, "DEADLINE", partitioned.DEADLINE_MS)
+        self.origin.require("CONSISTENCY", level, "DEADLINE", DEADLINE_MS)
         for _ in range(windows):
             window = self.wait_for_window(window + 1)
             for _ in range(PIPELINES_PER_WINDOW):
@@ -136,7 +132,7 @@ class Run:
                 if self.window() == window:
                     break
             else:
-                raise servers.SetupError("reads keep taking longer than a window; raise --window")
+                raise AssertionError("reads keep taking longer than a window; raise --window")
             self.compare(key, key.reads(), expected, found)
             self.counts["values compared"] += expected[0].data != b"none"
 
@@ -152,7 +148,7 @@ class Run:
         self.write("restarted", windows)
         self.compare_keys("before the return", self.origin)
         if not cluster.victim.status()["undecided"]:
-            raise servers.SetupError("the node was not cut off: it has no unresolved writes")
+            raise AssertionError("the node was not cut off: it has no unresolved writes")
         cluster.heal()
         self.write("reconnecting", windows)
         cluster.converge()
@@ -176,37 +172,25 @@ def check_coverage(quartet: Connection) -> None:
         raise Difference(f"weak_commands.py does not generate {', '.join(sorted(missing))}")
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="the first seed (default: random)")
     parser.add_argument("--seeds", type=int, default=1, help="how many seeds (default: %(default)s)")
     parser.add_argument("--windows", type=int, default=5, help="in each phase of the fault (default: %(default)s)")
     parser.add_argument("--window", type=int, default=500, metavar="MS", help="raise it on a busy machine (default: %(default)s)")
     parser.add_argument("--cores", type=int, default=1, help="workers of each node (default: %(default)s)")
-    parser.add_argument("--redis", default=servers.default_redis(), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)")
-    options = parser.parse_args()
-    quartet = os.environ.get("QUARTET_BIN", "")
-    if not shutil.which(quartet) or not shutil.which(options.redis):
-        parser.error(f"QUARTET_BIN must name the quartet binary, and {options.redis} must exist")
+    options = servers.parse_options(parser)
     if min(options.seeds, options.windows, options.cores) < 1 or options.window < 5 * GUARD_MS:
         parser.error(f"--seeds, --windows and --cores must be at least 1, and --window at least {5 * GUARD_MS}")
-    failed = 0
-    with ExitStack() as stack:
-        redis = stack.enter_context(closing(Connection(stack.enter_context(servers.start_redis(options.redis, range(12_000, 30_000))))))
+    with start_redis(options.redis, *servers.FAST_REDIS) as address, Connection(address) as redis:
         for seed in range(options.seed, options.seed + options.seeds):
-            with ExitStack() as own:
-                cluster = own.enter_context(partitioned.start(quartet, ["--shards=4", f"--cores={options.cores}"]))
-                run = Run(own, cluster, redis, seed, options.window)
-                try:
-                    check_coverage(run.origin)
-                    run.run(options.windows)
-                    print(f"ok seed {seed}:", ", ".join(f"{count} {what}" for what, count in run.counts.items()))
-                except Difference as difference:
-                    print(f"not ok seed {seed}: {difference}")
-                    failed += 1
-    print(f"{options.seeds - failed} passed, {failed} failed, 0 skipped")
-    return int(failed > 0)
+            with results.case(f"seed {seed}"), ExitStack() as stack:
+                cluster = stack.enter_context(start_cluster([f"--shards=4 --cores={options.cores}"] * 3))
+                run = Run(stack, cluster, redis, seed, options.window)
+                check_coverage(run.origin)
+                run.run(options.windows)
+                print(", ".join(f"{count} {what}" for what, count in run.counts.items()))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

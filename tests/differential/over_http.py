@@ -7,11 +7,12 @@ from contextlib import closing
 from dataclasses import replace
 from typing import Any
 
-from clients import DEADLINE_MS, Client
-from command import Command, command
-from episode import Episode
-from reference import is_overloaded
-from resp import REPLY_TIMEOUT_S, Reply, words
+from tests.lab import DEADLINE_MS, REPLY_TIMEOUT_S, Reply, words
+
+from .clients import Client
+from .command import Command, command
+from .episode import Episode
+from .reference import is_overloaded
 
 
 def value(result: object) -> Reply:

@@ -1,10 +1,10 @@
 """Scenarios with subscribers and publishers, on one node or on several."""
 
-from clients import Client, ids_of
-from command import Command, command
-from episode import Episode
-from resp import ENDINGS, Connection, Reply, words
-from servers import wait_until
+from tests.lab import ENDINGS, Connection, Reply, eventually, words
+
+from .clients import Client, ids_of
+from .command import Command, command
+from .episode import Episode
 
 SUBSCRIBE = ("SUBSCRIBE channel...", "PSUBSCRIBE channels...", "SSUBSCRIBE channel")
 UNSUBSCRIBE = ("UNSUBSCRIBE [channel...]", "PUNSUBSCRIBE [channels...]", "SUNSUBSCRIBE [channel]")
@@ -39,7 +39,7 @@ def receive(connection: Connection, count: int) -> list[Reply]:
         frames.extend(drain(connection))
         return len(frames) >= count
 
-    wait_until(has_all, MESSAGE_TIMEOUT_S)
+    eventually(has_all, MESSAGE_TIMEOUT_S)
     return frames
 
 

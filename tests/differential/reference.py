@@ -14,10 +14,11 @@ from functools import reduce
 from itertools import permutations
 from typing import NamedTuple
 
-import known
-from command import Command
-from normalize import GEO_SEARCHES
-from resp import Argv, Reply, words
+from tests.lab import Argv, Reply, words
+
+from . import known
+from .command import Command
+from .normalize import GEO_SEARCHES
 
 SCRATCH = b"differential:scratch"
 LEX_RANGES = frozenset(("ZLEXCOUNT", "ZRANGEBYLEX", "ZREMRANGEBYLEX", "ZREVRANGEBYLEX"))

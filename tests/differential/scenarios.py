@@ -4,20 +4,13 @@ from collections.abc import Callable
 from random import Random
 from typing import NamedTuple
 
-import batches
-import blocking
-import cross_shard
-import disconnects
-import keyspace
-import lua
-import over_http
-import pubsub
-from checker import Checker
-from clients import Clients
-from command import command
-from episode import DATABASES, Episode
-from generator import Generator
-from servers import Servers
+from . import batches, blocking, cross_shard, disconnects, keyspace, lua, over_http, pubsub
+from .checker import Checker
+from .clients import Clients
+from .command import command
+from .episode import DATABASES, Episode
+from .generator import Generator
+from .servers import Servers
 
 # About 1,000 commands.
 STEPS_PER_SEED = 100

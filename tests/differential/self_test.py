@@ -1,13 +1,13 @@
 """Shows that the comparison rejects wrong replies where it must tolerate unspecified ones. Needs no server."""
 
-import sys
 import time
 
-from checker import Checker, Statistics
-from command import Context, command
-from command_list import without_generator
-from reference import reference
-from resp import Reply
+from tests.lab import Reply, Results, run_suite
+
+from .checker import Checker, Statistics
+from .command import Context, command
+from .command_list import without_generator
+from .reference import reference
 
 Plain = Reply | str | int | list["Plain"]
 NOW_MS = int(time.time() * 1000)
@@ -62,21 +62,17 @@ CASES: list[tuple[str, list[Plain], Plain, list[Plain]]] = [
 ]
 
 
-def main() -> int:
-    results = {"a data command without a generator": without_generator({"GET": True, "NEW": True, "INFO": False}) == ["NEW"]}
+def main(results: Results) -> None:
+    results.check(without_generator({"GET": True, "NEW": True, "INFO": False}) == ["NEW"], "a data command without a generator")
     for line, redis, valid, wrong in CASES:
-        results[f"{line} accepts {reply(valid)}"] = accepts(line, redis, valid)
-        results.update({f"{line} rejects {reply(each)}": not accepts(line, redis, each) for each in wrong})
+        results.check(accepts(line, redis, valid), f"{line} accepts {reply(valid)}")
+        for each in wrong:
+            results.check(not accepts(line, redis, each), f"{line} rejects {reply(each)}")
     overflow, ran, aborted = "BITFIELD k OVERFLOW FAIL INCRBY u4 13 100", reply([]), Reply("*-1")
-    results["EXEC may abort after a failed BITFIELD"] = accepts_exec(overflow, ran, aborted)
-    results["EXEC must abort if Redis does"] = not accepts_exec(overflow, aborted, ran)
-    results["EXEC must agree after another BITFIELD"] = not accepts_exec("BITFIELD k INCRBY u4 13 100", ran, aborted)
-    failed = [name for name, passed in results.items() if not passed]
-    for name in failed:
-        print(f"FAILED: {name}")
-    print(f"{len(results) - len(failed)} passed, {len(failed)} failed")
-    return int(bool(failed))
+    results.check(accepts_exec(overflow, ran, aborted), "EXEC may abort after a failed BITFIELD")
+    results.check(not accepts_exec(overflow, aborted, ran), "EXEC must abort if Redis does")
+    results.check(not accepts_exec("BITFIELD k INCRBY u4 13 100", ran, aborted), "EXEC must agree after another BITFIELD")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -2,20 +2,17 @@
 
 Each sequence returns what a client would conclude. Both systems must give the expected result.
 
-    QUARTET_BIN=target/debug/quartet python3 tests/differential/topologies.py
+    QUARTET_BIN=target/debug/quartet python3 -m tests.differential.topologies
 """
 
 import argparse
-import signal
-import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
-from pathlib import Path
+from contextlib import ExitStack, contextmanager
 
-import run
-import servers
-from clients import settles
-from resp import Address, Connection, Reply, words
+from tests.lab import Address, Connection, Reply, Results, free_port, run_suite, scratch, start_redis, words
+
+from . import servers
+from .clients import settles
 
 KEYS = sorted(b"key:%d" % number for number in range(100))
 LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
@@ -52,7 +49,7 @@ def functions_at_all_primaries(nodes: Nodes) -> object:
 def expiries_at_all_primaries(nodes: Nodes) -> object:
     heard: list[bytes] = []
     with ExitStack() as stack:
-        listeners = [stack.enter_context(closing(Connection(node.socket.getpeername()))) for node in nodes]
+        listeners = [stack.enter_context(Connection(node.socket.getpeername())) for node in nodes]
         for node, listener in zip(nodes, listeners, strict=True):
             node.require("CONFIG", "SET", "notify-keyspace-events", "Ex")
             listener.require("SUBSCRIBE", "__keyevent@0__:expired")
@@ -75,7 +72,7 @@ def sentinel_handshake(nodes: Nodes) -> object:
     sentinel = nodes[0]
     hello = {name.data: value.data for name, value in sentinel.require("HELLO", 2).pairs()}
     host, port = sentinel.require("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").leaves()
-    with closing(Connection((host.decode(), int(port)))) as master:
+    with Connection((host.decode(), int(port))) as master:
         of_master = master.info("server", "redis_mode"), master.require("ROLE").leaves()[0]
     role = sentinel.require("ROLE").leaves()
     rejected = [sentinel.call(*line.split()).data[:19] for line in ("GET k", "CONFIG GET timeout", "CLUSTER NODES")]
@@ -132,49 +129,39 @@ SEQUENCES: list[tuple[str, Callable[[Nodes], object], object]] = [
 @contextmanager
 def connected(addresses: Sequence[Address]) -> Iterator[Nodes]:
     with ExitStack() as stack:
-        yield [stack.enter_context(closing(Connection(address))) for address in addresses]
+        yield [stack.enter_context(Connection(address)) for address in addresses]
 
 
 @contextmanager
-def redis_cluster(program: str, ports: range, options: Sequence[str] = ()) -> Iterator[list[Address]]:
+def redis_cluster(program: str, options: Sequence[str] = ()) -> Iterator[list[Address]]:
     """Three primaries."""
 
-    def command(port: int, directory: str) -> list[str]:
-        cluster = ["--cluster-enabled", "yes", "--cluster-port", str(port + 1)]
-        return [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, *cluster, *options]
-
     with ExitStack() as stack:
-        started = [stack.enter_context(servers.serve(command, lambda out: "Ready to accept" in out, ports)) for _ in range(3)]
-        addresses = [("127.0.0.1", port) for port, _ in started]
+        buses = [free_port() for _ in range(3)]
+        addresses = [stack.enter_context(start_redis(program, "--cluster-enabled", "yes", "--cluster-port", bus, *options)) for bus in buses]
         with connected(addresses) as nodes:
             for number, node in enumerate(nodes):
                 node.require("CLUSTER", "ADDSLOTSRANGE", number * 16384 // 3, (number + 1) * 16384 // 3 - 1)
-                node.require("CLUSTER", "MEET", *addresses[number - 1], addresses[number - 1][1] + 1)
+                node.require("CLUSTER", "MEET", *addresses[number - 1], buses[number - 1])
             if not settles(lambda: all(b"cluster_state:ok" in node.require("CLUSTER", "INFO").data for node in nodes)):
-                raise servers.SetupError("the Redis Cluster did not form")
+                raise AssertionError("the Redis Cluster did not form")
         yield addresses
 
 
 @contextmanager
-def redis_sentinel(program: str, ports: range, master: Address) -> Iterator[Address]:
-    def command(port: int, directory: str) -> list[str]:
-        settings = Path(directory, "sentinel.conf")
-        settings.write_text(f"bind 127.0.0.1\nport {port}\nsentinel monitor mymaster {master[0]} {master[1]} 1\n")
-        return [program, str(settings), "--sentinel"]
-
-    with servers.serve(command, lambda out: "+monitor" in out, ports) as (port, _):
-        yield "127.0.0.1", port
-
-
-def main() -> int:
-    options = run.parse_with_server_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
-    # Unwind on SIGTERM too, so that the servers are stopped.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    failed = 0
+def redis_sentinel(program: str, master: Address) -> Iterator[Address]:
     with ExitStack() as stack:
-        running = stack.enter_context(servers.start(options.redis, options.quartet, 3, options.ports))
-        sentinels = [stack.enter_context(redis_sentinel(options.redis, options.ports, running.redis)) for _ in range(2)]
-        cluster = stack.enter_context(redis_cluster(options.redis, options.ports, ("--save", "", "--hz", "100")))
+        settings = scratch(stack) / "sentinel.conf"
+        settings.write_text(f"sentinel monitor mymaster {master[0]} {master[1]} 1\n")
+        yield stack.enter_context(start_redis(program, settings, "--sentinel"))
+
+
+def main(results: Results) -> None:
+    options = servers.parse_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
+    with ExitStack() as stack:
+        running = stack.enter_context(servers.start(options.redis, 3))
+        sentinels = [stack.enter_context(redis_sentinel(options.redis, running.redis)) for _ in range(2)]
+        cluster = stack.enter_context(redis_cluster(options.redis, ("--save", "", "--hz", "100")))
         systems = {
             "Redis": {"cluster": cluster, "sentinel": sentinels, "standalone": [running.redis] * 3},
             "Quartet": {"cluster": running.nodes, "sentinel": running.sentinels, "standalone": running.standalone},
@@ -187,12 +174,8 @@ def main() -> int:
             for kind, sequence, expected in SEQUENCES:
                 with connected(addresses[kind]) as nodes:
                     found = sequence(nodes)
-                if found != expected:
-                    failed += 1
-                    print(f"FAILED {sequence.__name__} on {system}\n  expected: {expected}\n  found:    {found}")
-    print(f"{len(systems) * len(SEQUENCES) - failed} passed, {failed} failed")
-    return int(failed > 0)
+                results.check(found == expected, f"{sequence.__name__} on {system}\n  expected: {expected}\n  found:    {found}")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

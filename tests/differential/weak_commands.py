@@ -3,7 +3,7 @@
 import random
 from dataclasses import dataclass
 
-from resp import Argv, words
+from tests.lab import Argv, words
 
 # Expiries that no test outlasts are whole multiples of this from its start.
 LONG_MS = 1_000_000_000

@@ -5,9 +5,10 @@ Its writes are spread over the outage, and prolong it if necessary. So a short r
 
 from collections.abc import Iterable
 
-from client import Client
-from resp import Connection, words
-from workload import Defect, Setting, Side, Workload
+from tests.lab import Connection, words
+
+from .client import Client
+from .workload import Defect, Setting, Side, Workload
 
 WRITES_PER_STEP = 100
 

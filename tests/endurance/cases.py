@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum
 
-MIB = 1 << 20
+from tests.lab import MIB
 
 
 class Fault(Enum):

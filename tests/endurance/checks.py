@@ -2,14 +2,14 @@
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from cases import MIB, Fault
-from client import Client, Usage
-from resp import Connection
-from workload import WEAK_LEVELS, Defect, Setting, Workload
+from tests.lab import MIB, Connection
+
+from .cases import Fault
+from .client import Client, Usage
+from .workload import WEAK_LEVELS, Defect, Setting, Workload
 
 # A node's data may exceed its limit by an eighth, because of writes in flight.
 DATA_FACTOR = 1.125
@@ -87,7 +87,7 @@ def memory(setting: Setting, peak_data_bytes: dict[str, float]) -> Iterator[Find
         side = setting.side(node).value
         yield from bound(f"data at the {side}", node.name, peak_data_bytes[node.name], DATA_FACTOR * limit)
         allowed = RESIDENT_FACTOR * limit + RESIDENT_BASE_BYTES
-        yield from bound(f"resident memory at the {side}", node.name, node.peak_resident_bytes(), allowed)
+        yield from bound(f"resident memory at the {side}", node.name, node.process.running().memory_bytes("VmHWM"), allowed)
 
 
 def traffic(setting: Setting, timeline: Timeline) -> Iterator[Finding]:
@@ -130,11 +130,9 @@ def data(setting: Setting, timeline: Timeline, workloads: Sequence[Workload]) ->
     """Reads everything from the leaders, and again from the replicas of the returned node."""
     defects: dict[Defect, None] = {}
     for node, level in ((setting.majority[0], "linearizable"), (setting.victim, "eventual")):
-        with closing(node.connect()) as reader:
-            reader.require("CONSISTENCY", level, "DEADLINE", 60_000)
+        with node.session(level) as reader:
             defects |= dict.fromkeys(defect for workload in workloads for defect in workload.verify(reader))
-    with closing(setting.victim.connect()) as reader:
-        reader.require("CONSISTENCY", "eventual", "DEADLINE", 60_000)
+    with setting.victim.session("eventual") as reader:
         recorded = {defect for defect in defects if is_recorded_false_match(setting, reader, defect)}
     commands = (timeline.recovered.usage - timeline.failed.usage).commands
     if len(recorded) <= allowed_false_matches(setting.case.memory_limit_bytes, commands):

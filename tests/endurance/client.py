@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from dataclasses import astuple, dataclass
 from typing import NamedTuple
 
-from cluster import Node
-from resp import Argv, Connection, Reply, show, words
+from tests.lab import Argv, Connection, Node, Reply, show, words
 
 DISCONNECTED = "DISCONNECTED"
 # This must not pass for the TRYAGAIN of a limit.
@@ -90,8 +89,7 @@ class Client:
 
     def connected(self) -> Connection:
         if self.connection is None:
-            self.connection = self.node.connect()
-            self.connection.require("CONSISTENCY", self.level, "DEADLINE", self.deadline_ms)
+            self.connection = self.node.session(self.level, self.deadline_ms)
         return self.connection
 
     def close(self) -> None:

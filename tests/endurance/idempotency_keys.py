@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Sends HTTP writes to one shard, each with a new UUID as its Idempotency-Key.
 
 No write may be rejected, memory must stay bounded, and no retry may be applied again. The number
@@ -6,8 +5,6 @@ of writes is fixed, so a slow machine takes longer; the achieved rate is printed
 """
 
 import argparse
-import os
-import sys
 import time
 import uuid
 from collections import Counter, deque
@@ -16,12 +13,8 @@ from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import DEADLINE_MS, MIB, REPLY_TIMEOUT_S, Node, Results, quartet_binary, run_suite, start_cluster
 
-import partitioned
-from resp import REPLY_TIMEOUT_S
-
-MIB = 1 << 20
 CLIENTS = 24
 # Without a memory limit, all bookkeeping has this budget.
 BUDGET_BYTES = 128 * MIB
@@ -30,12 +23,12 @@ RESIDENT_BYTES = 1.25 * BUDGET_BYTES + 128 * MIB
 RETRY_EVERY, RETRY_AGE_S, RETENTION_S = 100, 480, 590
 
 
-def write(node: partitioned.Node, client: int, count: int, interval_s: float, level: str) -> Counter[str]:
+def write(node: Node, client: int, count: int, interval_s: float, level: str) -> Counter[str]:
     """Returns how often each outcome occurred."""
     outcomes: Counter[str] = Counter()
     kept: deque[tuple[float, uuid.UUID]] = deque()
-    path = f"/kvs/key-{client}?consistency={level}&deadline={partitioned.DEADLINE_MS}ms"
-    with closing(HTTPConnection(partitioned.HOST, node.http_port, REPLY_TIMEOUT_S)) as http:
+    path = f"/kvs/key-{client}?consistency={level}&deadline={DEADLINE_MS}ms"
+    with closing(HTTPConnection(node.http_at, timeout=REPLY_TIMEOUT_S)) as http:
 
         def request(method: str, body: bytes | None = None, key: uuid.UUID | None = None) -> tuple[int, bytes]:
             http.request(method, path, body, {"Idempotency-Key": f'"{key}"'} if key else {})
@@ -59,21 +52,19 @@ def write(node: partitioned.Node, client: int, count: int, interval_s: float, le
     return outcomes
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("binary", nargs="?", default=os.environ.get("QUARTET_BIN", ""), help="a release build of quartet")
+    parser.add_argument("binary", nargs="?", type=Path, help="a release build of quartet, in place of QUARTET_BIN")
     parser.add_argument("--seconds", type=int, default=900, help="the duration at the full rate")
     parser.add_argument("--rate", type=int, default=1000, help="writes a second")
     parser.add_argument("--level", choices=("linearizable", "eventual"), default="linearizable", help="of all requests")
     options = parser.parse_args()
-    if not Path(options.binary).is_file():
-        parser.error("the argument or QUARTET_BIN must name the quartet binary")
     if options.seconds < 1 or options.rate < CLIENTS:
         parser.error(f"--seconds must be at least 1, and --rate at least {CLIENTS}")
     count, interval_s = -(-options.seconds * options.rate // CLIENTS), CLIENTS / options.rate
     bounds = {"request_id_bytes": BUDGET_BYTES, "resident_memory_bytes": RESIDENT_BYTES}
     peaks = dict.fromkeys(bounds, 0.0)
-    with partitioned.start(options.binary, ["--shards=1", "--cores=1"]) as cluster, ThreadPoolExecutor(CLIENTS) as pool:
+    with start_cluster(["--shards=1 --cores=1"] * 3, binary=options.binary or quartet_binary()) as cluster, ThreadPoolExecutor(CLIENTS) as pool:
         began = time.monotonic()
         clients = [pool.submit(write, cluster.nodes[it % 3], it, count, interval_s, options.level) for it in range(CLIENTS)]
         is_running = True
@@ -83,14 +74,10 @@ def main() -> int:
         took_s = time.monotonic() - began
     outcomes = sum((client.result() for client in clients), Counter[str]())
     print(f"{count * CLIENTS:,} writes in {took_s:.0f} s, {count * CLIENTS / took_s:,.0f} a second")
-    for outcome, times in outcomes.items():
-        print(f"{times:,} {outcome}")
+    results.record(", ".join(f"{times:,} {outcome}" for outcome, times in outcomes.items()), set(outcomes) == {"accepted", "retried"})
     for name, peak in peaks.items():
-        print(f"peak of quartet_{name}: {peak / MIB:.1f} MiB of {bounds[name] / MIB:.0f} MiB")
-    has_passed = set(outcomes) == {"accepted", "retried"} and all(peak <= bounds[name] for name, peak in peaks.items())
-    print(f"{int(has_passed)} passed, {int(not has_passed)} failed, 0 skipped")
-    return int(not has_passed)
+        results.record(f"peak of quartet_{name}: {peak / MIB:.1f} MiB of {bounds[name] / MIB:.0f} MiB", peak <= bounds[name])
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

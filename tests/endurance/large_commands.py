@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs short commands that build or delete much data on three nodes, and restarts one of them.
 
 Each node must stay within the memory that the manual advises, and must have little work to replay.
@@ -6,20 +5,12 @@ CPU times are printed, but decide nothing.
 """
 
 import argparse
-import os
 import random
-import re
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import MIB, Cluster, Connection, Node, Results, run_suite, start_cluster, wait_for, words
 
-import partitioned
-from partitioned import Cluster, Node, wait_for
-from resp import Argv, Connection, words
-
-MIB = 1 << 20
 LIMIT_MIB = 256
 ADVISED_MIB = 1.25 * LIMIT_MIB + 128
 MAX_REPLAY_S = 3
@@ -30,40 +21,29 @@ Findings = dict[str, bool]
 
 
 def memory_mib(node: Node, field: str) -> float:
-    status = Path(f"/proc/{node.process.pid}/status").read_text()
-    return int(re.findall(rf"{field}:\s+(\d+)", status)[0]) / 1024
-
-
-def cpu_s(node: Node) -> float:
-    fields = Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def run(connection: Connection, commands: list[Argv]) -> None:
-    for reply in connection.pipeline(commands):
-        assert not reply.is_error, reply
+    return node.process.memory_bytes(field) / MIB
 
 
 def restart(cluster: Cluster, *read: str) -> Findings:
     """Kills a node and starts it again. It must return the same reply to `read`."""
     cluster.converge()
     node = cluster.victim
-    expected = node.connect().require(*read)
+    expected = node.session().require(*read)
     serving_mib = max(memory_mib(it, "VmHWM") for it in cluster.nodes)
     cluster.restart_victim()
     cluster.converge()
     restart_mib = memory_mib(node, "VmHWM")
-    print(f"  peak {serving_mib:.0f} MiB while serving; the restart took {restart_mib:.0f} MiB and {cpu_s(node):.1f} s of CPU time")
+    print(f"  peak {serving_mib:.0f} MiB while serving; the restart took {restart_mib:.0f} MiB and {node.process.cpu_s():.1f} s of CPU time")
     return {
         "the nodes serve within the advised memory": serving_mib < ADVISED_MIB,
         "the node restarts within the advised memory": restart_mib < ADVISED_MIB,
-        "the node has its data": node.connect("eventual").require(*read) == expected,
+        "the node has its data": node.session("eventual").require(*read) == expected,
         "little work is left to replay": all(it.metric("replay_work_seconds") <= MAX_REPLAY_S for it in cluster.majority),
     }
 
 
 def with_bitmaps(cluster: Cluster) -> Connection:
-    connection = cluster.nodes[0].connect()
+    connection = cluster.nodes[0].session()
     source = random.Random(1)
     for key in ["{u}a", "{u}b"] * 10:
         connection.require("APPEND", key, source.randbytes(1_250_000))
@@ -78,12 +58,12 @@ def bitops(cluster: Cluster) -> Findings:
 
 
 def transaction(cluster: Cluster) -> Findings:
-    run(with_bitmaps(cluster), [words("MULTI"), *[BITOP, words("BITCOUNT", "{u}both")] * 100, words("EXEC")])
+    with_bitmaps(cluster).require_all([words("MULTI"), *[BITOP, words("BITCOUNT", "{u}both")] * 100, words("EXEC")])
     return restart(cluster, "BITCOUNT", "{u}both")
 
 
 def unions(cluster: Cluster) -> Findings:
-    connection = cluster.nodes[0].connect()
+    connection = cluster.nodes[0].session()
     for first in range(0, 200_000, 5_000):
         members = (word for number in range(first, first + 5_000) for word in (str(number), f"player:{number}"))
         connection.require("ZADD", "{u}a" if first < 100_000 else "{u}b", *members)
@@ -93,14 +73,14 @@ def unions(cluster: Cluster) -> Findings:
 
 
 def weak_adds(cluster: Cluster) -> Findings:
-    connection = cluster.victim.connect("causal")
+    connection = cluster.victim.session("causal")
     for first in range(0, 600_000, 2_000):
         connection.require("SADD", "set", *range(first, first + 2_000))
     return restart(cluster, "SCARD", "set")
 
 
 def weak_values(cluster: Cluster) -> Findings:
-    connection = cluster.victim.connect("causal")
+    connection = cluster.victim.session("causal")
     source = random.Random(1)
     for number in range(1_500):
         connection.require("SET", f"key:{number}", source.randbytes(100_000))
@@ -116,7 +96,7 @@ def flush(cluster: Cluster) -> Findings:
     def pairs(first: int) -> list[str]:
         return [word for number in range(first, first + 5_000) for word in (f"counter:{number}", "1")]
 
-    main, numbered = cluster.nodes[0].connect(), cluster.nodes[0].connect()
+    main, numbered = cluster.nodes[0].session(), cluster.nodes[0].session()
     numbered.require("SELECT", 1)
     for first in range(0, 100_000, 5_000):
         main.require("MSET", *pairs(first))
@@ -129,11 +109,11 @@ def flush(cluster: Cluster) -> Findings:
         # This resets the peak.
         Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")
     before_mib = [memory_mib(node, "VmRSS") for node in cluster.nodes]
-    terms_before, before_s = terms(), cpu_s(cluster.victim)
+    terms_before, before_s = terms(), cluster.victim.process.cpu_s()
     numbered.require("FLUSHDB", "ASYNC")
     cluster.converge()
     growth = max(memory_mib(node, "VmHWM") / mib - 1 for node, mib in zip(cluster.nodes, before_mib, strict=True))
-    print(f"  the flush added {growth:.1%} to {max(before_mib):.0f} MiB, and took {cpu_s(cluster.victim) - before_s:.2f} s of CPU time")
+    print(f"  the flush added {growth:.1%} to {max(before_mib):.0f} MiB, and took {cluster.victim.process.cpu_s() - before_s:.2f} s of CPU time")
     return {
         "no election follows": terms() == terms_before,
         "the memory grows by less than a tenth": growth < 0.1,
@@ -150,21 +130,15 @@ CASES: dict[str, Callable[[Cluster], Findings]] = {
 WITHOUT_LIMIT = ("transaction", "unions")
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", action="append", choices=CASES, help="run only this case; can be repeated")
-    results: list[bool] = []
     for name in parser.parse_args().only or CASES:
         print(name, flush=True)
-        options = [] if name in WITHOUT_LIMIT else [f"--memory-limit={LIMIT_MIB * MIB}"]
-        with partitioned.start(os.environ["QUARTET_BIN"], options) as cluster:
+        with start_cluster(["" if name in WITHOUT_LIMIT else f"--memory-limit={LIMIT_MIB * MIB}"] * 3) as cluster:
             for expectation, holds in CASES[name](cluster).items():
-                results.append(holds)
-                if not holds:
-                    print(f"  FAILED: {expectation}")
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
-    return 0 if all(results) else 1
+                results.check(holds, expectation)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

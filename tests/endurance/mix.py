@@ -7,9 +7,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from client import Client
-from resp import Connection, Reply, words
-from workload import Counters, Defect, Setting, Side, Values, Workload, read_all
+from tests.lab import Connection, Reply, words
+
+from .client import Client
+from .cluster import shard_tags
+from .workload import Counters, Defect, Setting, Side, Values, Workload, read_all
 
 
 def fields(reply: Reply) -> dict[bytes, bytes]:
@@ -70,7 +72,7 @@ class Sessions(Workload):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         self.ttl_s = max(8, int(setting.outage_s / 4))
-        self.tags = {client: client.node.tags() for client in self.clients}
+        self.tags = {client: shard_tags(client.node) for client in self.clients}
         self.active: dict[Client, dict[int, Session]] = {client: {} for client in self.clients}
 
     def step(self, client: Client, number: int) -> None:
@@ -121,7 +123,7 @@ class Carts(Workload):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self.tags = {client: client.node.tags() for client in self.clients}
+        self.tags = {client: shard_tags(client.node) for client in self.clients}
         self.items = Counters()
 
     def step(self, client: Client, number: int) -> None:
@@ -142,7 +144,7 @@ class Sales(Workload):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self.tags = {client: client.node.tags() for client in self.clients}
+        self.tags = {client: shard_tags(client.node) for client in self.clients}
         self.sales, self.totals = Values(), Counters()
 
     def step(self, client: Client, number: int) -> None:
@@ -164,7 +166,7 @@ class RequestIds(Workload):
         super().__init__(setting)
         others = {client: [node for node in setting.majority if node is not client.node] for client in self.clients}
         self.spares = {client: self.client_at(nodes[0]) for client, nodes in others.items()}
-        self.prefixes = {client: f"{self.name}:{client.node.tags()[0]}:{client.node.name}" for client in self.clients}
+        self.prefixes = {client: f"{self.name}:{shard_tags(client.node)[0]}:{client.node.name}" for client in self.clients}
         self.counters = Counters()
         self.differences: list[Defect] = []
 

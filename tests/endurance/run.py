@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs a mix of applications on clusters of QUARTET_BIN, while one node fails for minutes. It needs root.
 
 The majority must serve without errors after the failover, memory and traffic must stay within the
@@ -7,43 +6,37 @@ bounds of checks.py, and no acknowledged write may be lost.
 
 import argparse
 import os
-import signal
-import sys
-import tempfile
 import traceback
 from collections import defaultdict
 from contextlib import ExitStack
-from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parent.parent / name) for name in ("differential", "monitoring")]
+from tests.lab import Results, print_logs, quartet_binary, run_suite
 
-from cases import CASES, Case
-from cluster import Cluster
-from scenario import Scenario
+from .cases import CASES, Case
+from .cluster import CaseCluster
+from .scenario import Scenario
 
 # A shorter outage would not outlast the sessions.
 SHORTEST_OUTAGE_S = 15
 
 
-def run(binary: Path, case: Case, outage_s: float, deadline_ms: int) -> bool:
+def run(case: Case, outage_s: float, deadline_ms: int) -> bool:
     print(f"{case.name}: {case}")
     findings: dict[str, list[str]] = defaultdict(list)
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-endurance-")))
-        cluster = Cluster(stack, binary, directory, case)
+        cluster = CaseCluster(stack, quartet_binary(), case)
         try:
             for subject, detail in Scenario(stack, cluster, case, outage_s, deadline_ms).findings():
                 findings[subject].append(detail)
         except (AssertionError, OSError):
             findings["the case did not finish"].append(traceback.format_exc())
-            for node in cluster.nodes:
-                print(f"The end of {node.log.name}:", *node.log.read_text().splitlines()[-20:], sep="\n")
+            print_logs(node.log for node in cluster.nodes)
     for subject, details in findings.items():
         print(f"  FAILED: {subject} ({len(details)} times)", *dict.fromkeys([details[0], details[-1]]), sep="\n    ")
     return not findings
 
 
-def main() -> int:
+def main(results: Results) -> None:
     cases = {case.name: case for case in CASES}
     listing = "cases:\n" + "\n".join(f"  {name:18}{case}" for name, case in cases.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -53,19 +46,13 @@ def main() -> int:
         "--deadline", type=int, default=2000, metavar="MS", help="of each request; raise it on a busy machine (default: %(default)s)"
     )
     options = parser.parse_args()
-    binary = Path(os.environ.get("QUARTET_BIN", "")).resolve()
-    if not binary.is_file():
-        parser.error("QUARTET_BIN must name the quartet binary")
     if os.geteuid() != 0:
         parser.error("network namespaces need root")
     if options.outage < SHORTEST_OUTAGE_S or options.deadline < 1:
         parser.error(f"--outage must be at least {SHORTEST_OUTAGE_S}, and --deadline at least 1")
-    # Unwinding kills the nodes.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    results = [run(binary, cases[name], options.outage, options.deadline) for name in options.only or cases]
-    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
-    return int(not all(results))
+    for name in options.only or cases:
+        results.record(name, run(cases[name], options.outage, options.deadline))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -6,20 +6,19 @@ A phase that waits for the cluster ends when the cluster is in a certain state, 
 import time
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from functools import partial
 
-import checks
-from bursts import bursts
-from cases import Case, Fault
-from checks import Finding, Moment, Timeline
-from client import Journal
-from cluster import Cluster, Node
-from mix import mix
-from network import FARTHEST_HOST
-from resp import words
-from waiting import LIMIT_S, repeating, wait_until
-from workload import Running, Setting
+from tests.lab import FARTHEST_HOST, LIMIT_S, Node, repeating, wait_for, words
+
+from . import checks
+from .bursts import bursts
+from .cases import Case, Fault
+from .checks import Finding, Moment, Timeline
+from .client import Journal
+from .cluster import CaseCluster, shard_tags
+from .mix import mix
+from .workload import Running, Setting
 
 # The load runs for this part of the outage before it, and again after the recovery.
 CALM_FRACTION = 1 / 4
@@ -29,8 +28,8 @@ STABLE_S = 5
 BACKLOG_AGE_S = 3
 
 
-def wait_until_stable(cluster: Cluster) -> None:
-    wait_until("all nodes to be ready", lambda: all(node.status()["ready"] for node in cluster.nodes))
+def wait_until_stable(cluster: CaseCluster) -> None:
+    cluster.wait_until_ready()
 
     def placement() -> list[object]:
         return [(it["leader"], it["replicas"], it["next"]) for it in cluster.nodes[0].status()["shards"]]
@@ -40,17 +39,17 @@ def wait_until_stable(cluster: Cluster) -> None:
         time.sleep(STABLE_S)
         return placement() == before
 
-    wait_until("the leaders to be balanced", is_stable)
+    wait_for("the leaders to be balanced", is_stable)
 
 
 class Scenario:
-    def __init__(self, stack: ExitStack, cluster: Cluster, case: Case, outage_s: float, deadline_ms: int) -> None:
+    def __init__(self, stack: ExitStack, cluster: CaseCluster, case: Case, outage_s: float, deadline_ms: int) -> None:
         self.stack, self.cluster = stack, cluster
         wait_until_stable(cluster)
         victim = cluster.nodes[FARTHEST_HOST - 1] if case.is_far else cluster.sequencer()
         majority = [node for node in cluster.nodes if node is not victim]
         self.setting = Setting(case, outage_s, deadline_ms, majority, victim, Journal())
-        self.tags = victim.tags()
+        self.tags = shard_tags(victim)
         self.mix, self.bursts = mix(self.setting), bursts(self.setting)
         self.peak_data_bytes: dict[str, float] = defaultdict(float)
         self.backlog_bytes = 0.0
@@ -72,8 +71,7 @@ class Scenario:
         if node.metric("peer_heard") >= len(self.setting.majority):
             return False
         keys = [f"probe:{tag}:{node.name}" for tag in self.tags]
-        with closing(node.connect()) as connection:
-            connection.require("CONSISTENCY", "linearizable", "DEADLINE", self.setting.deadline_ms)
+        with node.session("linearizable", self.setting.deadline_ms) as connection:
             replies = connection.pipeline([words("SET", key, 1) for key in keys])
             connection.require("MSET", *(word for key in keys for word in (key, 2)))
         return not any(reply.is_error for reply in replies)
@@ -83,17 +81,6 @@ class Scenario:
             node.status()["ready"]
             and node.metric("peer_heard") == len(self.setting.majority)
             and node.metric("oldest_unresolved_write_seconds") < BACKLOG_AGE_S
-        )
-
-    def wait_until_converged(self) -> None:
-        nodes = self.cluster.nodes
-        wait_until("all weak writes to be resolved", lambda: not any(node.status()["undecided"] for node in nodes))
-        newest: dict[int, int] = defaultdict(int)
-        for shard, index in (pair for node in nodes for pair in node.applied().items()):
-            newest[shard] = max(newest[shard], index)
-        wait_until(
-            "all replicas to catch up",
-            lambda: all(index >= newest[shard] for node in nodes for shard, index in node.applied().items()),
         )
 
     def endure(self) -> Timeline:
@@ -108,7 +95,7 @@ class Scenario:
         failed = self.moment(f"{setting.victim.name} is {fault.value}")
         cluster.begin(fault, setting.victim)
         try:
-            wait_until("the failover", lambda: all(map(self.has_failed_over, setting.majority)))
+            wait_for("the failover", lambda: all(map(self.has_failed_over, setting.majority)))
             failed_over = self.moment("the majority serves every shard")
             extra = Running(self.bursts, limit_s=setting.outage_s + LIMIT_S)
             self.stack.callback(extra.stop)
@@ -120,18 +107,18 @@ class Scenario:
         finally:
             cluster.end(fault, setting.victim)
 
-        wait_until("the recovery", lambda: all(map(self.has_recovered, (setting.victim, *setting.majority))))
+        wait_for("the recovery", lambda: all(map(self.has_recovered, (setting.victim, *setting.majority))))
         recovered = self.moment("the cluster has recovered")
         self.backlog_bytes = 0
         time.sleep(calm_s)
         load.stop()
         load.join()
-        self.wait_until_converged()
+        cluster.converge()
         return Timeline(loaded, failed, failed_over, returned, recovered, self.moment("the cluster has converged"))
 
     def findings(self) -> Iterator[Finding]:
         setting = self.setting
-        with repeating([partial(self.sample, node) for node in self.cluster.nodes], pause_s=1):
+        with repeating([partial(self.sample, node) for node in self.cluster.nodes], 1, ignoring=(OSError,)):
             timeline = self.endure()
         yield from checks.errors(setting, timeline)
         yield from checks.progress(setting, timeline)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how weak writes and their bookkeeping behave in a partition, and compares that with their targets.
 
 Each row has three new nodes on loopback. The exit code is 1 if a target is missed.
@@ -6,21 +5,14 @@ Each row has three new nodes on loopback. The exit code is 1 if a target is miss
 
 import argparse
 import os
-import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import MIB, Argv, Cluster, Node, Reply, Results, quartet_binary, run_suite, start_cluster, wait_for, words
 
-import partitioned
-from partitioned import Cluster, Node
-from resp import Argv, Connection, Reply, words
-
-MIB = 1 << 20
 PIPELINE_DEPTH = 500
 READ_CPU_TARGET_MS = 0.02
 
@@ -39,8 +31,7 @@ def counted(what: str, count: int, of: int, target: int) -> Row:
 def send(node: Node, level: str, commands: Iterable[Argv], depth: int = PIPELINE_DEPTH) -> Iterator[Reply]:
     """Uses database 1, which is in one shard. Repeats what a busy node has rejected."""
     commands = iter(commands)
-    with closing(node.connect(level)) as connection:
-        connection.require("SELECT", 1)
+    with node.session(level, database=1) as connection:
         while batch := list(islice(commands, depth)):
             for command, reply in zip(batch, connection.pipeline(batch), strict=True):
                 while reply.is_error and reply.data.startswith(b"TRYAGAIN overloaded"):
@@ -70,7 +61,7 @@ def reconnect(cluster: Cluster) -> None:
 
 def expiry(cluster: Cluster, _: argparse.Namespace) -> Iterator[Row]:
     victim, keys = cluster.victim, [f"limit:{number}" for number in range(12)]
-    with closing(victim.connect("causal")) as limiter:
+    with victim.session("causal") as limiter:
         for _attempt in range(2):
             for key in keys:
                 if limiter.require("INCR", key).data == b"1":
@@ -107,8 +98,7 @@ def expiries(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
 
 def evictions(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
     policy = ("maxmemory", 8 * MIB, "maxmemory-prefixes", "cache:", "maxmemory-policy", "allkeys-lru")
-    with closing(cluster.victim.connect()) as admin:
-        admin.require("CONFIG", "SET", *policy)
+    cluster.victim.run(["CONFIG", "SET", *policy])
     others = (words("SET", f"cache:{number}", "c" * 1000) for number in range(options.cache_entries))
     yield survivors(cluster, f"{options.cache_entries:,} cache entries in 8 MiB", 200, others)
 
@@ -141,7 +131,7 @@ def retries(cluster: Cluster, _: argparse.Namespace) -> Iterator[Row]:
     cut_off(cluster)
     rejected(cluster.victim, "causal", [increment("retried", 1), increment("late", 2)])
     rejected(cluster.majority[0], "causal", [increment("retried", 1), *(increment("other", n) for n in range(3, 100))], depth=1)
-    partitioned.wait_for("the majority to resolve its writes", lambda: not cluster.majority[0].status()["undecided"])
+    wait_for("the majority to resolve its writes", lambda: not cluster.majority[0].status()["undecided"])
     reconnect(cluster)
     for key, what in (("retried", "a retried write"), ("late", "a write with one attempt")):
         times = int(call(cluster.victim, "linearizable", "GET", key).data or 0)
@@ -149,7 +139,7 @@ def retries(cluster: Cluster, _: argparse.Namespace) -> Iterator[Row]:
 
 
 def cpu_ms(node: Node) -> float:
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in Path(f"/proc/{node.process.pid}/task").iterdir()) / 1e6
+    return 1000 * node.process.cpu_s()
 
 
 def hot_key(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
@@ -172,7 +162,7 @@ def renewal(cluster: Cluster, _: argparse.Namespace) -> Iterator[Row]:
         return sum(node.metric("peer_bytes_total") for node in cluster.nodes) / 2
 
     size = 1_000_000
-    with closing(Connection((partitioned.HOST, cluster.victim.resp_port))) as client:
+    with cluster.victim.connect() as client:
         client.require("SET", "large", os.urandom(size), "EX", 60)
         before = sent_bytes()
         client.require("EXPIRE@causal", "large", 3600)
@@ -187,27 +177,24 @@ CASES: dict[str, Callable[[Cluster, argparse.Namespace], Iterator[Row]]] = {
 
 def switch_on_stable_reads(cluster: Cluster) -> None:
     call(cluster.victim, "linearizable", "QUARTET", "SETTINGS", "stable-reads", "on")
-    partitioned.wait_for("stable reads", lambda: all(node.metric("stable_reads") for node in cluster.nodes))
+    wait_for("stable reads", lambda: all(node.metric("stable_reads") for node in cluster.nodes))
 
 
-def report(cases: list[Callable[[Cluster, argparse.Namespace], Iterator[Row]]], options: argparse.Namespace, stable_reads: bool = False) -> int:
-    """Runs each case on a new cluster, and prints its rows. Returns the exit code."""
+def report(results: Results, cases: list[Callable[[Cluster, argparse.Namespace], Iterator[Row]]], options: argparse.Namespace, stable_reads: bool = False) -> None:
+    """Runs each case on a new cluster, and prints its rows."""
     print("| case | measured | target | met |\n|---|--:|--:|---|")
-    results = []
     for case in cases:
-        with partitioned.start(options.binary, ["--cores=1"]) as cluster:
+        with start_cluster(["--cores=1"] * 3, binary=options.binary or quartet_binary()) as cluster:
             if stable_reads:
                 switch_on_stable_reads(cluster)
             for row in case(cluster, options):
                 print(f"| {row.what} | {row.measured} | {row.target} | {'yes' if row.is_met else '**no**'} |")
-                results.append(row.is_met)
-    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
-    return int(not all(results))
+                results.check(row.is_met, row.what)
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("binary", nargs="?", default=os.environ.get("QUARTET_BIN", ""), help="a release build of quartet")
+    parser.add_argument("binary", nargs="?", type=Path, help="a release build of quartet, in place of QUARTET_BIN")
     parser.add_argument("--only", action="append", choices=CASES, help="run this case; can be repeated")
     parser.add_argument("--stable-reads", action="store_true", help="switch stable reads on before each case")
     parser.add_argument("--expiries", type=int, default=280_000, help="keys that expire at the majority")
@@ -215,10 +202,8 @@ def main() -> int:
     parser.add_argument("--deletions", type=int, default=200_000, help="keys that are deleted while a node is down")
     parser.add_argument("--hot-writes", type=int, default=1_000_000, help="offline increments of one key")
     options = parser.parse_args()
-    if not Path(options.binary).is_file():
-        parser.error("the argument or QUARTET_BIN must name the quartet binary")
-    return report([CASES[name] for name in options.only or CASES], options, options.stable_reads)
+    report(results, [CASES[name] for name in options.only or CASES], options, options.stable_reads)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures what idle watches cost, and checks that watchers survive large commits and steady writes.
 
 Each case has three new nodes on loopback. The exit code is 1 if a target is missed.
@@ -6,24 +5,18 @@ Each case has three new nodes on loopback. The exit code is 1 if a target is mis
 
 import argparse
 import json
-import os
-import resource
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import Argv, Cluster, Node, Reply, Results, raise_file_limit, run_suite, start_cluster, wait_for, words
 
-import partitioned
-from partitioned import HOST, Cluster, Node, wait_for
-from resp import Argv, Connection, Reply, words
-from targets import Row, call, counted, cpu_ms, rejected, report
+from .targets import Row, call, counted, cpu_ms, rejected, report
 
 # A node accepts 10,000 connections, so some read two streams.
 MAX_WATCHERS = 9_900
@@ -38,7 +31,7 @@ def cpu_share(node: Node) -> float:
 
 
 def cpu_of_sets_ms(cluster: Cluster) -> float:
-    with closing(cluster.victim.connect()) as connection:
+    with cluster.victim.session() as connection:
         before_ms = sum(map(cpu_ms, cluster.nodes))
         for number in range(SETS):
             connection.require("SET", f"other:{number}", "value")
@@ -48,8 +41,8 @@ def cpu_of_sets_ms(cluster: Cluster) -> float:
 def idle(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
     """Compares the cluster with a second one that has no watches."""
     node, streams = cluster.victim, [f"__changes__:inbox:{number}:" for number in range(options.prefixes)]
-    with ExitStack() as stack, partitioned.start(cluster.binary, ["--cores=1"]) as other:
-        watchers = [stack.enter_context(closing(Connection((HOST, node.resp_port)))) for _ in streams[:MAX_WATCHERS]]
+    with ExitStack() as stack, start_cluster(["--cores=1"] * 3, binary=node.binary) as other:
+        watchers = [stack.enter_context(node.connect()) for _ in streams[:MAX_WATCHERS]]
         for number, watcher in enumerate(watchers):
             own = streams[number::MAX_WATCHERS]
             watcher.send([words("XREAD", "BLOCK", 0, "STREAMS", *own, *"$" * len(own))])
@@ -62,7 +55,7 @@ def idle(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
         yield Row(f"CPU that {len(streams):,} idle prefix watches add", f"{added:.1%}", f"{IDLE_TARGET:.0%}", added <= IDLE_TARGET)
         ratio = statistics.median(cpu_of_sets_ms(cluster) / cpu_of_sets_ms(other) for _ in range(ROUNDS))
         yield Row("CPU time of an unrelated SET, × without them", f"{ratio:.2f}", f"{SET_TARGET}", ratio <= SET_TARGET)
-        with closing(cluster.majority[0].connect()) as writer:
+        with cluster.majority[0].session() as writer:
             for number in range(len(watchers)):
                 writer.require("SET", f"inbox:{number}:new", number)
         right = sum(b"inbox:%d:new" % number in watcher.read().leaves() for number, watcher in enumerate(watchers))
@@ -75,8 +68,7 @@ def entries_of(reply: Reply) -> list[Reply]:
 
 def received(cluster: Cluster, what: str, commands: list[Argv], changes: int) -> Row:
     """Counts the changes that a waiting watcher gets before an error."""
-    with closing(cluster.victim.connect()) as watcher, ThreadPoolExecutor(1) as pool:
-        watcher.require("SELECT", 1)
+    with cluster.victim.session(database=1) as watcher, ThreadPoolExecutor(1) as pool:
         info = {name.data: value for name, value in watcher.require("XINFO", "STREAM", "__changes__:k").pairs()}
         position, total = info[b"last-generated-id"].data, 0
         writing = pool.submit(rejected, cluster.majority[0], "linearizable", commands)
@@ -100,9 +92,8 @@ def listing(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
     node, keys, events = cluster.victim, 5_000, []
     call(node, "linearizable", "QUARTET", "SETTINGS", "watch-history", "64kb")
     rejected(node, "linearizable", (words("SET", f"k{number}", "v" * 1_000) for number in range(keys)))
-    command = [options.binary, "watch", "k", "--initial", "--db", "1", "--at", f"{HOST}:{node.resp_port}"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as watch, closing(node.connect()) as writer:
-        writer.require("SELECT", 1)
+    command = [str(node.binary), "watch", "k", "--initial", "--db", "1", "--at", node.at]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as watch, node.session(database=1) as writer:
         for number, line in zip(count(), watch.stdout or ()):
             events.append(json.loads(line)["event"])
             if events[-1] in ("synced", "reset"):
@@ -117,19 +108,16 @@ def listing(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
 CASES: dict[str, Callable[[Cluster, argparse.Namespace], Iterator[Row]]] = {case.__name__: case for case in (idle, large, listing)}
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("binary", nargs="?", default=os.environ.get("QUARTET_BIN", ""), help="a release build of quartet")
+    parser.add_argument("binary", nargs="?", type=Path, help="a release build of quartet, in place of QUARTET_BIN")
     parser.add_argument("--only", action="append", choices=CASES, help="run this case; can be repeated")
     parser.add_argument("--prefixes", type=int, default=10_000, help="idle prefix watches at one node")
     parser.add_argument("--keys", type=int, default=65_536, help="keys of one DEL")
     options = parser.parse_args()
-    if not Path(options.binary).is_file():
-        parser.error("the argument or QUARTET_BIN must name the quartet binary")
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    return report([CASES[name] for name in options.only or CASES], options)
+    raise_file_limit()
+    report(results, [CASES[name] for name in options.only or CASES], options)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

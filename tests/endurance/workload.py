@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
-from cases import Case
-from client import Client, Journal
-from cluster import Node
-from resp import Argv, Connection, Reply, show, words
+from tests.lab import Argv, Connection, Node, Reply, words
+
+from .cases import Case
+from .client import Client, Journal
 
 WEAK_LEVELS = ("causal", "eventual")
 READS_PER_PIPELINE = 200
@@ -83,11 +83,7 @@ class Workload(ABC):
 
 def read_all(reader: Connection, commands: Sequence[Argv]) -> Iterator[Reply]:
     for first in range(0, len(commands), READS_PER_PIPELINE):
-        batch = commands[first : first + READS_PER_PIPELINE]
-        for argv, reply in zip(batch, reader.pipeline(batch), strict=True):
-            if reply.is_error:
-                raise AssertionError(f"{show(argv)} failed on the converged cluster: {reply}")
-            yield reply
+        yield from reader.require_all(commands[first : first + READS_PER_PIPELINE])
 
 
 class Values:

@@ -64,7 +64,7 @@ def blocking() -> None:
     watch = db.watch(f"{NAME}:linearizable:")
     repeat("linearizable", db.incr)
     repeat("causal", db.at("causal").incr)
-    repeat("pipeline", lambda key: db.pipeline().incr(key).get(key).execute())
+    repeat("pipeline", lambda key: db.pipeline().incr(key).get(key).execute())  # type: ignore[attr-defined]
     repeat("push", lambda _: db.rpush(NAME, "job"))
     repeat("pop", lambda _: db.blpop([NAME]), 0.01)
     repeat("watch", lambda _: isinstance(next(watch), Change), 0)
@@ -96,7 +96,7 @@ async def nonblocking() -> None:
     await asyncio.gather(
         run("linearizable", db.incr),
         run("causal", db.at("causal").incr),
-        run("pipeline", lambda key: db.pipeline().incr(key).get(key).execute()),
+        run("pipeline", lambda key: db.pipeline().incr(key).get(key).execute()),  # type: ignore[attr-defined]
         run("push", lambda _: db.rpush(NAME, "job")),
         run("pop", lambda _: db.blpop([NAME]), 0.01),
         run("watch", change, 0),

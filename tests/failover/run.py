@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Clients and job queues keep working when the node that they use is killed, cut off or frozen.
 
 Each client is a process that works in a loop, and prints `ok WHAT` for each success. A queue also prints `acknowledged N`
@@ -16,20 +15,19 @@ import tempfile
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 
 import redis
 
+from tests.clients.run_go import lint_and_build, wait_for_spread_leaders
+from tests.lab import ROOT, DevCluster, Results, eventually, frozen, output, quartet_binary, run_suite
+from tests.packages.archives import install_typescript
+
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
-sys.path[:0] = [str(ROOT / "tests/clients"), str(ROOT / "tests/packages")]
-from archives import install_typescript  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from run_go import lint_and_build, wait_for_spread_leaders  # noqa: E402
 
 APPLICATIONS = ROOT / "target/gate/applications"
 FAULTS = ("killed", "cut-off", "frozen")
@@ -119,24 +117,15 @@ def clients(scratch: Path, wanted: str) -> Iterator[Client]:
         yield Client("rust", "cluster", [example], ("linearizable", "causal", "watch", "lock"), True)
 
 
-def wait_for(holds: Callable[[], bool], limit_s: float = LIMIT_S) -> None:
-    deadline = time.monotonic() + limit_s
-    while not holds() and time.monotonic() < deadline:
-        time.sleep(0.1)
-
-
 @contextmanager
-def failing(cluster: Cluster, victim: int, fault: str) -> Iterator[None]:
+def failing(cluster: DevCluster, victim: int, fault: str) -> Iterator[None]:
     node = cluster.nodes[victim]
     if fault == "cut-off":
-        subprocess.run([os.environ["QUARTET_BIN"], "fault", "isolate", str(node["id"]), "--at", node["resp"]], check=True, capture_output=True)
-    else:
-        os.kill(node["pid"], signal.SIGKILL if fault == "killed" else signal.SIGSTOP)
-    try:
+        output(quartet_binary(), "fault", "isolate", node["id"], "--at", node["resp"])
+    elif fault == "killed":
+        os.kill(node["pid"], signal.SIGKILL)
+    with frozen(node["pid"]) if fault == "frozen" else nullcontext():
         yield
-    finally:
-        if fault == "frozen":
-            os.kill(node["pid"], signal.SIGCONT)
 
 
 def verdict(running: Running, fault: str, outage: tuple[float, float], lost: set[str]) -> tuple[bool, str]:
@@ -150,10 +139,8 @@ def verdict(running: Running, fault: str, outage: tuple[float, float], lost: set
     return pause_s <= limit_s and not lost and code is None, text
 
 
-def run(fault: str, chosen: list[Client], scratch: Path) -> Iterator[bool]:
-    with ExitStack() as stack:
-        cluster = Cluster()
-        stack.callback(cluster.stop)
+def run(results: Results, fault: str, chosen: list[Client], scratch: Path) -> None:
+    with DevCluster() as cluster, ExitStack() as stack:
         wait_for_spread_leaders(cluster)
         _, port = redis.Redis(*cluster.resp(0)).execute_command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
         victim = next(place for place, node in enumerate(cluster.nodes) if node["standalone"].endswith(f":{int(port)}"))
@@ -163,39 +150,32 @@ def run(fault: str, chosen: list[Client], scratch: Path) -> Iterator[bool]:
             addresses = [node["standalone" if client.mode == "sentinel" else "resp"] for node in nodes]
             everyone.append(Running(client, addresses, fault, scratch / f"{client.name}-{client.mode}.log"))
             stack.callback(everyone[-1].stop)
-        wait_for(lambda: all(running.has_started() or running.process.poll() is not None for running in everyone))
+        eventually(lambda: all(running.has_started() or running.process.poll() is not None for running in everyone), LIMIT_S)
         # With any server, Celery loses the job that it is popping when its connection breaks. So the fault begins between two jobs.
         for running in (running for running in everyone if running.client.name == "celery"):
-            wait_for(running.has_just_finished_a_job)
+            eventually(running.has_just_finished_a_job, LIMIT_S)
         with failing(cluster, victim, fault):
             began = time.monotonic()
             time.sleep(OUTAGE_S)
             outage = (began, time.monotonic())
             acknowledged = [set(running.jobs["acknowledged"]) for running in everyone]
             # If the reply that hands a job to a BullMQ worker is lost, the job counts as stalled only after a minute.
-            wait_for(lambda: all(jobs <= running.jobs["done"] for jobs, running in zip(acknowledged, everyone, strict=True)))
+            eventually(lambda: all(jobs <= running.jobs["done"] for jobs, running in zip(acknowledged, everyone, strict=True)), LIMIT_S)
         for jobs, running in zip(acknowledged, everyone, strict=True):
             is_good, text = verdict(running, fault, outage, jobs - running.jobs["done"])
-            print(f"{'ok    ' if is_good else 'FAILED'}  {running.client.name}, {running.client.mode}, {fault}: {text}")
-            if not is_good:
-                print(running.log.read_text()[-1500:])
-            yield is_good
+            results.record(f"{running.client.name}, {running.client.mode}, {fault}: {text}", is_good, running.log.read_text()[-1500:])
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--fault", action="append", choices=FAULTS, help="run this fault; can be repeated")
     parser.add_argument("--only", default="", help="run the clients whose names contain this")
     options = parser.parse_args()
-    if not os.path.isfile(os.environ.get("QUARTET_BIN", "")):
-        parser.error("QUARTET_BIN must name the quartet binary")
-    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ["QUARTET_BIN"])
     with tempfile.TemporaryDirectory(prefix="quartet-failover-") as directory:
         chosen = [client for client in clients(Path(directory), options.only) if options.only in client.name]
-        results = [is_good for fault in options.fault or FAULTS for is_good in run(fault, chosen, Path(directory))]
-    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
-    return int(not results or not all(results))
+        for fault in options.fault or FAULTS:
+            run(results, fault, chosen, Path(directory))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

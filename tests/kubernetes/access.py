@@ -5,11 +5,13 @@ import json
 import shutil
 from pathlib import Path
 
-from chart import define_resources
-from control_plane import ControlPlane
-from lifecycle import VALUES, Release, new_release
-from load import Connection, ErrorReply, Target, http_status
-from support import BINARY, CHART, NODE_PORTS, Failure, Json, attempt, expect, expect_rejection, output
+from tests.lab import expect, expect_rejection, stdout_of
+
+from .chart import define_resources
+from .control_plane import ControlPlane
+from .lifecycle import VALUES, Release, new_release
+from .load import Target, http_status
+from .support import BINARY, CHART, NODE_PORTS, Json, attempt
 
 
 def monitored_endpoint(release: Release) -> Json:
@@ -35,14 +37,10 @@ def test_scrapes_do_not_depend_on_the_users(plane: ControlPlane, directory: Path
         target = release.target()
         host, port = target.addresses()[0]
         password = release.namespace.secret("quartet-auth")["metrics-password"].decode()
-        with Connection(target, (host, port)) as connection:
-            connection.call("AUTH", "shop", "sesame")
+        with target.connect((host, port)) as connection:
+            connection.require("AUTH", "shop", "sesame")
             for login in (["default", target.password], ["metrics", password]):
-                try:
-                    connection.call("AUTH", *login)
-                except ErrorReply:
-                    continue
-                raise Failure(f"{login[0]} can log in")
+                expect(connection.call("AUTH", *login).is_error, f"{login[0]} can log in")
 
         expect(scrape(release) == {200}, "a scrape fails without the default user")
         for path in ("/kvs/key", "/admin/status"):
@@ -55,7 +53,7 @@ def test_scrapes_do_not_depend_on_the_users(plane: ControlPlane, directory: Path
 def test_backups_work_with_a_public_certificate(plane: ControlPlane, directory: Path) -> None:
     """The certificate names neither the pods nor the Service, and its CA is the Secret's or the system's."""
     tls = directory / "tls"
-    output(attempt(BINARY, "certs", tls, "--host", "db.example"))
+    stdout_of(attempt(BINARY, "certs", tls, "--host", "db.example"))
     files = {"tls.crt": "node.crt", "tls.key": "node.key"}
     for name, keys in {"private": files | {"ca.crt": "ca.crt"}, "public": files}.items():
         with new_release(plane, directory, name) as release:

@@ -4,14 +4,16 @@ import json
 import re
 from pathlib import Path
 
-from control_plane import ControlPlane, Namespace
-from support import CHART, ROOT, TOOLS, Json, attempt, expect, expect_rejection, output, wait_until
+from tests.lab import ROOT, expect, expect_rejection, stdout_of
+
+from .control_plane import ControlPlane, Namespace
+from .support import CHART, TOOLS, Json, attempt, wait_until
 
 MANIFEST = ROOT / "packaging/kubernetes/quartet.yaml"
 ALERTS, ALERTS_COPY = ROOT / "packaging/monitoring/alerts.yml", CHART / "files/alerts.yml"
 MANIFEST_VALUES = "auth.existingSecret=quartet-auth,tls.existingSecret=quartet-tls,backup.enabled=true"
 MANIFEST_HEADER = """\
-# Generated from packaging/helm/quartet by `python3 tests/kubernetes/run.py --update`.
+# Generated from packaging/helm/quartet by `python3 -m tests.kubernetes.run --update`.
 # It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
 """
 S3 = "backup.enabled=true,backup.s3.url=s3://bucket/prefix,backup.s3.existingSecret=s3"
@@ -59,7 +61,7 @@ BAD_VALUES = {
 
 
 def render(values: str, *options: str) -> str:
-    return output(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values, *options))
+    return stdout_of(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values, *options))
 
 
 def parse(namespace: Namespace, text: str) -> list[Json]:
@@ -78,7 +80,7 @@ def manifest() -> str:
 
 def test_lint() -> None:
     for values in VARIANTS:
-        output(attempt(TOOLS / "helm", "lint", "--strict", CHART, "--set", values))
+        stdout_of(attempt(TOOLS / "helm", "lint", "--strict", CHART, "--set", values))
 
 
 def test_bad_values_are_rejected() -> None:
@@ -122,8 +124,8 @@ def test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret() -> No
 
 
 def test_the_manifest_is_current() -> None:
-    expect(MANIFEST.read_text() == manifest(), f"{MANIFEST} is stale; run tests/kubernetes/run.py --update")
-    expect(ALERTS_COPY.read_text() == ALERTS.read_text(), f"{ALERTS_COPY} is stale; run tests/kubernetes/run.py --update")
+    expect(MANIFEST.read_text() == manifest(), f"{MANIFEST} is stale; run python3 -m tests.kubernetes.run --update")
+    expect(ALERTS_COPY.read_text() == ALERTS.read_text(), f"{ALERTS_COPY} is stale; run python3 -m tests.kubernetes.run --update")
     expect(manifest() == manifest(), "the manifest contains a generated secret")
     version = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
     expect(f"appVersion: {version}\n" in (CHART / "Chart.yaml").read_text(), f"appVersion is not {version}")
@@ -206,7 +208,7 @@ def test_helm_template_cannot_replace_a_generated_secret(plane: ControlPlane, _:
             seen.append([namespace.secret(f"quartet-{it}") for it in ("auth", "ca", "tls")])
         expect(all(seen[0]) and seen[0] == seen[1], f"the second {name} run has changed a secret")
         if options:
-            output(result)
+            stdout_of(result)
         else:
             expect_rejection(result, "immutable")
 
@@ -232,7 +234,7 @@ def test_upgrades_keep_the_secrets(plane: ControlPlane, _: Path) -> None:
     renamed = secrets_after(*upgrade)
     expect(changed(first, renamed) == certificate, f"a new name changed {changed(first, renamed)}")
     names = attempt("openssl", "x509", "-noout", "-ext", "subjectAltName", stdin=renamed["tls"]["tls.crt"].decode())
-    expect("DNS:db.example" in output(names), f"the certificate lacks the new name: {names.stdout}")
+    expect("DNS:db.example" in stdout_of(names), f"the certificate lacks the new name: {names.stdout}")
     namespace.kubectl("delete", "secret", "shop-quartet-tls")
     renewed = secrets_after(*upgrade)
     expect(changed(renamed, renewed) == certificate, f"a renewal changed {changed(renamed, renewed)}")

@@ -7,9 +7,11 @@ import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
-from container import Container, Network, Process
-from load import Connection, Load, Target, check_login_is_required, http_status
-from support import NODE_PORTS, ROOT, TOOLS, attempt, expect, output, wait_until
+from tests.lab import ROOT, expect, stdout_of
+
+from .container import Container, Network, Process
+from .load import Load, Target, check_login_is_required, http_status
+from .support import NODE_PORTS, TOOLS, attempt, wait_until
 
 # The user of packaging/Containerfile.
 USER = 10001
@@ -28,7 +30,7 @@ def test_compose(directory: Path) -> None:
     secrets = packaging / "compose/secrets"
 
     def set_up() -> dict[str, str]:
-        output(attempt(packaging / "compose/setup.sh"))
+        stdout_of(attempt(packaging / "compose/setup.sh"))
         return {file.name: file.read_text() for file in secrets.iterdir()}
 
     first, second = set_up(), set_up()
@@ -37,7 +39,7 @@ def test_compose(directory: Path) -> None:
     expect(secrets.stat().st_mode & 0o077 == 0, "other users can read the secrets")
 
     command = [TOOLS / "docker-compose", "--file", packaging / "compose/compose.yaml", "config", "--format=json"]
-    project = json.loads(output(attempt(*command, environment={"HOME": str(directory)})))
+    project = json.loads(stdout_of(attempt(*command, environment={"HOME": str(directory)})))
     for name, service in project["services"].items():
         expect(all(port["host_ip"] == "127.0.0.1" for port in service["ports"]), f"{name} has a public port")
         for volume in service["volumes"]:
@@ -71,9 +73,9 @@ def test_compose(directory: Path) -> None:
         with Load(target) as load:
             load.check("bootstrap")
 
-        with Connection(target, standalone[0]) as connection:
-            connection.call("AUTH", target.password)
-            connection.call("ACL", "SETUSER", "default", "off")
+        with target.connect(standalone[0]) as connection:
+            connection.require("AUTH", target.password)
+            connection.require("ACL", "SETUSER", "default", "off")
         configuration = (packaging / "compose/prometheus.yml").read_text()
         [(user, file)] = re.findall(r"username: (.*)\n *password_file: /run/secrets/(.*)", configuration)
         mounted = {secret["source"] for secret in project["services"]["prometheus"]["secrets"]}

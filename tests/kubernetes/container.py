@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from support import BINARY, Result, attempt
+from .support import BINARY, Result, attempt
 
 # The programs of the base image that the chart's scripts use.
 IMAGE_TOOLS = ["/bin/sh", "/usr/bin/cut", "/usr/bin/getent", "/usr/bin/grep", "/usr/bin/sort"]

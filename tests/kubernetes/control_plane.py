@@ -5,25 +5,12 @@ import http.client
 import json
 import secrets
 import ssl
-import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from support import (
-    API_PORT,
-    BINARY,
-    ETCD_PEER_PORT,
-    ETCD_PORT,
-    TOOLS,
-    WAIT_LIMIT_S,
-    Json,
-    Result,
-    attempt,
-    expect,
-    output,
-    stop,
-    wait_until,
-)
+from tests.lab import Process, expect, stdout_of, wait_for
+
+from .support import API_PORT, BINARY, ETCD_PEER_PORT, ETCD_PORT, TOOLS, WAIT_LIMIT_S, Json, Result, attempt, wait_until
 
 # Without the CronJob controller, the time of day cannot start a backup.
 CONTROLLERS = "statefulset,job,disruption,serviceaccount,pvc-protection,garbagecollector"
@@ -34,10 +21,10 @@ class ControlPlane:
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self.directory, self.stack = directory, stack
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes: list[Process] = []
         self.token = secrets.token_hex()
-        output(attempt(BINARY, "certs", directory, "--host", "127.0.0.1"))
-        output(attempt("openssl", "genrsa", "-out", directory / "accounts.key", 2048))
+        stdout_of(attempt(BINARY, "certs", directory, "--host", "127.0.0.1"))
+        stdout_of(attempt("openssl", "genrsa", "-out", directory / "accounts.key", 2048))
         self.context = ssl.create_default_context(cafile=directory / "ca.crt")
         (directory / "tokens.csv").write_text(f"{self.token},admin,admin,system:masters\n")
         server = {"server": f"https://127.0.0.1:{API_PORT}", "certificate-authority": f"{directory}/ca.crt"}
@@ -79,7 +66,7 @@ class ControlPlane:
             f"--service-account-key-file={directory}/accounts.key",
             f"--service-account-signing-key-file={directory}/accounts.key",
         )
-        wait_until("the API server", self.is_ready)
+        wait_for("the API server", self.is_ready, WAIT_LIMIT_S)
         self.spawn(
             "kube-controller-manager",
             f"--kubeconfig={self.kubeconfig}",
@@ -89,19 +76,12 @@ class ControlPlane:
         )
 
     def spawn(self, name: str, *arguments: str) -> None:
-        with (self.directory / f"{name}.log").open("wb") as log:
-            process = subprocess.Popen([str(TOOLS / name), *arguments], stdout=log, stderr=log, env={})
-        self.processes[name] = process
-        self.stack.callback(stop, process)
+        self.processes.append(self.stack.enter_context(Process([TOOLS / name, *arguments], self.directory / f"{name}.log", env={})))
 
     def is_ready(self) -> bool:
-        for name, process in self.processes.items():
-            log = (self.directory / f"{name}.log").read_text()
-            expect(process.poll() is None, f"{name} has exited: {log[-2000:]}")
-        try:
-            return self.request("GET", "/readyz")[0] == 200
-        except OSError:
-            return False
+        for process in self.processes:
+            process.running()
+        return self.request("GET", "/readyz")[0] == 200
 
     def request(self, method: str, path: str, body: Json | None = None) -> tuple[int, bytes]:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
@@ -143,13 +123,13 @@ class Namespace:
         return self.plane.run("kubectl", f"--namespace={self.name}", *words, stdin=stdin)
 
     def kubectl(self, *words: object, stdin: str = "") -> str:
-        return output(self.try_kubectl(*words, stdin=stdin))
+        return stdout_of(self.try_kubectl(*words, stdin=stdin))
 
     def try_helm(self, *words: object) -> Result:
         return self.plane.run("helm", f"--namespace={self.name}", *words)
 
     def helm(self, *words: object) -> str:
-        return output(self.try_helm(*words))
+        return stdout_of(self.try_helm(*words))
 
     def patch_secret(self, name: str, values: dict[str, str]) -> None:
         self.kubectl("patch", "secret", name, "--patch", json.dumps({"stringData": values}))
@@ -158,7 +138,7 @@ class Namespace:
         """Creates quartet-auth and quartet-tls, as docs/operations/kubernetes.md does."""
         suffix = f"{self.name}.svc.cluster.local"
         hosts = [f"*.quartet-nodes.{suffix}", f"quartet.{suffix}", "quartet", "localhost"]
-        output(attempt(BINARY, "certs", directory, "--host", *hosts))
+        stdout_of(attempt(BINARY, "certs", directory, "--host", *hosts))
         files = {"tls.crt": "node.crt", "tls.key": "node.key", "ca.crt": "ca.crt"}
         sources = [f"--from-file={key}={directory / file}" for key, file in files.items()]
         self.kubectl("create", "secret", "generic", "quartet-tls", *sources)

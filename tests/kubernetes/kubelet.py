@@ -17,9 +17,11 @@ import traceback
 from dataclasses import dataclass
 from pathlib import Path
 
-from container import Container, Network, Process
-from control_plane import Namespace
-from support import BINARY, Json, expect
+from tests.lab import expect
+
+from .container import Container, Network, Process
+from .control_plane import Namespace
+from .support import BINARY, Json
 
 
 @dataclass

@@ -2,16 +2,16 @@
 
 import json
 import secrets
-import socket
-import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from control_plane import ControlPlane, Namespace
-from kubelet import Kubelet
-from load import Connection, Load, Target, check_keys, check_login_is_required
-from support import CHART, NODE_PORTS, S3_PORT, Json, Result, expect, output, stop, wait_until
+from tests.lab import Process, expect, is_listening, stdout_of
+
+from .control_plane import ControlPlane, Namespace
+from .kubelet import Kubelet
+from .load import Load, Target, check_keys, check_login_is_required
+from .support import CHART, NODE_PORTS, S3_PORT, Json, Result, wait_until
 
 # One worker and few shards, so that five nodes fit on a small machine.
 VALUES = ",".join(["cores=1", "shards=8", *(f"ports.{name}={port}" for name, port in NODE_PORTS.items())])
@@ -36,7 +36,7 @@ class Release:
         return self.namespace.try_helm("upgrade", "quartet", CHART, "--reset-then-reuse-values", "--set", values)
 
     def upgrade(self, values: str) -> None:
-        output(self.try_upgrade(values))
+        stdout_of(self.try_upgrade(values))
         self.wait_for_rollout()
 
     def wait_for(self, resource: str, what: str, is_true: Callable[[Json], object]) -> None:
@@ -72,7 +72,7 @@ class Release:
         return self.kubelet.named("quartet-0").container.execute(*arguments, "--deadline=120s")
 
     def quartet(self, *arguments: str) -> str:
-        return output(self.try_quartet(*arguments))
+        return stdout_of(self.try_quartet(*arguments))
 
     def findings(self) -> list[Json]:
         result = self.try_quartet("doctor", "--json")
@@ -92,10 +92,10 @@ class Release:
 
     def write_keys(self) -> list[str]:
         keys, target = [f"written:{number}" for number in range(100)], self.target()
-        with Connection(target, target.addresses()[0]) as connection:
-            connection.call("AUTH", target.password)
+        with target.connect(target.addresses()[0]) as connection:
+            connection.require("AUTH", target.password)
             for key in keys:
-                connection.call("SET", key, key)
+                connection.require("SET", key, key)
         return keys
 
     def delete_volumes(self) -> None:
@@ -243,18 +243,10 @@ def test_volumes_can_be_enlarged(plane: ControlPlane, directory: Path) -> None:
 
 @contextmanager
 def s3_server(directory: Path) -> Iterator[None]:
-    def is_listening() -> bool:
-        expect(process.poll() is None, "the S3 server has exited")
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", S3_PORT)) == 0
-
     directory.mkdir()
-    process = subprocess.Popen(["node", "--eval", S3_SERVER, str(directory), str(S3_PORT)])
-    try:
-        wait_until("the S3 server", is_listening)
+    with Process(["node", "--eval", S3_SERVER, directory, S3_PORT], directory.with_suffix(".log")) as process:
+        wait_until("the S3 server", lambda: process.running() and is_listening(S3_PORT))
         yield
-    finally:
-        stop(process)
 
 
 def test_an_s3_backup_restores_elsewhere(plane: ControlPlane, directory: Path) -> None:

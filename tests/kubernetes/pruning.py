@@ -2,11 +2,13 @@
 
 from pathlib import Path
 
-from chart import S3
-from control_plane import ControlPlane, Namespace
-from released import FIRST_CHART, extract_released_chart
-from support import CHART, Result, expect, expect_rejection, output
-from templating import OWN_SECRETS
+from tests.lab import expect, expect_rejection, stdout_of
+
+from .chart import S3
+from .control_plane import ControlPlane, Namespace
+from .released import FIRST_CHART, extract_released_chart
+from .support import CHART, Result
+from .templating import OWN_SECRETS
 
 GUARD = "quartet-backups-need-backup.volume.retain"
 SELECTOR = ["--prune", "--selector=app.kubernetes.io/instance=quartet"]
@@ -33,7 +35,7 @@ class Pipeline:
         return self.namespace.try_kubectl("apply", *self.options, "--filename=-", stdin=text)
 
     def apply(self, values: str, *options: str, chart: Path = CHART) -> None:
-        output(self.try_apply(values, *options, chart=chart))
+        stdout_of(self.try_apply(values, *options, chart=chart))
 
     def takes_backups(self) -> bool:
         return bool(self.namespace.kubectl("get", "cronjobs", "--output=name"))

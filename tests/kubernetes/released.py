@@ -1,38 +1,27 @@
 """Upgrades of installations that released charts and the previous release's binary have made."""
 
 import json
-import os
 import secrets
 import shlex
-import subprocess
-import sys
 from pathlib import Path
 
-from access import scrape
-from chart import define_resources
-from control_plane import ControlPlane
-from lifecycle import VALUES, Release, new_release
-from load import Load, check_keys
-from safeguards import generated_secrets, rotate_and_roll_back
-from support import CHART, ROOT, TOOLS, attempt, expect, expect_rejection, output, wait_until
-from templating import Templated
+from tests.lab import PREVIOUS_RELEASE, expect, expect_rejection, extract, released_binary, stdout_of
 
-PREVIOUS_RELEASE = "c26d711"
+from .access import scrape
+from .chart import define_resources
+from .control_plane import ControlPlane
+from .lifecycle import VALUES, Release, new_release
+from .load import Load, check_keys
+from .safeguards import generated_secrets, rotate_and_roll_back
+from .support import CHART, TOOLS, attempt, wait_until
+from .templating import Templated
+
 # The release of chart 0.1.0, whose installations must still upgrade.
 FIRST_CHART = "e636056"
 
 
-def released_binary() -> Path:
-    if path := os.environ.get("QUARTET_RELEASED_BIN"):
-        return Path(path).resolve()
-    build = f"from nodes import build_release; print(build_release({PREVIOUS_RELEASE!r}))"
-    environment = os.environ | {"PYTHONPATH": f"{ROOT}/tests/upgrade:{ROOT}/tests/clients"}
-    return Path(subprocess.check_output([sys.executable, "-c", build], env=environment, text=True).strip())
-
-
 def extract_released_chart(directory: Path, commit: str) -> Path:
-    archive = subprocess.check_output(["git", "archive", commit, "packaging/helm"], cwd=ROOT)
-    subprocess.run(["tar", "-x"], input=archive, cwd=directory, check=True)
+    extract(commit, directory, "packaging/helm")
     return directory / "packaging/helm/quartet"
 
 
@@ -67,7 +56,7 @@ def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) 
             release.wait_for_rollout()
             load.check("a rollback to the released chart")
 
-            notes = output(release.try_upgrade("image.tag=next"))
+            notes = stdout_of(release.try_upgrade("image.tag=next"))
             release.wait_for_rollout()
             release.wait_until_healthy(3)
             load.check("the new image")
@@ -120,7 +109,7 @@ def test_a_held_upgrade_rolls_back_and_a_finished_one_does_not(plane: ControlPla
 def test_a_released_manifest_upgrades(plane: ControlPlane, directory: Path) -> None:
     with new_release(plane, directory, "manifest") as release:
         templated = Templated(release, "backup.enabled=true,image.tag=released")
-        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release, FIRST_CHART), "--set", released_values(templated.values)))
+        text = stdout_of(attempt(TOOLS / "helm", "template", "quartet", released_chart(release, FIRST_CHART), "--set", released_values(templated.values)))
         release.kubectl("apply", "--filename=-", stdin=text)
         release.wait_for_rollout()
         keys = release.write_keys()

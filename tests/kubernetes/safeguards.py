@@ -3,11 +3,13 @@
 import secrets
 from pathlib import Path
 
-from control_plane import ControlPlane
-from lifecycle import VALUES, Release, new_release, scale_down
-from load import check_keys
-from support import CHART, Json, expect, expect_rejection, output, wait_until
-from templating import OWN_SECRETS, Templated
+from tests.lab import expect, expect_rejection, stdout_of
+
+from .control_plane import ControlPlane
+from .lifecycle import VALUES, Release, new_release, scale_down
+from .load import check_keys
+from .support import CHART, Json, wait_until
+from .templating import OWN_SECRETS, Templated
 
 # Helm 4's default, and the only mode of Helm 3.
 APPLY_MODES = {"server": "--server-side=true", "client": "--server-side=false"}
@@ -76,7 +78,7 @@ def test_a_failed_restore_starts_no_empty_cluster(plane: ControlPlane, directory
             release.wait_for("job/quartet-restore", "the failure", lambda job: job["status"].get("failed"))
             expect_rejection(release.try_upgrade("restore.enabled=false"), "the restore has not succeeded")
             release.kubectl("delete", "job", "quartet-restore")
-            output(release.try_upgrade("restore.enabled=false"))
+            stdout_of(release.try_upgrade("restore.enabled=false"))
             expect_no_bootstrap(release, 1)
 
 
@@ -118,7 +120,7 @@ def test_scaling_down_without_leave_is_rejected(plane: ControlPlane, directory: 
         expect("quartet leave quartet-4" in templated.sync("replicaCount=4"), "Argo CD would remove a member")
         expect_same_pods(release, before)
 
-        output(helm("uninstall", "quartet"))
+        stdout_of(helm("uninstall", "quartet"))
         expect_rejection(helm("install", *without_count), "data-quartet-3 belongs to a larger cluster")
         wait_until("the pods to stop", lambda: not release.node_uids())
         release.install(f"{OWN_SECRETS},replicaCount=5")
@@ -161,7 +163,7 @@ def rotate_and_roll_back(release: Release, revision: int) -> None:
     expect(first["auth"] != rotated["auth"] and first["tls"] != rotated["tls"], "the upgrade undid the rotation")
     result = release.namespace.try_helm("rollback", "quartet", revision)
     expect(generated_secrets(release) == rotated, "the rollback brought back a secret")
-    output(result)
+    stdout_of(result)
 
 
 def test_a_rollback_keeps_rotated_secrets(plane: ControlPlane, directory: Path) -> None:

@@ -2,12 +2,13 @@
 
 import os
 import subprocess
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.lab import ROOT, wait_for
+
 CHART = ROOT / "packaging/helm/quartet"
 BINARY = Path(os.environ.get("QUARTET_BIN", "")).resolve()
 TOOLS = Path(os.environ.get("KUBERNETES_TOOLS", ROOT / "target/gate/kubernetes/bin")).resolve()
@@ -22,20 +23,7 @@ Json = dict[str, Any]
 Result = subprocess.CompletedProcess[str]
 
 
-class Failure(Exception):
-    """A check has failed."""
-
-
-def expect(is_true: object, message: str) -> None:
-    if not is_true:
-        raise Failure(message)
-
-
-def wait_until(what: str, is_true: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_LIMIT_S
-    while not is_true():
-        expect(time.monotonic() < deadline, f"timed out waiting for {what}")
-        time.sleep(0.2)
+wait_until = partial(wait_for, limit_s=WAIT_LIMIT_S, pause_s=0.2, ignoring=())
 
 
 def attempt(*words: object, environment: Mapping[str, str] | None = None, stdin: str = "") -> Result:
@@ -45,20 +33,3 @@ def attempt(*words: object, environment: Mapping[str, str] | None = None, stdin:
     return subprocess.run(
         command, env=variables, input=stdin, capture_output=True, text=True, timeout=WAIT_LIMIT_S, check=False
     )
-
-
-def output(result: Result) -> str:
-    """The standard output of a command that must have succeeded."""
-    command = " ".join(result.args[-12:])
-    expect(result.returncode == 0, f"`{command}` exited with {result.returncode}: {result.stdout}{result.stderr}")
-    return result.stdout
-
-
-def expect_rejection(result: Result, reason: str) -> None:
-    message = f"expected a rejection with {reason!r}, got {result.returncode}: {result.stderr}"
-    expect(result.returncode != 0 and reason in result.stderr, message)
-
-
-def stop(process: "subprocess.Popen[bytes]") -> None:
-    process.kill()
-    process.wait()

@@ -2,9 +2,11 @@
 
 import json
 
-from chart import parse, render
-from lifecycle import VALUES, Release
-from support import Json, Result, output
+from tests.lab import stdout_of
+
+from .chart import parse, render
+from .lifecycle import VALUES, Release
+from .support import Json, Result
 
 OWN_SECRETS = "auth.existingSecret=quartet-auth,tls.existingSecret=quartet-tls"
 
@@ -28,7 +30,7 @@ class Templated:
         return self.release.namespace.try_kubectl(*words, stdin=self.render(values))
 
     def apply(self, values: str) -> None:
-        output(self.try_apply(values))
+        stdout_of(self.try_apply(values))
 
     def sync(self, values: str, *options: str) -> str:
         """Follows Argo CD: hooks, pruning, and the rest. Unlike Argo CD, it prunes despite annotations.

@@ -5,12 +5,13 @@ import re
 import time
 from random import Random
 
-import aof
-from generator import Generator
-from queues import GUIDE
-from resp import words
-from rig import DEBUG, Rig, frozen, until
-from templates import FAMILIES
+from tests.differential import aof
+from tests.differential.generator import Generator
+from tests.differential.templates import FAMILIES
+from tests.lab import frozen, words
+
+from .queues import GUIDE
+from .rig import DEBUG, Rig, until
 
 LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
 LATER_MS = 4_102_444_800_000

@@ -3,15 +3,15 @@
 import itertools
 import json
 import os
-import socket
 import threading
 import time
-from contextlib import suppress
+from contextlib import closing
 from random import Random
 
-import topologies
-from resp import words
-from rig import DEADLINE, DEBUG, PORTS, frozen, until, url
+from tests.differential import topologies
+from tests.lab import HOST, Proxy, frozen, words
+
+from .rig import DEADLINE, DEBUG, until, url
 
 
 def counted(number):
@@ -33,8 +33,7 @@ def killed_followers(rig):
         for _ in range(32):
             for follower in [rig.start_follower(source), rig.start_follower(source)]:
                 time.sleep(random.random() / 3)
-                follower.kill()
-                follower.wait()
+                follower.end()
             count, length = target.pipeline([words("MULTI"), words("GET", "count"), words("LLEN", "list"), words("EXEC")])[3].items
             assert int(count.data or 0) == int(length.data)
         sequencer = rig.nodes[json.loads(target.require("QUARTET", "STATUS").data)["shards"][0]["leader"] - 1]
@@ -50,26 +49,14 @@ def killed_followers(rig):
 
 def tripwire(rig, address, on_request):
     """A proxy that reports each request after forwarding it."""
-    listener = rig.enter_context(socket.create_server(("127.0.0.1", 0)))
 
-    def copy(start, end, then):
-        with suppress(OSError), start:
-            while data := start.recv(65536):
-                end.sendall(data)
-                then()
-            end.shutdown(socket.SHUT_WR)
+    class Tripwire(Proxy):
+        def forward(self, data, source, sink, is_request):
+            sink.sendall(data)
+            if is_request:
+                on_request()
 
-    def serve():
-        with suppress(OSError):
-            while True:
-                client, server = listener.accept()[0], socket.create_connection(address)
-                for each in (client, server):
-                    each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                for arguments in ((client, server, on_request), (server, client, lambda: None)):
-                    threading.Thread(target=copy, args=arguments, daemon=True).start()
-
-    threading.Thread(target=serve, daemon=True).start()
-    return "{}:{}".format(*listener.getsockname())
+    return f"{HOST}:{rig.enter_context(closing(Tripwire(address))).port}"
 
 
 def killed_finish(rig):
@@ -145,8 +132,7 @@ def mistakes_at_the_switch(rig):
     source.require("DEBUG", "POPULATE", 2_000)
     source.require("FUNCTION", "LOAD", topologies.LIBRARY)
     follower = rig.follow(source)
-    follower.kill()
-    follower.wait()
+    follower.end()
     source.pipeline([words("FUNCTION", "FLUSH"), words("DEBUG", "CHANGE-REPL-ID")])
     assert "replacing the copy" in rig.follow(source).log.read_text()
     assert not target.require("FUNCTION", "LIST").items
@@ -188,7 +174,7 @@ def full_spool(rig):
 def sentinel_failover(rig):
     old, target = rig.source(), rig.cluster()
     address = rig.replica(old).socket.getpeername()
-    sentinel = rig.connect(rig.enter_context(topologies.redis_sentinel(rig.program, PORTS, old.socket.getpeername())))
+    sentinel = rig.connect(rig.enter_context(topologies.redis_sentinel(rig.program, old.socket.getpeername())))
     follower = rig.follow(sentinel)
     old.pipeline([command for number in range(500) for command in counted(number)])
     rig.drain(old, follower)
@@ -205,7 +191,7 @@ def sentinel_failover(rig):
 
 
 def three_primaries(rig):
-    nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program, PORTS))]
+    nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program))]
     target, keys = rig.cluster(), [f"key:{number}" for number in range(900)]
 
     def increment(keys):

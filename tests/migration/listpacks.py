@@ -3,8 +3,9 @@
 import re
 from collections.abc import Sequence
 
-from resp import Argv, Connection, words
-from rig import DEADLINE, RELEASES, Rig
+from tests.lab import Argv, Connection, words
+
+from .rig import DEADLINE, RELEASES, Rig
 
 # Servers disagree about the back-length of these. The next such length is 256 MiB, which Quartet does not store.
 AMBIGUOUS = (16_378, 2_097_146)

@@ -8,8 +8,9 @@ import threading
 import time
 from pathlib import Path
 
-from resp import encode, words
-from rig import DEBUG
+from tests.lab import encode, words
+
+from .rig import DEBUG
 
 RATE = 20_000
 FILL = "for n = 1, tonumber(ARGV[1]) do redis.call('SET', 'key:' .. n, string.rep('x', 100), 'EX', 3600 + n % 1000) end"
@@ -23,7 +24,7 @@ def peak_mib(process):
 def write(connection, keys, stop):
     connection.send([words("CLIENT", "REPLY", "OFF")])
     commands = [words("SET", f"key:{1 + number * 7919 % keys}", f"{number:100}", "EX", 3600) for number in range(5 * RATE)]
-    chunks = [encode(commands[at : at + RATE // 100]) for at in range(0, len(commands), RATE // 100)]
+    chunks = [encode(*commands[at : at + RATE // 100]) for at in range(0, len(commands), RATE // 100)]
     began, sent = time.monotonic(), 0
     while not stop.wait(began + sent / 100 - time.monotonic()):
         connection.socket.sendall(chunks[sent % len(chunks)])

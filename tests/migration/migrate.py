@@ -1,25 +1,23 @@
 """Tests `quartet migrate` and `export --rdb` with real servers.
 
-    QUARTET_BIN=target/release/quartet python3 tests/migration/migrate.py [--server KIND]... [--parallel] [CASE]...
+    QUARTET_BIN=target/release/quartet python3 -m tests.migration.migrate [--server KIND]... [--parallel] [CASE]...
 """
 
 import argparse
 import os
-import signal
 import sys
-import time
 from multiprocessing import Process
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "differential"))
+if not __package__:
+    # The manual starts this program by its path, which gives it no package to import from.
+    os.environ["PYTHONPATH"] = str(Path(__file__).resolve().parents[2])
+    os.execv(sys.executable, [sys.executable, "-m", "tests.migration.migrate", *sys.argv[1:]])
 
-import contents  # noqa: E402 - they need the modules of that directory
-import faults  # noqa: E402
-import listpacks  # noqa: E402
-import measure  # noqa: E402
-import queues  # noqa: E402
-import replicas  # noqa: E402
-from rig import PROGRAMS, Rig  # noqa: E402
+from tests.lab import Results, run_suite, unwind_on_sigterm
+
+from . import contents, faults, listpacks, measure, queues, replicas
+from .rig import PROGRAMS, Rig
 
 TESTS = [
     *(contents.round_trip, contents.generated_commands, contents.renewed_keys_applied_late, contents.obstacles, contents.permissions),
@@ -32,31 +30,21 @@ TESTS = [
 CASES = {case.__name__: case for case in (*TESTS, measure.figures)}
 
 
-def unwind_on_sigterm() -> None:
-    """Ends the process in a way that stops its cases and servers."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-
-
 def run(name: str, kind: str) -> None:
     """The process of one case."""
     unwind_on_sigterm()
-    began, result = time.monotonic(), "FAILED"
-    try:
-        with Rig(kind) as rig:
-            CASES[name](rig)
-        result = "ok"
-    finally:
-        print(f"{result:8}{name} with {kind} ({time.monotonic() - began:.0f} s)", flush=True)
+    results = Results()
+    with results.case(f"{name} with {kind}"), Rig(kind) as rig:
+        CASES[name](rig)
+    sys.exit(results.failed)
 
 
-def main():
+def main(results):
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--server", action="append", choices=PROGRAMS, help="the source's program (default: all)")
     parser.add_argument("--parallel", action="store_true", help="run the cases at once; each copy waits 5 s for its source")
     parser.add_argument("cases", nargs="*", metavar="CASE", help=f"{', '.join(CASES)} (default: all but the last)")
     options = parser.parse_args()
-    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ["QUARTET_BIN"])
-    unwind_on_sigterm()
     names = options.cases or [case.__name__ for case in TESTS]
     processes = [Process(target=run, args=(name, kind), name=name, daemon=True) for kind in options.server or PROGRAMS for name in names]
     for process in processes:
@@ -65,10 +53,8 @@ def main():
             process.join()
     for process in processes:
         process.join()
-    results = [process.exitcode == 0 for process in processes]
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
-    return int(not all(results))
+        results.check(process.exitcode == 0, process.name)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -2,12 +2,12 @@
 
 import os
 import re
-import socket
-import subprocess
 from pathlib import Path
 from unittest.mock import patch
 
-from rig import until
+from tests.lab import free_port, output
+
+from .rig import until
 
 HERE = Path(__file__).resolve().parent
 GUIDE = (HERE.parents[1] / "docs/guide/migration.md").read_text()
@@ -22,9 +22,8 @@ def guide(start):
 
 def there_and_back(rig):
     tls, logs = rig.directory / "tls", [rig.directory / f"{name}.jobs" for name in ("bullmq", "sidekiq")]
-    subprocess.run([rig.binary, "certs", tls, "--host", "localhost"], check=True, capture_output=True)
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
-        old_port, back_port = one.getsockname()[1], other.getsockname()[1]
+    output(rig.binary, "certs", tls, "--host", "localhost")
+    old_port, back_port = free_port(), free_port()
     secure = ("--tls-cert-file", tls / "node.crt", "--tls-key-file", tls / "node.key", "--tls-auth-clients", "no", "--requirepass", "old")
     rig.source("--tls-port", old_port, *secure)
     rig.enter_context(patch.dict(os.environ, QUARTET_REQUIREPASS="new", REDISCLI_AUTH="old", JOBS=str(rig.directory)))

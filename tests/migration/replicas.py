@@ -2,9 +2,10 @@
 
 import json
 
-from faults import assert_equal, counted
-from resp import Connection, words
-from rig import DEBUG, Rig, frozen, until
+from tests.lab import Connection, frozen, words
+
+from .faults import assert_equal, counted
+from .rig import DEBUG, Rig, until
 
 
 def replicate(primary: Connection) -> None:
@@ -23,8 +24,7 @@ def followed_replica(rig: Rig) -> None:
     primary.require("SET", "n", 2)
     replicate(primary)
     rig.migrate("verify", replica)
-    follower.kill()
-    follower.wait()
+    follower.end()
     primary.require("RPUSH", "jobs", "a")
     follower = rig.follow(replica)
     assert "is a replica" in report and "name its primary" in rig.migrate("finish", replica, code=3)

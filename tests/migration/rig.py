@@ -4,35 +4,39 @@ Redis and Valkey run with their default settings. A case changes a setting only 
 """
 
 import itertools
-import json
 import os
-import signal
-import subprocess
-import tempfile
-import threading
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
-import servers
-from resp import Connection
+from tests.lab import (
+    INSTALLED_REDIS,
+    TOOLS,
+    Connection,
+    DevCluster,
+    Process,
+    eventually,
+    memory_directory,
+    quartet_binary,
+    repeating,
+    scratch,
+    start_redis,
+)
 
 # Only a hang reaches these limits.
 LIMIT_S = int(os.environ.get("LIMIT_S", "180"))
 DEADLINE = ("--deadline", "30s")
 PROGRAMS = {
-    "redis": str(servers.INSTALLED_REDIS),
+    "redis": str(INSTALLED_REDIS),
     "debian": "/usr/bin/redis-server",
-    "valkey": str(servers.INSTALLED_REDIS.parents[2] / "valkey/bin/valkey-server"),
+    "valkey": str(TOOLS / "valkey/bin/valkey-server"),
 }
 RELEASES = {"redis": "redis-8.8", "debian": "redis-7.0", "valkey": "valkey-9.1"}
 # For the cases that send DEBUG themselves.
 DEBUG = ("--enable-debug-command", "yes")
-FIRST_PORT, LAST_PORT = map(int, os.environ.get("TEST_PORTS", "12000-29999").split("-"))
-PORTS = range(FIRST_PORT, LAST_PORT)
 
 
 def until(condition, what):
-    assert servers.wait_until(condition, LIMIT_S), f"timed out waiting until {what}"
+    assert eventually(condition, LIMIT_S), f"timed out waiting until {what}"
 
 
 def url(server):
@@ -42,15 +46,15 @@ def url(server):
 class Rig(ExitStack):
     def __init__(self, kind):
         super().__init__()
-        self.kind, self.program, self.binary = kind, PROGRAMS[kind], os.environ["QUARTET_BIN"]
-        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quartet-migration-")))
+        self.kind, self.program, self.binary = kind, PROGRAMS[kind], str(quartet_binary())
+        self.directory = scratch(self)
         self.numbers = itertools.count()
 
     def connect(self, address):
-        return self.enter_context(closing(Connection(address)))
+        return self.enter_context(Connection(address))
 
     def source(self, *options):
-        return self.connect(self.enter_context(servers.start_redis(self.program, PORTS, [*map(str, options)])))
+        return self.connect(self.enter_context(start_redis(self.program, *options)))
 
     def replica(self, primary):
         replica = self.source("--replicaof", *primary.socket.getpeername())
@@ -58,12 +62,8 @@ class Rig(ExitStack):
         return replica
 
     def start_cluster(self, *options, cores=1):
-        def command(port, directory):
-            self.data = Path(directory, "data")
-            return ["env", f"QUARTET_CORES={cores}", self.binary, "dev", "--json", "--data", str(self.data), "--port", str(port), *options]
-
-        _, self.description = self.enter_context(servers.serve(command, lambda out: out.endswith("\n"), PORTS))
-        self.nodes = json.loads(self.description)["nodes"]
+        self.dev = self.enter_context(DevCluster(*options, parent=memory_directory(), QUARTET_CORES=str(cores)))
+        self.nodes, self.data = self.dev.nodes, self.dev.data
 
     def cluster(self, *options, cores=1):
         self.start_cluster(*options, cores=cores)
@@ -71,20 +71,15 @@ class Rig(ExitStack):
         return self.target
 
     def node(self, number):
-        node = self.connect(servers.addresses(self.description, "resp")[number])
+        node = self.connect(self.dev.resp(number))
         node.require("CONSISTENCY", "linearizable", "DEADLINE", 60_000)
         return node
 
     def spawn(self, *command, stdout=None, **environment):
         """Its output is in `process.log`."""
         log = self.directory / f"{next(self.numbers)}.log"
-        with log.open("wb") as file:
-            environment = {**os.environ, "QUARTET_AT": self.nodes[0]["resp"], **environment}
-            process = subprocess.Popen([*map(str, command)], stdout=stdout or file, stderr=file, env=environment)
-        process.log = log
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
+        environment = {**os.environ, "QUARTET_AT": self.nodes[0]["resp"], **environment}
+        return self.enter_context(Process(command, log, env=environment, **({"stdout": stdout} if stdout else {})))
 
     def ended(self, process, code=0):
         assert process.wait(LIMIT_S) == code, f"{process.args[1:]} exited with {process.returncode}:\n{process.log.read_text()}"
@@ -100,9 +95,8 @@ class Rig(ExitStack):
         return self.spawn(self.binary, "migrate", "follow", url(source), *words)
 
     def caught_up(self, follower):
-        until(lambda: "caught up" in follower.log.read_text() or follower.poll() is not None, "the follower has caught up")
-        assert follower.poll() is None, follower.log.read_text()
-        return follower
+        until(lambda: "caught up" in follower.running().log.read_text(), "the follower has caught up")
+        return follower.running()
 
     def follow(self, source, *words):
         return self.caught_up(self.start_follower(source, *words))
@@ -125,30 +119,7 @@ class Rig(ExitStack):
         self.ended(self.spawn(Path(self.program).with_name(Path(self.program).name.replace("server", "check-rdb")), path))
         return self.source("--dir", path.parent, "--dbfilename", path.name, *options)
 
-    @contextmanager
     def writing(self, source, commands):
-        """Sends `commands(number)` repeatedly."""
-        stop, connection = threading.Event(), self.connect(source.socket.getpeername())
-
-        def write():
-            for number in itertools.takewhile(lambda _: not stop.wait(0.002), itertools.count()):
-                connection.pipeline(commands(number))
-
-        thread = threading.Thread(target=write)
-        thread.start()
-        try:
-            yield
-        finally:
-            stop.set()
-            thread.join()
-
-
-@contextmanager
-def frozen(*pids):
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for pid in pids:
-            os.kill(pid, signal.SIGCONT)
+        """Sends `commands(number)` repeatedly. A failover may close the connection."""
+        connection, numbers = self.connect(source.socket.getpeername()), itertools.count()
+        return repeating([lambda: connection.pipeline(commands(next(numbers)))], 0.002, ignoring=(OSError,))

@@ -1,15 +1,12 @@
 """A cluster in one of several layouts, with a background load, and the requests that the tests send to it."""
 
 import itertools
-import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
-import partitioned
-from partitioned import DEADLINE_MS, HOST, Cluster, Node, wait_for
-from resp import Connection, Reply, words
+from tests.lab import DEADLINE_MS, Cluster, Node, Reply, Results, repeating, start_cluster, wait_for, words
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -44,7 +41,7 @@ def text_of(reply: Reply) -> str:
 
 def ask(node: Node, level: str, key: str, command: str, token: str = "new", deadline_ms: int = DEADLINE_MS) -> Answer:
     """Sends one command on a new connection. An error has no node."""
-    with closing(Connection((HOST, node.resp_port))) as connection:
+    with node.connect() as connection:
         reply = connection.call("WITH", key, level, "AFTER", token, "DEADLINE", deadline_ms, "META", "LINE", "DO", *command.split())
     if reply.is_error:
         return Answer(text_of(reply))
@@ -53,25 +50,20 @@ def ask(node: Node, level: str, key: str, command: str, token: str = "new", dead
 
 
 class Rig:
-    def __init__(self, name: str, layout: Layout, cluster: Cluster, keys: int) -> None:
+    def __init__(self, results: Results, name: str, layout: Layout, cluster: Cluster, keys: int) -> None:
         self.name, self.layout, self.cluster, self.keys = name, layout, cluster, keys
         self.names = (f"key:{number}" for number in itertools.count())
-        self.verdicts: list[bool] = []
+        self.results = results
 
     def report(self, what: str, failures: Sequence[str], total: int) -> None:
-        self.verdicts.append(total > 0 and not failures)
-        if self.verdicts[-1]:
-            print(f"ok {self.name}: {what} ({total})", flush=True)
-        else:
-            print(f"not ok {self.name}: {what}: {len(failures)} of {total} failed", *failures[:2], sep="\n  ", flush=True)
+        self.results.record(f"{self.name}: {what} ({total})", total and not failures, "\n  ".join([f"{len(failures)} failed", *failures[:2]]))
 
     def each(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
         with ThreadPoolExecutor(CLIENTS) as pool:
             return list(pool.map(work, items))
 
     def set(self, setting: str, value: str) -> None:
-        with closing(self.cluster.nodes[0].connect()) as connection:
-            connection.require("QUARTET", "SETTINGS", setting, value)
+        self.cluster.nodes[0].run(["QUARTET", "SETTINGS", setting, value])
 
     def isolate(self) -> None:
         self.cluster.isolate()
@@ -88,17 +80,16 @@ class Rig:
     def catch_up(self) -> None:
         """Waits until the causal requests of the last node see all strong writes, which a cut can hide."""
         mark, keys = next(self.names), [f"{{{tag}}}mark" for tag in TAGS]
-        with closing(self.cluster.nodes[0].connect()) as connection:
+        with self.cluster.nodes[0].session() as connection:
             connection.pipeline([words("SET", key, mark) for key in keys])
         wait_for("the cut", lambda: all(ask(self.cluster.victim, "causal", key, f"GET {key}").text == mark for key in keys))
 
-    def write_in_background(self, stopping: threading.Event) -> None:
+    def write_in_background(self) -> Iterator[None]:
         """Strong writes keep the cluster from being quiet, in which case causal requests would wait for the cut."""
-        with closing(self.cluster.nodes[0].connect()) as connection:
+        with self.cluster.nodes[0].session() as connection:
             for tag in itertools.cycle(TAGS):
                 connection.require("INCR", f"{{{tag}}}load")
-                if stopping.wait(LOAD_PAUSE_S):
-                    return
+                yield
 
     def place_leaders(self) -> None:
         def is_placed() -> bool:
@@ -111,16 +102,12 @@ class Rig:
 
 
 @contextmanager
-def start(binary: str, name: str, layout: Layout, keys: int) -> Iterator[Rig]:
-    with partitioned.start(binary, [f"--shards={len(TAGS)}", "--cores=2"], regions=layout.regions) as cluster, ThreadPoolExecutor(1) as pool:
-        rig, stopping = Rig(name, layout, cluster, keys), threading.Event()
-        cluster.wait_for_protocol()
+def start(results: Results, name: str, layout: Layout, keys: int) -> Iterator[Rig]:
+    options = [f"--shards={len(TAGS)} --cores=2" + (f" --region={region}" if region else "") for region in layout.regions]
+    with start_cluster(options) as cluster:
+        rig = Rig(results, name, layout, cluster, keys)
         if layout.regions[-1]:
             rig.place_leaders()
         rig.heal()
-        load = pool.submit(rig.write_in_background, stopping)
-        try:
+        with repeating([rig.write_in_background], LOAD_PAUSE_S):
             yield rig
-        finally:
-            stopping.set()
-        load.result()

@@ -4,17 +4,11 @@ Needs QUARTET_BIN. Cases whose outcome depends on timing are stories of the simu
 """
 
 import argparse
-import os
-import shutil
-import sys
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import Results, run_suite
 
-import rig
-import scenarios
-import tables
-from rig import Layout
+from . import rig, scenarios, tables
+from .rig import Layout
 
 LAYOUTS = {
     "three": Layout([None] * 3),
@@ -30,29 +24,24 @@ WITH_ALL_SHARDS = (
 WITH_SOME_SHARDS = (tables.hints, tables.healthy, scenarios.jobs)
 
 
-def main() -> int:
+def main(results: Results) -> None:
     names = sorted({test.__name__ for test in WITH_ALL_SHARDS + WITH_SOME_SHARDS})
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--layouts", nargs="+", choices=LAYOUTS, default=LAYOUTS, help="default: all")
     parser.add_argument("--only", nargs="+", choices=names, default=names, help="default: all tests")
     parser.add_argument("--keys", type=int, default=200, help="for each row and level (default: %(default)s)")
     options = parser.parse_args()
-    binary = os.environ.get("QUARTET_BIN", "")
-    if not shutil.which(binary) or options.keys < 1:
-        parser.error("QUARTET_BIN must name the quartet binary, and --keys must be at least 1")
-    verdicts = []
+    if options.keys < 1:
+        parser.error("--keys must be at least 1")
     for name in options.layouts:
         possible = WITH_SOME_SHARDS if LAYOUTS[name].lacks_shards else WITH_ALL_SHARDS
         if tests := [test for test in possible if test.__name__ in options.only]:
-            with rig.start(binary, name, LAYOUTS[name], options.keys) as started:
+            with rig.start(results, name, LAYOUTS[name], options.keys) as started:
                 for test in tests:
                     test(started)
-                verdicts += started.verdicts
-    if not verdicts:
+    if results == Results():
         parser.error("none of these tests runs in these layouts")
-    print(f"{verdicts.count(True)} passed, {verdicts.count(False)} failed, 0 skipped")
-    return int(not all(verdicts))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -4,11 +4,10 @@ import itertools
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 
-from partitioned import wait_for
-from resp import words
-from rig import TAGS, WEAK, Rig, ask, text_of
+from tests.lab import wait_for, words
+
+from .rig import TAGS, WEAK, Rig, ask, text_of
 
 BACKLOG_WRITES, BACKLOG_VALUE = 800, "x" * 4000
 DOWNLOAD_WRITES, DOWNLOAD_VALUE = 160, "x" * 100_000
@@ -36,7 +35,7 @@ def jobs(rig: Rig) -> None:
     """A strong consumer finds the data of each job of a causal producer."""
 
     def produce_and_consume(queue: str) -> str:
-        with closing(rig.cluster.victim.connect("causal")) as producer, closing(rig.cluster.nodes[0].connect()) as consumer:
+        with rig.cluster.victim.session("causal") as producer, rig.cluster.nodes[0].session() as consumer:
             producer.require("SET", f"data:{queue}", "found")
             producer.require("RPUSH", queue, "job")
             wait_for("the job", lambda: any(not consumer.require("LPOP", queue).is_nil for _ in range(5)))
@@ -68,7 +67,7 @@ def sudden_cut(rig: Rig) -> None:
     cases = list(zip(written[-rig.keys :], itertools.cycle(WEAK)))
     rig.each(lambda case: ask(victim, case[1], case[0], f"SET {case[0]} b"), cases)
     rig.heal()
-    with closing(rig.cluster.nodes[0].connect()) as connection:
+    with rig.cluster.nodes[0].session() as connection:
         found = connection.pipeline([words("GET", key) for key, _ in cases])
     failures = [f"{level}, {key}: {it}" for (key, level), it in zip(cases, found, strict=True) if it.data != b"b"]
     rig.report("here: SET $ a; cut at once; here: SET@w $ b", failures, len(cases))
@@ -77,7 +76,7 @@ def sudden_cut(rig: Rig) -> None:
 def write_backlog(rig: Rig, value: str) -> list[str]:
     """Makes causal writes in one session of the isolated node. Returns the counters among their keys."""
     keys = list(itertools.islice(rig.names, BACKLOG_WRITES))
-    with closing(rig.cluster.victim.connect("causal")) as till:
+    with rig.cluster.victim.session("causal") as till:
         for number, key in enumerate(keys):
             till.require(*(("SET", key, value) if number % 10 else ("INCR", key)))
     return keys[::10]
@@ -89,8 +88,7 @@ def brief_return(rig: Rig) -> None:
     first, second = cluster.majority[:2]
 
     def read_and_write(key: str) -> list[str]:
-        with closing(first.connect()) as connection:
-            connection.require("CONSISTENCY", "linearizable", "DEADLINE", STRONG_DEADLINE_MS)
+        with first.session(deadline_ms=STRONG_DEADLINE_MS) as connection:
             replies = [connection.call("GET", key), connection.call("SET", f"mine:{key}", 1)]
         read = ask(first, "linearizable", key, f"GET {key}")
         write = ask(second, "linearizable", f"mine:{key}", f"SET mine:{key} 2", read.token, STRONG_DEADLINE_MS)
@@ -101,7 +99,7 @@ def brief_return(rig: Rig) -> None:
     counters = write_backlog(rig, BACKLOG_VALUE)
     cluster.heal()
     cluster.delay(RETURN_ROUND_TRIP_MS)
-    with closing(first.connect("eventual")) as observer:
+    with first.session("eventual") as observer:
         wait_for("the first writes", lambda: int(observer.require("EXISTS", *counters).data) > 1)
         cluster.victim.kill()
         cluster.wait_for_failover()
@@ -110,7 +108,7 @@ def brief_return(rig: Rig) -> None:
     rig.report(f"strong clients work after a return that delivered {arrived} counters", failures, len(counters))
     cluster.restart_victim()
     rig.heal()
-    with closing(first.connect()) as connection:
+    with first.session() as connection:
         values = connection.require("MGET", *counters).items
     rig.report("the next return delivers the rest", [str(it) for it in values if it.data != b"1"], len(values))
 
@@ -122,7 +120,7 @@ def second_outage(rig: Rig) -> None:
     wait_for("stable reads", lambda: cluster.victim.metric("stable_reads"))
     rig.isolate()
     write_backlog(rig, "x")
-    with closing(cluster.nodes[0].connect()) as office:
+    with cluster.nodes[0].session() as office:
         # One shard takes seconds to catch up, so the cut stands still while the others advance.
         for key in itertools.islice(rig.names, DOWNLOAD_WRITES):
             office.require("SET", f"{{a}}{key}", DOWNLOAD_VALUE)
@@ -133,7 +131,7 @@ def second_outage(rig: Rig) -> None:
     wait_for("the cut to reach all shards", lambda: cluster.victim.status()["stable_reads"]["status"] != "starting")
     rig.catch_up()
     rig.isolate()
-    with closing(cluster.victim.connect("causal")) as till:
+    with cluster.victim.session("causal") as till:
         # The background load has stopped at another time in each shard.
         replies = [till.call("INCR", f"{{{tag}}}load") for tag in itertools.islice(itertools.cycle(TAGS), rig.keys)]
     rig.report("a causal session works in a second outage", [str(it) for it in replies if it.is_error], len(replies))

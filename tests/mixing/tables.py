@@ -3,14 +3,13 @@
 import binascii
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing
 from dataclasses import dataclass
 
-import rows
-from partitioned import Node
-from resp import Connection, Reply, words
-from rig import WEAK, Rig, ask, text_of
-from rows import Row
+from tests.lab import Connection, Node, Reply, words
+
+from . import rows
+from .rig import WEAK, Rig, ask, text_of
+from .rows import Row
 
 DAY_S = 86_400
 PROMPT_MS = 1000
@@ -37,10 +36,8 @@ class Table:
             for number in range(rig.keys)
             for level in (["causal"] if row.passes_token else levels)
         ]
-        with closing(self.cluster.nodes[0].connect()) as connection:
-            replies = connection.pipeline([words(*it.row.setup.replace("$", it.key).split()) for it in self.cases if it.row.setup])
-        if errors := [reply for reply in replies if reply.is_error]:
-            raise ConnectionError(f"cannot write the initial values: {errors[0]}")
+        with self.cluster.nodes[0].session() as connection:
+            connection.require_all([it.row.setup.replace("$", it.key) for it in self.cases if it.row.setup])
 
     def nodes(self, number: int) -> dict[str, Node]:
         nodes, majority = self.cluster.nodes, self.cluster.majority
@@ -64,7 +61,7 @@ class Table:
                 case.failure = f"{step} was served by node {answer.node}"
 
     def check(self, phase: str) -> None:
-        with closing(self.cluster.nodes[0].connect()) as connection:
+        with self.cluster.nodes[0].session() as connection:
             for row in dict.fromkeys(case.row for case in self.cases):
                 cases = [case for case in self.cases if case.row == row]
                 read_results(connection, row, cases)

@@ -1,11 +1,11 @@
 """The Redis exporter of Prometheus scrapes a node over TLS, as a user with few permissions."""
 
 import re
-from contextlib import closing
 
-from nodes import HOST, PASSWORD, Cluster
-from prometheus import HTTP, spawn
-from waiting import LIMIT_S, wait_until
+from tests.lab import HOST, LIMIT_S, free_port, wait_for
+
+from .nodes import PASSWORD, MonitoredCluster
+from .prometheus import HTTP, spawn
 
 # Samples that must be positive.
 POSITIVE = [
@@ -22,14 +22,14 @@ POSITIVE = [
 ]
 
 
-def check(cluster: Cluster, port: int) -> None:
-    node = cluster.nodes[0]
+def check(cluster: MonitoredCluster) -> None:
+    node, port = cluster.nodes[0], free_port()
     cluster.change("SET", "exported", "text")
-    with closing(node.connect()) as connection:
+    with node.connect() as connection:
         for _ in range(10):
             connection.call("GET", "exported")
         assert connection.call("LPUSH", "exported", "item").is_error
-    options = [f"-web.listen-address={HOST}:{port}", f"-redis.addr=rediss://{node.address}"]
+    options = [f"-web.listen-address={HOST}:{port}", f"-redis.addr=rediss://{node.at}"]
     options += ["-redis.user=exporter", f"-tls-ca-cert-file={cluster.ca}"]
     spawn(cluster, "prometheus-redis-exporter", options, REDIS_PASSWORD=PASSWORD)
 
@@ -37,7 +37,7 @@ def check(cluster: Cluster, port: int) -> None:
         with HTTP.open(f"http://{HOST}:{port}/metrics", timeout=LIMIT_S) as response:
             return dict(re.findall(r"^(redis_.*) (\S+)$", response.read().decode(), re.MULTILINE))
 
-    wait_until("the exporter", scrape)
+    wait_for("the exporter", scrape)
     samples = scrape()
     errors = {name: value for name, value in samples.items() if "last_scrape_error" in name}
     assert errors == {'redis_exporter_last_scrape_error{err=""}': "0"}, errors
@@ -45,5 +45,5 @@ def check(cluster: Cluster, port: int) -> None:
     assert not missing, f"missing or zero: {missing}"
     log = (cluster.directory / "prometheus-redis-exporter.log").read_text()
     assert "level=error" not in log, log
-    denials = [entry for entry in node.require("ACL", "LOG").items if b"exporter" in entry.leaves()]
+    denials = [entry for entry in node.run("ACL LOG") if b"exporter" in entry]
     assert not denials, f"the exporter needs more permissions: {denials[0]}"

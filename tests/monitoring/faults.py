@@ -5,18 +5,17 @@ import re
 import secrets
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from nodes import MEMORY_LIMIT_BYTES, OPEN_FILES, Cluster, Node
-from package import ROOT
-from prometheus import Alert, Prometheus
-from waiting import repeating, wait_until
+from tests.lab import HOST, ROOT, Connection, Node, repeating, wait_for
+
+from .nodes import MEMORY_LIMIT_BYTES, OPEN_FILES, MonitoredCluster, audit_log
+from .prometheus import Alert, Prometheus
 
 CLUSTER_UNAVAILABLE = ("QuartetClusterUnavailable", "")
 UNDER_REPLICATED = ("QuartetShardsUnderReplicated", "")
@@ -28,25 +27,25 @@ class Expected(NamedTuple):
     silent: tuple[Alert, ...] = ()
 
 
-def two_nodes_die(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+def two_nodes_die(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     survivor, second, first = cluster.nodes
     first.kill()
-    yield Expected({("QuartetNodeUnavailable", first.instance), UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
+    yield Expected({("QuartetNodeUnavailable", first.http_at), UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
     second.kill()
-    yield Expected({CLUSTER_UNAVAILABLE, ("QuartetRequestsFailing", survivor.instance)})
+    yield Expected({CLUSTER_UNAVAILABLE, ("QuartetRequestsFailing", survivor.http_at)})
     first.start()
     second.start()
 
 
-def a_node_is_isolated(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+def a_node_is_isolated(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     node = cluster.nodes[2]
     cluster.change("QUARTET", "FAULT", "ISOLATE", node.status()["node"])
     names = ["QuartetNodeUnavailable", "QuartetRequestsFailing", "QuartetWritesUnresolved"]
-    yield Expected({(name, node.instance) for name in names} | {UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
+    yield Expected({(name, node.http_at) for name in names} | {UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
     cluster.change("QUARTET", "FAULT", "HEAL")
 
 
-def resources_run_out_and_a_link_fails(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+def resources_run_out_and_a_link_fails(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     first, second, third = cluster.nodes
     ballast: list[str] = []
     while first.status()["data_bytes"] < 0.93 * MEMORY_LIMIT_BYTES:
@@ -54,90 +53,89 @@ def resources_run_out_and_a_link_fails(cluster: Cluster, _: Prometheus) -> Itera
         # Long runs of zeros take no memory.
         cluster.change("SET", ballast[-1], b"x" * (MEMORY_LIMIT_BYTES // 100))
     cluster.change("QUARTET", "FAULT", "CUT", first.status()["node"], second.status()["node"])
-    filler = second.disk / "filler"
+    filler = second.data.parent / "filler"
     with filler.open("wb") as file:
-        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(second.disk).free - (200 << 20))
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(second.data.parent).free - (200 << 20))
     with ExitStack() as leaked:
         with suppress(OSError):
             for _attempt in range(OPEN_FILES):
                 leaked.callback(third.connect().close)
-        with repeating([lambda: leaked.callback(third.connect().close)], pause_s=0.2):
+        with repeating([lambda: leaked.callback(third.connect().close)], 0.2, ignoring=(OSError,)):
             firing = {
-                ("QuartetMemoryHigh", first.instance),
-                ("QuartetDiskSpaceLow", second.instance),
-                ("QuartetConnectionLimitReached", third.instance),
+                ("QuartetMemoryHigh", first.http_at),
+                ("QuartetDiskSpaceLow", second.http_at),
+                ("QuartetConnectionLimitReached", third.http_at),
                 ("QuartetHealthCheckFailing", "link_down"),
             }
-            yield Expected(firing, (("QuartetDiskSpaceLow", first.instance),))
+            yield Expected(firing, (("QuartetDiskSpaceLow", first.http_at),))
     filler.unlink()
     cluster.change("QUARTET", "FAULT", "HEAL")
     cluster.change("DEL", *ballast)
 
 
-def handshakes_and_the_audit_log_fail(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+def handshakes_and_the_audit_log_fail(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     node = cluster.nodes[0]
 
     def distrust() -> None:
-        host, port = node.address.rsplit(":", 1)
-        with socket.create_connection((host, int(port))) as stream, suppress(ssl.SSLError):
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(stream, server_hostname=host)
+        with suppress(ssl.SSLError):
+            Connection((HOST, node.ports[0]), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
-    node.audit_log.unlink()
-    node.audit_log.symlink_to("/dev/full")
+    audit_log(node).unlink()
+    audit_log(node).symlink_to("/dev/full")
     node.process.send_signal(signal.SIGHUP)
-    with repeating([distrust, lambda: node.require("CONFIG", "SET", "timeout", 0)], pause_s=0.1):
-        yield Expected({("QuartetTlsHandshakesFailing", node.instance), ("QuartetAuditRecordsDropped", node.instance)})
-    node.audit_log.unlink()
+    with repeating([distrust, lambda: node.run("CONFIG SET timeout 0")], 0.1, ignoring=(OSError,)):
+        yield Expected({("QuartetTlsHandshakesFailing", node.http_at), ("QuartetAuditRecordsDropped", node.http_at)})
+    audit_log(node).unlink()
     node.process.send_signal(signal.SIGHUP)
 
 
-def disks_are_slow(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+def disks_are_slow(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     library = cluster.directory / "slow_sync.so"
     source = ROOT / "crates/cli/tests/e2e/support/slow_sync.c"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
     # Every quorum then includes a slow disk.
     slow = cluster.nodes[1:]
     for node in slow:
-        node.stop()
+        cluster.stop(node)
         node.start(LD_PRELOAD=str(library), SLOW_SYNC_MS="250")
         cluster.wait_until_ready()
-    firing = {("QuartetDiskSlow", node.instance) for node in slow}
-    yield Expected(firing | {("QuartetRequestsSlow", cluster.nodes[0].instance)})
+    firing = {("QuartetDiskSlow", node.http_at) for node in slow}
+    yield Expected(firing | {("QuartetRequestsSlow", cluster.nodes[0].http_at)})
     for node in slow:
-        node.stop()
+        cluster.stop(node)
         node.start()
         cluster.wait_until_ready()
 
 
-def memory_is_corrupt_and_a_node_crashes(cluster: Cluster, prometheus: Prometheus) -> Iterator[Expected]:
+def memory_is_corrupt_and_a_node_crashes(cluster: MonitoredCluster, prometheus: Prometheus) -> Iterator[Expected]:
     _, corrupt, crashing = cluster.nodes
     key, value = "{corrupt}:original", secrets.token_hex(32).encode()
     cluster.change("SET", key, value)
-    with closing(corrupt.connect()) as connection:
-        wait_until("the value", lambda: connection.call("GET@eventual", key).data == value)
+    with corrupt.connect() as connection:
+        wait_for("the value", lambda: connection.call("GET@eventual", key).data == value)
     flip_bit(corrupt, value)
     # A replica hashes only what it writes, so the value must be copied within its shard.
     cluster.change("COPY", key, "{corrupt}:copy", "REPLACE")
-    yield Expected({("QuartetReplicasDiverged", corrupt.instance)})
+    yield Expected({("QuartetReplicasDiverged", corrupt.http_at)})
     cluster.wait_until_ready()
 
-    restarting = ("QuartetNodeRestarting", crashing.instance)
+    restarting = ("QuartetNodeRestarting", crashing.http_at)
 
     def crash_once_more() -> bool:
         crash(crashing, prometheus)
         return restarting in prometheus.active()
 
-    wait_until("enough crashes", crash_once_more)
+    wait_for("enough crashes", crash_once_more)
     yield Expected({restarting})
 
 
 def crash(node: Node, prometheus: Prometheus) -> None:
     """Kills and starts the node, and waits for a scrape of the new process."""
-    series = f'quartet_start_time_seconds{{instance="{node.instance}"}}'
+    series = f'quartet_start_time_seconds{{instance="{node.http_at}"}}'
     node.kill()
-    wait_until("a failed scrape", lambda: not prometheus.query(series))
+    wait_for("a failed scrape", lambda: not prometheus.query(series))
     node.start()
-    wait_until("a scrape", lambda: prometheus.query(series))
+    wait_for("a scrape", lambda: prometheus.query(series))
 
 
 def flip_bit(node: Node, value: bytes) -> None:

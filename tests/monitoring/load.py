@@ -4,12 +4,13 @@ import base64
 import http.client
 import itertools
 import socket
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, closing
+from functools import partial
 
-from nodes import HOST, PASSWORD, Cluster, Node
-from resp import Connection
-from waiting import LIMIT_S, repeating
+from tests.lab import HOST, LIMIT_S, Node, repeating
+
+from .nodes import PASSWORD, MonitoredCluster
 
 WORK = [
     "SET {key} 1 PX 500",
@@ -46,48 +47,32 @@ HTTP_MISTAKES = [
 CLIENTS_PER_NODE = 4
 
 
-@contextmanager
-def working(cluster: Cluster) -> Iterator[None]:
+def working(cluster: MonitoredCluster) -> AbstractContextManager[None]:
     """Runs reads and writes at all levels on all nodes."""
-    connections: dict[str, Connection] = {}
 
-    def client(node: Node, key: str) -> Callable[[], None]:
-        commands = itertools.cycle(WORK)
+    def client(number: int, node: Node) -> Iterator[None]:
+        with node.connect(user="shop") as connection:
+            connection.require("CONSISTENCY", "linearizable", "DEADLINE", 2000)
+            for line in itertools.cycle(WORK):
+                connection.pipeline([line.format(key=f"shop:{number}")])
+                yield
 
-        def send_next() -> None:
-            if key not in connections:
-                connections[key] = node.connect("shop")
-                connections[key].require("CONSISTENCY", "linearizable", "DEADLINE", 2000)
-            try:
-                connections[key].call(*next(commands).format(key=key).split())
-            except OSError:
-                connections.pop(key).close()
-                raise
-
-        return send_next
-
-    nodes = cluster.nodes * CLIENTS_PER_NODE
-    try:
-        with repeating([client(node, f"shop:{it}") for it, node in enumerate(nodes)], pause_s=0.1):
-            yield
-    finally:
-        for connection in connections.values():
-            connection.close()
+    return repeating([partial(client, *pair) for pair in enumerate(cluster.nodes * CLIENTS_PER_NODE)], 0.1, ignoring=(OSError,))
 
 
 def make_mistakes(node: Node) -> None:
-    with closing(node.connect("shop")) as connection:
+    with node.connect(user="shop") as connection:
         for mistake in MISTAKES:
             reply = connection.call(*mistake.split())
             assert reply.is_error, f"{mistake} returned {reply}"
         # This is slow by the client's own choice.
         connection.call("BLPOP", "shop:list", "0.3")
         assert connection.call("AUTH", "shop", "wrong").is_error
-    with socket.create_connection((HOST, node.port), LIMIT_S) as plaintext:
+    with socket.create_connection((HOST, node.ports[0]), LIMIT_S) as plaintext:
         plaintext.sendall(b"PING\r\n")
         assert b"requires TLS" in plaintext.recv(1024)
     login = {"Authorization": "Basic " + base64.b64encode(f"shop:{PASSWORD}".encode()).decode()}
-    web = http.client.HTTPSConnection(node.instance, timeout=LIMIT_S, context=node.cluster.tls)
+    web = http.client.HTTPSConnection(node.http_at, timeout=LIMIT_S, context=node.tls)
     with closing(web):
         for method, path, status in HTTP_MISTAKES:
             web.request(method, path, headers=login)

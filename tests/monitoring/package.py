@@ -2,9 +2,9 @@
 
 import json
 import re
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.lab import ROOT
+
 PACKAGE = ROOT / "packaging/monitoring"
 
 

@@ -11,9 +11,10 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from nodes import HOST, PASSWORD, Cluster
-from package import PACKAGE, ROOT
-from waiting import LIMIT_S, wait_until
+from tests.lab import HOST, LIMIT_S, ROOT, Process, wait_for
+
+from .nodes import PASSWORD, MonitoredCluster
+from .package import PACKAGE
 
 TOOLS = Path(os.environ.get("PROMETHEUS_TOOLS", ROOT / "target/gate/prometheus/usr/bin")).resolve()
 # Durations are divided by this.
@@ -37,21 +38,18 @@ def promtool(*arguments: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def spawn(cluster: Cluster, program: str, options: list[str], **environment: str) -> None:
+def spawn(cluster: MonitoredCluster, program: str, options: list[str], **environment: str) -> None:
     """Starts a program that runs until the cluster is removed."""
-    with (cluster.directory / f"{program}.log").open("ab") as log:
-        process = subprocess.Popen([TOOLS / program, *options], stdout=log, stderr=log, env=environment)
-    cluster.stack.callback(process.wait)
-    cluster.stack.callback(process.kill)
+    cluster.stack.enter_context(Process([TOOLS / program, *options], cluster.directory / f"{program}.log", env=environment))
 
 
-def configure(cluster: Cluster, directory: Path) -> Path:
+def configure(cluster: MonitoredCluster, directory: Path) -> Path:
     directory.mkdir()
     shutil.copy(cluster.ca, directory / "quartet-ca.crt")
     (directory / "quartet-password").write_text(PASSWORD)
     (directory / "alerts.yml").write_text(scale((PACKAGE / "alerts.yml").read_text()))
     example = scale((PACKAGE / "prometheus.yml").read_text())
-    targets = json.dumps([node.instance for node in cluster.nodes])
+    targets = json.dumps([node.http_at for node in cluster.nodes])
     config, count = re.subn(r"targets: \[.*\]", f"targets: {targets}", example)
     assert count == example.count("targets:") == 1, "the example must have one list of targets"
     (directory / "prometheus.yml").write_text(config)
@@ -59,7 +57,7 @@ def configure(cluster: Cluster, directory: Path) -> Path:
 
 
 class Prometheus:
-    def __init__(self, cluster: Cluster, port: int) -> None:
+    def __init__(self, cluster: MonitoredCluster, port: int) -> None:
         self.url = f"http://{HOST}:{port}/api/v1"
         self.started = time.time()
         config = configure(cluster, cluster.directory / "prometheus")
@@ -68,7 +66,7 @@ class Prometheus:
         options += [f"--web.listen-address={HOST}:{port}"]
         options += [f"--query.lookback-delta={300 // SPEEDUP}s"]
         spawn(cluster, "prometheus", options)
-        wait_until("a scrape of all nodes", lambda: len(self.query("up == 1")) == 3)
+        wait_for("a scrape of all nodes", lambda: len(self.query("up == 1")) == 3)
 
     def get(self, path: str, **parameters: str | float) -> dict[str, Any]:
         url = f"{self.url}/{path}?{urllib.parse.urlencode(parameters)}"

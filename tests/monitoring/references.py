@@ -1,11 +1,11 @@
-#!/usr/bin/env python3
 """Checks the alerts and the Grafana dashboard against the documentation. It starts no process."""
 
 import re
-import sys
 from collections.abc import Iterator
 
-from package import PACKAGE, ROOT, alerts, panel_queries
+from tests.lab import ROOT, Results, run_suite
+
+from .package import PACKAGE, alerts, panel_queries
 
 RUNBOOKS = "docs/operations/monitoring.md"
 BASE_URL = '{{ or $externalLabels.runbook_base_url "' + RUNBOOKS + '" }}'
@@ -49,15 +49,10 @@ def incomplete_alerts() -> Iterator[str]:
         yield from (f"{name} needs {what}" for what, is_met in needs.items() if not is_met)
 
 
-def main() -> int:
-    results = [list(unknown_metrics()), list(incomplete_alerts())]
-    for problems in results:
-        for problem in problems:
-            print(f"not ok {problem}")
-    failed = sum(map(bool, results))
-    print(f"{len(results) - failed} passed, {failed} failed, 0 skipped")
-    return int(bool(failed))
+def main(results: Results) -> None:
+    for problems in (list(unknown_metrics()), list(incomplete_alerts())):
+        results.check(not problems, "\n  ".join(problems))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

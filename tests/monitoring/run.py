@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests packaging/monitoring with a real Prometheus and three nodes of QUARTET_BIN. It needs root.
 
 A rolling restart and the mistakes of clients must fire no alert. Then each alert must fire under a
@@ -10,25 +9,18 @@ prometheus-redis-exporter must be in target/gate/prometheus/usr/bin (or PROMETHE
 
 import argparse
 import math
-import os
-import sys
-import tempfile
 import time
-import traceback
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import partial
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "differential"))
+from tests.lab import Inconclusive, Results, free_port, print_logs, repeating, run_suite, wait_for
 
-import exporter
-import load
-from faults import FAULTS, Expected
-from nodes import Cluster
-from package import alerts, panel_queries, variable_queries
-from prometheus import SPEEDUP, Alert, Prometheus, promtool
-from waiting import repeating, wait_until
+from . import exporter, load
+from .faults import FAULTS, Expected
+from .nodes import MonitoredCluster
+from .package import alerts, panel_queries, variable_queries
+from .prometheus import SPEEDUP, Alert, Prometheus, promtool
 
 BACKUP_OVERDUE = ("QuartetBackupOverdue", "")
 # The longest `for` plus the range of a rate. By then a lasting cause has fired its alert.
@@ -38,24 +30,20 @@ RESTART_ALLOWANCE_S = 4 * 60 / SPEEDUP
 VARIABLES = {"$cluster": "main", "$instance": ".*", "$__rate_interval": "6s"}
 
 
-class Inconclusive(Exception):
-    """The machine was too slow to set up what the test needs."""
-
-
 def unit_tests() -> None:
     promtool("check", "rules", "alerts.yml")
     promtool("test", "rules", "alerts.test.yml")
 
 
 class Suite:
-    def __init__(self, cluster: Cluster, prometheus: Prometheus) -> None:
+    def __init__(self, cluster: MonitoredCluster, prometheus: Prometheus) -> None:
         self.cluster, self.prometheus = cluster, prometheus
         # The names of the alerts that have fired as expected, and cleared.
         self.proven: set[str] = set()
 
     def wait_until_quiet(self) -> None:
         self.cluster.wait_until_ready()
-        wait_until("all alerts to clear", lambda: self.prometheus.active() <= {BACKUP_OVERDUE})
+        wait_for("all alerts to clear", lambda: self.prometheus.active() <= {BACKUP_OVERDUE})
 
     def assert_none_fired(self, start: float) -> None:
         self.wait_until_quiet()
@@ -69,12 +57,12 @@ class Suite:
             # Twice, as for a new cluster secret.
             for node in self.cluster.nodes * 2:
                 stopped = time.monotonic()
-                node.stop()
-                pending = ("QuartetNodeUnavailable", node.instance)
-                wait_until(f"{pending} to be pending", partial(self.is_active, pending))
+                self.cluster.stop(node)
+                pending = ("QuartetNodeUnavailable", node.http_at)
+                wait_for(f"{pending} to be pending", partial(self.is_active, pending))
                 node.start()
                 self.cluster.wait_until_ready()
-                wait_until(f"{pending} to clear", partial(self.is_inactive, pending))
+                wait_for(f"{pending} to clear", partial(self.is_inactive, pending))
                 longest_s = max(longest_s, time.monotonic() - stopped)
             if longest_s > RESTART_ALLOWANCE_S:
                 raise Inconclusive(f"a restart took {longest_s * SPEEDUP:.0f} s of the alerts' time")
@@ -96,7 +84,7 @@ class Suite:
         assert self.prometheus.query('rate(quartet_requests_total{outcome="error"}[30s]) > 0')
         self.assert_none_fired(start)
 
-    def fault(self, cause: Callable[[Cluster, Prometheus], Iterator[Expected]]) -> None:
+    def fault(self, cause: Callable[[MonitoredCluster, Prometheus], Iterator[Expected]]) -> None:
         fired: set[Alert] = set()
         with load.working(self.cluster):
             for expected in cause(self.cluster, self.prometheus):
@@ -106,15 +94,15 @@ class Suite:
         self.proven |= {name for name, _ in fired}
 
     def wait_for(self, expected: Expected) -> None:
-        wait_until(f"{expected.firing} to fire", lambda: expected.firing <= self.prometheus.firing())
+        wait_for(f"{expected.firing} to fire", lambda: expected.firing <= self.prometheus.firing())
         wrong = self.prometheus.firing().intersection(expected.silent)
         assert not wrong, f"{wrong} must not fire"
 
     def backups_stop(self) -> None:
         for _ in ["before the first backup", "after the backups have stopped"]:
             self.wait_for(Expected({BACKUP_OVERDUE}))
-            with repeating([self.cluster.back_up], pause_s=1):
-                wait_until("a backup to clear the alert", partial(self.is_inactive, BACKUP_OVERDUE))
+            with repeating([self.cluster.back_up], 1):
+                wait_for("a backup to clear the alert", partial(self.is_inactive, BACKUP_OVERDUE))
         self.proven.add(BACKUP_OVERDUE[0])
 
     def every_alert_has_fired(self) -> None:
@@ -135,40 +123,17 @@ class Suite:
         print(f"{len(queries)} queries returned data")
 
 
-def run(tests: dict[str, Callable[[], None]]) -> tuple[int, int, int]:
-    """The numbers of tests that passed, failed and were skipped."""
-    passed = 0
-    for name, test in tests.items():
-        start = time.monotonic()
-        try:
-            test()
-        except Inconclusive as reason:
-            print(f"skipped {name}: {reason}", flush=True)
-        except Exception:  # noqa: BLE001 - the caller reports the state of the cluster
-            print(f"not ok {name}\n{traceback.format_exc()}")
-            return passed, 1, len(tests) - passed - 1
-        else:
-            print(f"ok {name} ({time.monotonic() - start:.0f} s)", flush=True)
-            passed += 1
-    return passed, 0, len(tests) - passed
-
-
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--port", type=int, default=11_600, help="the first of eleven ports")
     parser.add_argument("only", nargs="*", help="the names of the tests to run; default: all")
     options = parser.parse_args()
-    binary = Path(os.environ.get("QUARTET_BIN", "")).resolve()
-    if not binary.is_file():
-        parser.error("QUARTET_BIN must name the quartet binary")
 
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-monitoring-")))
-        cluster = Cluster(stack, binary, directory, options.port)
-        suite = Suite(cluster, Prometheus(cluster, options.port + 9))
+        cluster = MonitoredCluster(stack)
+        suite = Suite(cluster, Prometheus(cluster, free_port()))
         tests: dict[str, Callable[[], None]] = {
             "unit_tests": unit_tests,
-            "exporter": partial(exporter.check, cluster, options.port + 10),
+            "exporter": partial(exporter.check, cluster),
             "rolling_restart": suite.rolling_restart,
             "client_mistakes": suite.client_mistakes,
             **{fault.__name__: partial(suite.fault, fault) for fault in FAULTS},
@@ -178,14 +143,16 @@ def main() -> int:
         }
         if options.only - tests.keys():
             parser.error(f"the tests are {', '.join(tests)}")
-        passed, failed, skipped = run({name: tests[name] for name in options.only or tests})
-        if failed:
-            for log in sorted(directory.glob("*.log")):
-                print(f"The end of {log.name}:", *log.read_text().splitlines()[-20:], sep="\n")
-            print(f"Active alerts: {suite.prometheus.active()}; firing: {suite.prometheus.firing()}")
-    print(f"{passed} passed, {failed} failed, {skipped} skipped")
-    return failed
+        chosen = options.only or tests
+        for name in chosen:
+            with results.case(name):
+                tests[name]()
+            if results.failed:
+                results.skipped = len(chosen) - results.passed - 1
+                print_logs(cluster.directory.glob("*.log"))
+                print(f"Active alerts: {suite.prometheus.active()}; firing: {suite.prometheus.firing()}")
+                return
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

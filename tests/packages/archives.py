@@ -6,7 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.lab import ROOT
+
 PIP = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check")
 STEP_LIMIT_S = 600
 
@@ -36,6 +37,7 @@ def install_python(scratch: Path) -> Path:
     options = ("--no-index", "--no-deps", "--root-user-action=ignore", "--target", user)
     run(user, *PIP, "install", *options, *source.glob("*.whl"))
     shutil.copy(source / "pyproject.toml", user)
+    shutil.copytree(ROOT / "tests/lab", user / "tests/lab")
     for path in (ROOT / "examples/shop").glob("*.py"):
         shutil.copy(path, user / "tests")
     return user

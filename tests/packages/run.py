@@ -10,18 +10,14 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from archives import ROOT, install_python, install_typescript, node_modules, run
+from tests.lab import DevCluster
 
-sys.path.insert(0, str(ROOT / "tests/clients"))
-from cluster import Cluster
+from .archives import install_python, install_typescript, node_modules, run
 
 
 def run_on_cluster(directory: Path, *command: str | Path) -> None:
-    cluster = Cluster(options=["--shards", "3"])
-    try:
+    with DevCluster("--shards", 3) as cluster:
         run(directory, *command, QUARTET_NODES=json.dumps(cluster.nodes))
-    finally:
-        cluster.stop()
 
 
 def test_python(scratch: Path, slow: bool) -> None:

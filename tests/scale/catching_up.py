@@ -2,13 +2,13 @@
 
 import os
 import re
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from partitioned import Node, wait_for
-from rig import MIB, Load, Rig, fill, names, require, resident_bytes, start, writing
+from tests.lab import MIB, Cluster, Node, output, wait_for
+
+from .rig import Load, fill, names, require, start, writing
 
 PERCENT = int(os.environ.get("SCALE_PERCENT", "100"))
 VALUE_BYTES, WRITES_PER_SECOND = 20_000, 50
@@ -21,22 +21,16 @@ def store(node: Node, database: int, full_bytes: int, value_bytes: int = VALUE_B
     return keys
 
 
-def wait_for_replicas(rig: Rig) -> None:
-    """Waits until all replicas have what any has now."""
-    goals = [goal for node in rig.nodes for goal in node.applied().items()]
-    wait_for("the replicas", lambda: all(own.get(shard, index) >= index for own in map(Node.applied, rig.nodes) for shard, index in goals))
-
-
 def require_no_failure(load: Load) -> None:
     require(load.written_bytes and not load.errors, f"{len(load.errors)} writes failed beside {load.written_bytes // MIB} MiB {load.errors[:1]}")
 
 
 @contextmanager
-def large_shard() -> Iterator[tuple[Rig, Load, int]]:
+def large_shard() -> Iterator[tuple[Cluster, Load, int]]:
     """Three nodes with 1.5 GB in database 1, which gets 1 MB of writes a second. Also yields the size."""
     with start(["--cores=2"] * 3) as rig:
         keys = store(rig.nodes[0], 1, 1_500_000_000)
-        wait_for_replicas(rig)
+        rig.wait_for_replicas()
         with writing(rig.nodes[0], 1, keys, VALUE_BYTES, WRITES_PER_SECOND) as load:
             yield rig, load, len(keys) * VALUE_BYTES
         require_no_failure(load)
@@ -46,32 +40,32 @@ def a_short_stop_costs_only_the_missed_writes() -> None:
     with large_shard() as (rig, load, _):
         before = load.written_bytes
         rig.stop(rig.victim)
-        wait_for("three seconds of writes", lambda: load.written_bytes - before >= 3 * WRITES_PER_SECOND * VALUE_BYTES)
+        wait_for("three seconds of writes", lambda: load.written_bytes - before >= 3 * WRITES_PER_SECOND * VALUE_BYTES, rig.limit_s)
         rig.victim.start()
-        wait_for("the restarted node", lambda: rig.victim.status()["ready"] or rig.victim.metric("snapshots_received_bytes_total") > 100 * MIB)
+        wait_for("the restarted node", lambda: rig.victim.status()["ready"] or rig.victim.metric("snapshots_received_bytes_total") > 100 * MIB, rig.limit_s)
         fetched = int(re.findall(r'peer_bytes_total{direction="in"} (\d+)', rig.victim.get("/metrics"))[0])
         missed = load.written_bytes - before
         require(fetched <= 3 * missed, f"the node received {fetched / 1e6:.1f} MB for {missed / 1e6:.1f} MB of writes")
 
 
-def require_one_copy(rig: Rig, node: Node, data_bytes: int, what: str) -> None:
+def require_one_copy(rig: Cluster, node: Node, data_bytes: int, what: str) -> None:
     def copies() -> float:
         return node.metric("snapshots_received_bytes_total") / data_bytes
 
-    wait_for(what, lambda: copies() > 1.1 or (node.status()["ready"] and node.status()["data_bytes"] >= data_bytes))
+    wait_for(what, lambda: copies() > 1.1 or (node.status()["ready"] and node.status()["data_bytes"] >= data_bytes), rig.limit_s)
     if copies() <= 1.1:
-        wait_for_replicas(rig)
-    require(1 <= copies() <= 1.1, f"{what} took {copies():.2f} copies, and at most {resident_bytes(node, is_peak=True) // MIB} MiB")
+        rig.wait_for_replicas()
+    require(1 <= copies() <= 1.1, f"{what} took {copies():.2f} copies, and at most {node.process.memory_bytes('VmHWM') // MIB} MiB")
 
 
 def a_rebuild_and_a_move_take_one_snapshot_each() -> None:
     with large_shard() as (rig, _, data_bytes):
         rig.stop(rig.victim)
-        subprocess.run([rig.binary, "rebuild", rig.directory / str(rig.victim.resp_port)], check=True, capture_output=True)
+        output(rig.victim.binary, "rebuild", rig.victim.data, limit_s=None)
         rig.victim.start()
         require_one_copy(rig, rig.victim, data_bytes, "the rebuild")
-        added = rig.add("--cores=2")
-        drained = rig.run(rig.nodes[0], "drain", str(rig.victim_id))
+        added = rig.join("--cores=2")
+        drained = rig.nodes[0].cli("drain", rig.victim_id, limit_s=None)
         require(drained.returncode == 0, f"the drain exited with {drained.returncode} {drained.stderr[-200:] if drained.returncode else ''}")
         require_one_copy(rig, added, data_bytes, "the move")
 
@@ -82,12 +76,12 @@ def a_returning_node_stays_within_the_documented_memory() -> None:
     for workers in (1, 8):
         with start([f"--cores={workers} --memory-limit={limit_bytes}"] * 3) as rig:
             store(rig.nodes[0], 0, 295 * MIB)
-            wait_for_replicas(rig)
+            rig.wait_for_replicas()
             rig.stop(rig.victim)
             keys = store(rig.nodes[0], 0, 295 * MIB)
             with writing(rig.nodes[0], 0, keys, VALUE_BYTES, WRITES_PER_SECOND) as load:
                 rig.resume(rig.victim)
-            peak_bytes, data_bytes = resident_bytes(rig.victim, is_peak=True), rig.victim.status()["data_bytes"]
+            peak_bytes, data_bytes = rig.victim.process.memory_bytes("VmHWM"), rig.victim.status()["data_bytes"]
             figures = f"{peak_bytes // MIB} of {allowed_bytes // MIB} MiB, for {data_bytes // MIB} MiB of data"
             require(peak_bytes <= allowed_bytes, f"with --cores={workers}, the peak is {figures}")
             require_no_failure(load)
@@ -97,7 +91,7 @@ def gigabytes_go_through_a_rolling_restart_and_a_backup() -> None:
     with start(["--cores=2"] * 3) as rig:
         value_bytes = 5 * VALUE_BYTES
         keys = [store(rig.nodes[0], database, size, value_bytes) for database, size in enumerate((400_000_000, 3_600_000_000))]
-        wait_for_replicas(rig)
+        rig.wait_for_replicas()
 
         @contextmanager
         def writes_at(node: Node) -> Iterator[None]:
@@ -111,9 +105,9 @@ def gigabytes_go_through_a_rolling_restart_and_a_backup() -> None:
                 rig.stop(node)
                 rig.resume(node)
             fetched = node.metric("snapshots_received_bytes_total") // MIB
-            print(f"  a restart took {time.monotonic() - began:.0f} s, {fetched:.0f} MiB of snapshots and {resident_bytes(node, is_peak=True) // MIB} MiB")
+            print(f"  a restart took {time.monotonic() - began:.0f} s, {fetched:.0f} MiB of snapshots and {node.process.memory_bytes('VmHWM') // MIB} MiB")
         with writes_at(rig.nodes[0]):
-            backup = rig.run(rig.nodes[0], "backup", str(rig.directory / "backups"))
+            backup = rig.nodes[0].cli("backup", rig.directory / "backups", limit_s=None)
         require(backup.returncode == 0, f"the backup exited with {backup.returncode} {backup.stderr[-200:] if backup.returncode else ''}")
         size = sum(file.stat().st_size for file in (rig.directory / "backups").rglob("*.qs"))
         require(size >= sum(map(len, keys)) * value_bytes, f"it has {size // MIB} MiB")

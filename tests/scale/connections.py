@@ -1,24 +1,21 @@
 """More clients than the default limit allows, and clients that leave during overload."""
 
-import resource
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 
-import rig
-from partitioned import HOST, wait_for
-from resp import Connection, words
-from rig import require
+from tests.lab import frozen, raise_file_limit, wait_for, words
+
+from . import rig
+from .rig import require
 
 
 def limit() -> None:
     """One worker has all the connections."""
-    wanted, hard = 17_000, resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    wanted, hard = 17_000, raise_file_limit()
     with rig.start([f"--cores=1 --max-clients={wanted}"]) as cluster, ExitStack() as stack:
-        address = (HOST, cluster.nodes[0].resp_port)
-        first = stack.enter_context(closing(Connection(address)))
+        first = stack.enter_context(cluster.nodes[0].connect())
         reported = int(first.require("CONFIG", "GET", "maxclients").leaves()[1])
         require(reported == wanted, f"maxclients is {reported}, with a limit of {hard} open files")
-        replies = [stack.enter_context(closing(Connection(address))).call("GET", "key") for _ in range(wanted)]
+        replies = [stack.enter_context(cluster.nodes[0].connect()).call("GET", "key") for _ in range(wanted)]
         errors = [reply.data.decode() for reply in replies if reply.is_error]
         require(errors == ["ERR max number of clients reached"], f"{wanted + 1} clients get the errors {errors[:3]}")
         require(not first.call("SET", "key", 1).is_error and cluster.nodes[0].status()["ready"], "the others and HTTP are served")
@@ -26,10 +23,10 @@ def limit() -> None:
 
 def departed_clients() -> None:
     clients, reads = 32, 2_000
-    with rig.start(["--cores=1"]) as cluster, closing(cluster.nodes[0].connect()) as observer:
+    with rig.start(["--cores=1"]) as cluster, cluster.nodes[0].session() as observer:
         node = cluster.nodes[0]
-        connections = [rig.connect(node) for _ in range(clients)]
-        with rig.frozen(node):
+        connections = [node.connect(database=0) for _ in range(clients)]
+        with frozen(node.process.pid):
             for connection in connections:
                 connection.send([words("GET", "key")] * reads + [words("INCR", "count")])
                 connection.end("reset")

@@ -2,17 +2,17 @@
 
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
-from partitioned import Node, wait_for
-from resp import Reply, words
-from rig import MIB, Rig, connect, fill, names, require, start
+from tests.lab import MIB, Cluster, Node, Reply, wait_for, words
+
+from .rig import fill, names, require, start
 
 VALUE_BYTES = 16 * 1024
 
 
 def hot_keys_survive(workers: int, policy: str) -> None:
-    with start([f"--cores={workers}"]) as rig, closing(connect(rig.nodes[0])) as client:
+    with start([f"--cores={workers}"]) as rig, rig.nodes[0].connect(database=0) as client:
         client.require("CONFIG", "SET", "maxmemory", "64mb", "maxmemory-policy", policy)
         hot = names(2000, "hot")
         errors = fill(rig.nodes[0], 0, hot, 100)
@@ -34,7 +34,7 @@ def lfu_with_several_workers() -> None:
         hot_keys_survive(workers, "allkeys-lfu")
 
 
-def require_limits(rig: Rig, peaks: Sequence[int]) -> None:
+def require_limits(rig: Cluster, peaks: Sequence[int]) -> None:
     """The documented margin is a sixteenth of the limit for each node."""
     statuses = [node.status() for node in rig.nodes]
     sizes = [(max(peak, it["data_bytes"]) / MIB, it["memory_limit_bytes"] / MIB) for peak, it in zip(peaks, statuses, strict=True)]
@@ -42,7 +42,7 @@ def require_limits(rig: Rig, peaks: Sequence[int]) -> None:
     require(all(size <= limit * (1 + len(sizes) / 16) for size, limit in sizes), f"the nodes had at most {figures} MiB")
 
 
-def flood(rig: Rig, database: int, mebibytes: int) -> list[Reply]:
+def flood(rig: Cluster, database: int, mebibytes: int) -> list[Reply]:
     """Writes in pipelines through four nodes at once, and checks the limits. Returns the errors."""
     count, peaks = mebibytes * MIB // VALUE_BYTES // 4, [0] * len(rig.nodes)
     with ThreadPoolExecutor(4) as pool:
@@ -58,9 +58,9 @@ def require_oom(errors: list[Reply], cause: str) -> None:
     require(texts and all("OOM" in text and cause in text for text in texts), f"{len(errors)} writes failed with {texts}")
 
 
-def pause_moves(rig: Rig) -> None:
+def pause_moves(rig: Cluster) -> None:
     """The planner would relieve the full node."""
-    rig.run(rig.nodes[0], "plan", "--pause").check_returncode()
+    rig.nodes[0].cli("plan", "--pause").check_returncode()
 
 
 def two_databases_share_a_follower() -> None:
@@ -72,13 +72,13 @@ def two_databases_share_a_follower() -> None:
 
 
 @contextmanager
-def unequal_nodes() -> Iterator[Rig]:
+def unequal_nodes() -> Iterator[Cluster]:
     """The last of five nodes has an eighth of the others' memory, and as many shards."""
     with start(["--cores=4 --memory-limit=256m"] * 5) as rig:
         pause_moves(rig)
         small = rig.nodes[4]
         rig.stop(small)
-        small.command[small.command.index("--memory-limit=256m")] = "--memory-limit=32m"
+        small.options[small.options.index("--memory-limit=256m")] = "--memory-limit=32m"
         rig.resume(small)
         yield rig
 
@@ -91,13 +91,13 @@ def a_small_node_stops_writes_only_while_it_runs() -> None:
     with unequal_nodes() as rig:
         first, small = rig.nodes[0], rig.nodes[4]
         require_oom(flood(rig, 0, 200), f"node {small.status()['node']}")
-        require("memory_full" in rig.run(first, "doctor", "--json").stdout, "doctor reports the full node")
+        require("memory_full" in first.cli("doctor", "--json").stdout, "doctor reports the full node")
         small.kill()
         wait_for("writes without the full node", lambda: accepts_writes(first))
         require(not fill(first, 0, names(500, "more"), VALUE_BYTES), "writes succeed while it is down")
         rig.resume(small)
         require(not accepts_writes(first), "writes fail again after its return")
-        with closing(small.connect()) as client:
+        with small.session() as client:
             replies = client.pipeline([words("DEL", key) for key in names(500, "more")])
             require(all(reply.data == b"1" for reply in replies), "500 deletions succeed on the full node")
             client.require("FLUSHALL")
@@ -105,7 +105,7 @@ def a_small_node_stops_writes_only_while_it_runs() -> None:
 
 
 def unequal_caches() -> None:
-    with unequal_nodes() as rig, closing(rig.nodes[0].connect()) as client:
+    with unequal_nodes() as rig, rig.nodes[0].session() as client:
         client.require("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
         errors = flood(rig, 0, 200)
         require(not errors, f"{len(errors)} writes failed {errors[:1]}")

@@ -1,41 +1,34 @@
 """Replicas follow the fullness of nodes, and the shards of a node are spread over its workers."""
 
 import json
-from contextlib import closing
 
-from partitioned import wait_for
-from rig import MIB, Rig, connect, fill, names, require, start
+from tests.lab import MIB, Cluster, eventually, wait_for
+
+from .rig import fill, names, require, start
 
 VALUE_BYTES = MIB // 16
-QUIET_POLLS = 15
+QUIET_S = 3
 
 
-def placement(cluster: Rig) -> list[list[int]]:
+def placement(cluster: Cluster) -> list[list[int]]:
     return [sorted(shard["replicas"]) for shard in cluster.nodes[0].status()["shards"]]
 
 
-def settle(cluster: Rig) -> None:
+def settle(cluster: Cluster) -> None:
     """Waits until no node plans a move, for several rounds of reports."""
-    quiet = 0
 
-    def is_settled() -> bool:
-        nonlocal quiet
-        quiet += 1
-        for node in cluster.nodes:
-            with closing(connect(node)) as connection:
-                plan = json.loads(connection.require("QUARTET", "PLAN").data)
-            if plan["now"] or plan["next"]:
-                quiet = 0
-        return quiet >= QUIET_POLLS
+    def plans_a_move() -> bool:
+        plans = (json.loads(node.run("QUARTET PLAN")) for node in cluster.nodes)
+        return any(plan["now"] or plan["next"] for plan in plans)
 
-    wait_for("the moves to end", is_settled)
+    wait_for("the moves to end", lambda: not eventually(plans_a_move, QUIET_S, pause_s=0.2), cluster.limit_s)
 
 
-def held_mib(cluster: Rig) -> list[int]:
+def held_mib(cluster: Cluster) -> list[int]:
     return [round(node.status()["data_bytes"] / MIB) for node in cluster.nodes]
 
 
-def failures(cluster: Rig, database: int) -> int:
+def failures(cluster: Cluster, database: int) -> int:
     """How many of 1,000 small writes fail."""
     return len(fill(cluster.nodes[0], database, names(1000, "small"), 100))
 
@@ -46,7 +39,7 @@ def new_nodes_relieve_full_ones() -> None:
         rejected = [len(fill(cluster.nodes[0], database, names(700), VALUE_BYTES)) for database in (1, 2, 3)]
         require(rejected[-1], f"three databases fill the nodes: {held_mib(cluster)} MiB")
         for _ in range(3):
-            cluster.add(options)
+            cluster.join(options)
         settle(cluster)
         settled, held = placement(cluster), held_mib(cluster)
         failed = [failures(cluster, database) for database in range(4)]
@@ -66,9 +59,9 @@ def one_database_fills_three_of_five_nodes() -> None:
         require(fill(first, 1, names(1100), VALUE_BYTES), f"database 1 fills its nodes: {held_mib(cluster)} MiB")
         settle(cluster)
         require(placement(cluster)[2] == before, f"it stays where it is; {failures(cluster, 0)} of 1,000 writes to database 0 fail")
-        advice = cluster.run(first, "doctor").stdout
+        advice = first.cli("doctor").stdout
         require("with database 1" in advice and "add nodes" not in advice, f"doctor names it:\n{advice}")
-        cluster.add(options)
+        cluster.join(options)
         settle(cluster)
         failed = failures(cluster, 0)
         require(failed < 50, f"with six nodes, only the writes to its shard fail: {failed} of 1,000")
@@ -81,13 +74,13 @@ def the_first_placement_survives_joins_and_restarts() -> None:
             versions = {path.read_bytes()[0] for path in cluster.directory.rglob("founding")}
             require(versions == {version} and placement(cluster)[1] == second_shard, f"version {versions}: {placement(cluster)}")
             require(not failures(cluster, 0), "writes succeed")
-            joiner = cluster.add(options)
+            joiner = cluster.join(options)
             settle(cluster)
             for node in cluster.nodes:
                 node.kill()
                 node.start()
-            wait_for("the restart", lambda: all(node.status()["ready"] for node in cluster.nodes))
-            with closing(connect(joiner)) as connection:
+            cluster.wait_until_ready()
+            with joiner.connect(database=0) as connection:
                 connection.require("MGET", *names(1000, "small"))
             cluster.converge()
             keys = sum(shard["local"]["keys"] for node in cluster.nodes for shard in node.status()["shards"] if shard["local"])

@@ -1,13 +1,12 @@
 """The CPU time and memory of many subscriptions."""
 
-import resource
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from functools import partial
 
-from partitioned import Node, wait_for
-from resp import Argv, Connection, words
-from rig import MIB, connect, cpu_seconds, names, require, resident_bytes, start
+from tests.lab import MIB, Argv, Connection, Node, raise_file_limit, wait_for, words
+
+from .rig import names, require, start
 
 BATCH = 1000
 # Ten times the subscriptions may take this many times the CPU time.
@@ -16,13 +15,12 @@ MAX_FACTOR = 15
 
 def run(client: Connection, commands: Sequence[Argv]) -> None:
     for at in range(0, len(commands), BATCH):
-        if errors := [reply for reply in client.pipeline(commands[at : at + BATCH]) if reply.is_error]:
-            raise AssertionError(errors[0])
+        client.require_all(commands[at : at + BATCH])
 
 
 def subscribe_and_unsubscribe(prefix: str, node: Node, count: int) -> None:
     """Half of the subscriptions end by name, and the rest with one command."""
-    with closing(connect(node)) as client:
+    with node.connect(database=0) as client:
         run(client, [words(f"{prefix}SUBSCRIBE", name) for name in names(count)])
         run(client, [words(f"{prefix}UNSUBSCRIBE", name) for name in names(count // 2)])
         client.send([words(f"{prefix}UNSUBSCRIBE")])
@@ -31,19 +29,19 @@ def subscribe_and_unsubscribe(prefix: str, node: Node, count: int) -> None:
 
 
 def await_no_channels(node: Node) -> None:
-    with closing(connect(node)) as client:
+    with node.connect(database=0) as client:
         while client.require("PUBSUB", "CHANNELS").items:
             pass
 
 
 def subscribe_and_disconnect(node: Node, count: int) -> None:
-    with closing(connect(node)) as client:
+    with node.connect(database=0) as client:
         run(client, [words("SUBSCRIBE", name) for name in names(count)])
     await_no_channels(node)
 
 
 def subscribe_in_transactions(node: Node, count: int) -> None:
-    with closing(connect(node)) as client:
+    with node.connect(database=0) as client:
         client.require("HELLO", 3)
         run(client, [command for name in names(count) for command in (words("MULTI"), words("SUBSCRIBE", name), words("EXEC"))])
     await_no_channels(node)
@@ -52,7 +50,7 @@ def subscribe_in_transactions(node: Node, count: int) -> None:
 def subscribe_with_a_client_each(node: Node, count: int) -> None:
     with ExitStack() as stack:
         for name in names(count):
-            stack.enter_context(closing(connect(node))).require("SUBSCRIBE", name)
+            stack.enter_context(node.connect(database=0)).require("SUBSCRIBE", name)
     await_no_channels(node)
 
 
@@ -60,10 +58,10 @@ def require_linear_cost(what: str, load: Callable[[Node, int], None], count: int
     with start(["--cores=4"]) as rig:
 
         def cost(count: int, rounds: int) -> float:
-            before = cpu_seconds(rig.nodes[0])
+            before = rig.nodes[0].process.cpu_s()
             for _ in range(rounds):
                 load(rig.nodes[0], count)
-            return (cpu_seconds(rig.nodes[0]) - before) / rounds
+            return (rig.nodes[0].process.cpu_s() - before) / rounds
 
         few, many = cost(count // 10, rounds=4), cost(count, rounds=1)
         require(many <= MAX_FACTOR * few, f"{count:,} {what} take {many:.2f} s of CPU time, {many / few:.1f} times that of a tenth")
@@ -80,9 +78,7 @@ def every_kind_of_subscription_has_a_linear_cost() -> None:
 
 
 def subscribers_have_a_linear_cost() -> None:
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    require_linear_cost("clients with a channel each", subscribe_with_a_client_each, min(8000, most_files // 2))
+    require_linear_cost("clients with a channel each", subscribe_with_a_client_each, min(8000, raise_file_limit() // 2))
 
 
 def scripts_count_a_subscriber(client: Connection, channel: str) -> bool:
@@ -94,14 +90,14 @@ def scripts_count_a_subscriber(client: Connection, channel: str) -> bool:
 def workers_share_the_counts_of_other_nodes() -> None:
     with start(["--cores=1", "--cores=1", "--cores=16"]) as rig:
         home, *others = rig.nodes
-        client = rig.stack.enter_context(closing(home.connect()))
+        client = rig.stack.enter_context(home.session())
         # The interpreters take memory too.
         scripts_count_a_subscriber(client, "none")
-        before = [resident_bytes(node) for node in others]
+        before = [node.process.memory_bytes("VmRSS") for node in others]
         for nth in range(10):
-            run(rig.stack.enter_context(closing(connect(home))), [words("SUBSCRIBE", name) for name in names(10_000, f"room:{nth}")])
+            run(rig.stack.enter_context(home.connect(database=0)), [words("SUBSCRIBE", name) for name in names(10_000, f"room:{nth}")])
         wait_for("the counts", lambda: scripts_count_a_subscriber(client, "room:9:9999"))
-        one, many = ((resident_bytes(node) - bytes_before) / MIB for node, bytes_before in zip(others, before, strict=True))
+        one, many = ((node.process.memory_bytes("VmRSS") - bytes_before) / MIB for node, bytes_before in zip(others, before, strict=True))
         require(many <= 2 * one, f"100,000 channels of another node take {one:.0f} MiB with one worker, and {many:.0f} MiB with 16")
 
 

@@ -1,11 +1,9 @@
 """The second standard shape: five unequal nodes with four workers, and most of the data in database 1."""
 
-from contextlib import closing
+from tests.lab import MIB, Node, words
 
-import rig
-from partitioned import Node
-from resp import words
-from rig import MIB, require
+from . import rig
+from .rig import require
 
 LIMITS_MIB = (96, 256, 128, 256, 192)
 KEYS = {0: rig.names(500), 1: rig.names(4_500)}
@@ -15,7 +13,7 @@ LEVELS = ("linearizable", "sequential", "causal", "eventual")
 
 def count_at_each_level(node: Node) -> None:
     for database in KEYS:
-        with closing(rig.connect(node, database)) as connection:
+        with node.connect(database) as connection:
             for level in LEVELS:
                 connection.require(f"INCR@{level}", "count")
 
@@ -34,11 +32,11 @@ def rolling_restart() -> None:
         require(not errors, f"{len(errors)} writes failed {errors[:1]}")
         for node, limit in zip(nodes, LIMITS_MIB, strict=True):
             for database, keys in KEYS.items():
-                with closing(rig.connect(node, database)) as connection:
+                with node.connect(database) as connection:
                     count, listed = connection.pipeline([words("GET", "count"), words("KEYS", "key:*")])
                 is_whole = int(count.data) == len(nodes) * len(LEVELS) and len(listed.items) == len(keys)
                 require(is_whole, f"database {database} has {len(listed.items)} keys and {int(count.data)} increments")
-            peak = rig.resident_bytes(node, is_peak=True) // MIB
+            peak = node.process.memory_bytes("VmHWM") // MIB
             require(peak <= 128 + limit * 5 // 4, f"a node with a limit of {limit} MiB has used {peak}")
 
 

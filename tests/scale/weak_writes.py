@@ -1,14 +1,13 @@
 """Weak writes at a node of which one worker runs a slow script."""
 
 import json
-from contextlib import closing
 from itertools import count
 from pathlib import Path
 from select import select
 
-from partitioned import LIMIT_S, Node, wait_for
-from resp import words
-from rig import Rig, require, start
+from tests.lab import LIMIT_S, Cluster, Node, wait_for, words
+
+from .rig import require, start
 
 WORKERS = 4
 # The last worker has the first quarter of the shards, and the one before it the second quarter.
@@ -18,18 +17,18 @@ SLOW_SCRIPT = "while true do end"
 
 
 def key_in(node: Node, shards: range) -> str:
-    with closing(node.connect()) as client:
+    with node.session() as client:
         keys = (f"key:{number}" for number in count())
         return next(key for key in keys if json.loads(client.require("QUARTET", "WHERE", key).data)["shard"] in shards)
 
 
-def leader_of(rig: Rig, key: str) -> Node:
+def leader_of(rig: Cluster, key: str) -> Node:
     def are_balanced() -> bool:
         leaders = [shard["leader"] for shard in rig.nodes[0].status()["shards"]]
         return sorted(map(leaders.count, set(leaders) - {None})) == [10, 11, 11]
 
     wait_for("balanced leaders", are_balanced)
-    with closing(rig.nodes[0].connect()) as client:
+    with rig.nodes[0].session() as client:
         client.require("GET", key)
         leader = json.loads(client.require("QUARTET", "WHERE", key).data)["leader"]
     return next(node for node in rig.nodes if node.status()["node"] == leader)
@@ -44,7 +43,7 @@ def write_during_script(has_own_writes: bool) -> None:
         busy_key, key = key_in(rig.nodes[0], BUSY_SHARDS), key_in(rig.nodes[0], OTHER_SHARDS)
         node = leader_of(rig, busy_key)
         peers = [other for other in rig.nodes if other is not node]
-        script, reader, *clients = (rig.stack.enter_context(closing(at.connect())) for at in [node, peers[0], *[node] * WORKERS])
+        script, reader, *clients = (rig.stack.enter_context(at.session()) for at in [node, peers[0], *[node] * WORKERS])
         reader.require("SET", key, 0)
         if has_own_writes:
             # The script then begins before this write is resolved.

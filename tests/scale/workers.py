@@ -7,16 +7,14 @@ nodes that wait for one skip ticks, and all use the same share.
 import json
 import os
 import re
-import resource
 import select
-import signal
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from pathlib import Path
 
-from partitioned import HOST, Node, wait_for
-from resp import Connection, words
-from rig import connect, cpu_seconds, names, require, start
+from tests.lab import Connection, Node, frozen, quartet_binary, raise_file_limit, wait_for, words
+
+from .rig import names, require, start
 
 WORKERS, SHARDS = 8, 32
 OPTIONS = f"--cores={WORKERS} --shards={SHARDS}"
@@ -39,14 +37,14 @@ def has_reply(connection: Connection) -> bool:
 
 
 def clients_by_worker(stack: ExitStack, node: Node) -> dict[int, Connection]:
-    clients = [stack.enter_context(closing(node.connect())) for _ in range(2 * WORKERS)]
+    clients = [stack.enter_context(node.session()) for _ in range(2 * WORKERS)]
     return {(int(client.require("CLIENT", "ID").data) >> 16) % WORKERS: client for client in clients}
 
 
 def keys_by_worker(node: Node) -> dict[int, str]:
     """Keys of shards that this node leads. The first worker has no shard."""
     me = node.status()["node"]
-    with closing(connect(node)) as client:
+    with node.connect(database=0) as client:
         places = {key: json.loads(client.require("QUARTET", "WHERE", key).data) for key in names(200)}
     return {WORKERS - 1 - place["shard"] * (WORKERS - 1) // SHARDS: key for key, place in places.items() if place["leader"] == me}
 
@@ -56,7 +54,7 @@ def monitoring_during_a_slow_script() -> None:
         node, other, _ = cluster.nodes
         wait_for("balanced leaders", lambda: all(member["leads"] in (10, 11) for member in node.status()["nodes"]))
         keys, clients = keys_by_worker(node), clients_by_worker(stack, node)
-        remote = stack.enter_context(closing(other.connect()))
+        remote = stack.enter_context(other.session())
         worker, slow_key = keys.popitem()
         script = clients.pop(worker)
         monitor, operator, lister, *_ = clients.values()
@@ -108,20 +106,19 @@ def a_change_between_slow_scripts() -> None:
 
 
 def a_crowd_sends_info() -> None:
-    count, most = 9_900, resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    count = 9_900
+    raise_file_limit()
     with start([OPTIONS]) as cluster, ExitStack() as stack:
         node = cluster.nodes[0]
-        clients = [stack.enter_context(closing(Connection((HOST, node.resp_port)))) for _ in range(count)]
+        clients = [stack.enter_context(node.connect()) for _ in range(count)]
         wait_for("all clients", lambda: int(clients[0].info("clients", "connected_clients")) == count)
-        before = cpu_seconds(node)
+        before = node.process.cpu_s()
         # The node finds all requests at once, however fast this program sends them.
-        node.process.send_signal(signal.SIGSTOP)
-        for client in clients:
-            client.send([words("INFO")])
-        node.process.send_signal(signal.SIGCONT)
+        with frozen(node.process.pid):
+            for client in clients:
+                client.send([words("INFO")])
         complete = sum(f"connected_clients:{count}\r".encode() in client.read().data for client in clients)
-        require(complete == count, f"{complete} replies count all clients, and took {cpu_seconds(node) - before:.1f} s of CPU time")
+        require(complete == count, f"{complete} replies count all clients, and took {node.process.cpu_s() - before:.1f} s of CPU time")
         rounds = node.metric("statistics_rounds_total")
         require(rounds <= count / 20, f"they shared {rounds:.0f} rounds")
 
@@ -130,13 +127,13 @@ def usage(nodes: list[Node]) -> tuple[float, float]:
     """The CPU seconds and the wake-ups of the average node."""
     statuses = "".join((thread / "status").read_text() for node in nodes for thread in threads(node))
     wake_ups = sum(map(int, re.findall(r"\nvoluntary_ctxt_switches:\s*(\d+)", statuses)))
-    return sum(map(cpu_seconds, nodes)) / len(nodes), wake_ups / len(nodes)
+    return sum(node.process.cpu_s() for node in nodes) / len(nodes), wake_ups / len(nodes)
 
 
 def idle_nodes() -> None:
     with ExitStack() as stack:
-        binaries = [os.environ[name] for name in ("QUARTET_BIN", "QUARTET_BASELINE_BIN") if name in os.environ]
-        clusters = [stack.enter_context(start([OPTIONS] * 3, binary)).nodes for binary in binaries]
+        binaries = [quartet_binary(), *([Path(path)] if (path := os.environ.get("QUARTET_BASELINE_BIN")) else [])]
+        clusters = [stack.enter_context(start([OPTIONS] * 3, binary=binary)).nodes for binary in binaries]
         time.sleep(15)  # the leaders are balanced, and the groups fall asleep
         began, before = time.monotonic(), [usage(nodes) for nodes in clusters]
         time.sleep(20)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Clusters that have nodes of the previous release and of QUARTET_BIN before they reach protocol 14.
 
 * The previous release opens two of the three data directories of release da7898c, so it stays at
@@ -7,116 +6,81 @@
 """
 
 import argparse
-import json
-import os
-import subprocess
-import sys
-import tempfile
-from contextlib import ExitStack, suppress
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "clients"))
+from tests.lab import ROOT, Cluster, Command, Host, Node, Results, expect, output, run_suite
 
-from load import expect
-from nodes import ROOT, build_release
-from run import PREVIOUS_RELEASE, wait_until
-from wire import Error, Wire
+from .nodes import WAIT_LIMIT_S, parse_options
 
 ARCHIVE = ROOT / "crates/cli/tests/stored/prepared-da7898c.tar.gz"
 # The addresses of the cluster in that archive.
 SUBNET = "127.77.1"
-PORT = 22_001
+PORTS = (22_001, 22_101, 22_201)
 # Keys of two prepared transactions in the archive, and the values that they must end with.
 PREPARED = {"committed-log-part:41": b"old+new", "aborted-log-part:23": b"old"}
 
 
-class Cluster(ExitStack):
-    """Nodes that are numbered from 1, with their data in a temporary directory."""
+class FixedCluster(Cluster):
+    """Nodes at the addresses that an archive has. They are numbered from 1, and not yet started."""
 
-    def __init__(self, *options: str, subnet: str = SUBNET) -> None:
-        super().__init__()
-        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quartet-mixed-")))
-        self.options = options
-        self.subnet = subnet
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-
-    def start(self, node: int, binary: Path) -> None:
-        self.kill(node)
-        command = [str(binary), "start", "--data", str(self.directory / f"node-{node}"), *self.options]
-        command += f"--listen {self.subnet}.{node} --resp-port {PORT}".split()
-        command += f"--http-port {PORT + 100} --peer-port {PORT + 200}".split()
-        with (self.directory / f"{node}.log").open("ab") as log:
-            self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
-        self.callback(self.kill, node)
-
-    def kill(self, node: int) -> None:
-        if process := self.processes.pop(node, None):
-            process.kill()
-            process.wait()
-
-    def has_protocol(self, version: int) -> bool:
-        """Whether all running nodes are ready and use this version."""
-        with suppress(ConnectionError, EOFError):
-            replies = [self.call(node, "QUARTET STATUS") for node in self.processes]
-            statuses = [json.loads(reply) for reply in replies if isinstance(reply, bytes)]
-            return [(it["ready"], it["protocol"]) for it in statuses] == [(True, version)] * len(replies)
-        return False
-
-    def wait_for_protocol(self, version: int) -> None:
-        wait_until(f"protocol {version}", lambda: self.has_protocol(version))
-
-    def check_commands(self) -> None:
-        for node in self.processes:
-            for line in ["HSETEX h FIELDS 1 f v", "MSETEX 2 a 1 b 1", "EVAL return(1) 2 a b", "XADD s * f v"]:
-                reply = self.call(node, line)
-                expect(not isinstance(reply, Error), f"node {node}, {line}: {reply}")
-
-    def call(self, node: int, line: str) -> object:
-        with Wire((f"{self.subnet}.{node}", PORT)) as wire:
-            wire.send("CONSISTENCY", "linearizable", "DEADLINE", "20000")
-            reply = wire.reply()
-            return reply if isinstance(reply, Error) else wire.do(*line.split())
+    def __init__(self, stack: ExitStack, binaries: Sequence[Path], *options: str, subnet: str = SUBNET) -> None:
+        super().__init__(stack, limit_s=WAIT_LIMIT_S)
+        for number, binary in enumerate(binaries, 1):
+            self.define(*options, binary=binary, host=Host(f"{subnet}.{number}"), ports=PORTS)
 
 
-def upgrade_below_14(old: Path, new: Path, upgraded: int) -> None:
-    with Cluster() as cluster:
-        subprocess.run(["tar", "-xzf", ARCHIVE, "-C", cluster.directory], check=True)
-        cluster.start(1, old)
-        cluster.start(2, old)
-        cluster.wait_for_protocol(13)
-        cluster.start(upgraded, new)
-        cluster.wait_for_protocol(14)
-        cluster.check_commands()
-        cluster.start(3, old)
-        cluster.wait_for_protocol(14)
-        for key, value in PREPARED.items():
-            expect(cluster.call(3, f"GET {key}") == value, f"{key} has another value")
+def send(node: Node, *commands: Command) -> Any:
+    """Sends the commands one by one, and returns the last reply. All must succeed."""
+    with node.session(deadline_ms=20_000) as wire:
+        return [wire.run(command) for command in commands][-1]
 
 
-def bootstrap_mixed(old: Path, new: Path) -> None:
-    with Cluster("--bootstrap-expect", "3", "--shards", "4", "--join", f"{SUBNET}.1:{PORT + 200}") as cluster:
-        for node, binary in enumerate([new, new, old], start=1):
-            cluster.start(node, binary)
-        cluster.wait_for_protocol(14)
-        cluster.check_commands()
-        expect(cluster.has_protocol(14), "the protocol has changed before the last node's upgrade")
-        cluster.start(3, new)
-        cluster.wait_for_protocol(15)
+def check_commands(nodes: Sequence[Node]) -> None:
+    for node in nodes:
+        send(node, "HSETEX h FIELDS 1 f v", "MSETEX 2 a 1 b 1", "EVAL return(1) 2 a b", "XADD s * f v")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
-    options = parser.parse_args()
-    new = Path(os.environ.get("QUARTET_BIN", "")).resolve()
-    if not new.is_file():
-        parser.error("QUARTET_BIN must name the quartet binary")
-    old = (options.old or build_release(PREVIOUS_RELEASE)).resolve()
-    upgrade_below_14(old, new, upgraded=1)
-    upgrade_below_14(old, new, upgraded=2)
-    bootstrap_mixed(old, new)
-    print("3 passed, 0 failed, 0 skipped")
+def upgrade_below_14(stack: ExitStack, old: Path, new: Path, upgraded: int) -> None:
+    cluster = FixedCluster(stack, [old] * 3)
+    output("tar", "-xzf", ARCHIVE, "-C", cluster.directory)
+    *early, late = cluster.nodes
+    for node in early:
+        node.start()
+    cluster.wait_for_protocol(13, *early)
+    early[upgraded - 1].kill()
+    early[upgraded - 1].start(new)
+    cluster.wait_for_protocol(14, *early)
+    check_commands(early)
+    late.start()
+    cluster.wait_for_protocol(14)
+    for key, value in PREPARED.items():
+        expect(send(late, f"GET {key}") == value, f"{key} has another value")
+
+
+def bootstrap_mixed(stack: ExitStack, old: Path, new: Path) -> None:
+    cluster = FixedCluster(stack, [new, new, old], "--bootstrap-expect=3", "--shards=4", f"--join={SUBNET}.1:{PORTS[2]}")
+    for node in cluster.nodes:
+        node.start()
+    cluster.wait_for_protocol(14)
+    check_commands(cluster.nodes)
+    for status in map(Node.status, cluster.nodes):
+        expect(status["ready"] and status["protocol"] == 14, "the protocol has changed before the last node's upgrade")
+    cluster.nodes[2].kill()
+    cluster.nodes[2].start(new)
+    cluster.wait_for_protocol(15)
+
+
+def main(results: Results) -> None:
+    options = parse_options(argparse.ArgumentParser(description=__doc__))
+    for upgraded in (1, 2):
+        with results.case(f"an upgrade of node {upgraded}"), ExitStack() as stack:
+            upgrade_below_14(stack, options.old, options.new, upgraded)
+    with results.case("a mixed bootstrap"), ExitStack() as stack:
+        bootstrap_mixed(stack, options.old, options.new)
 
 
 if __name__ == "__main__":
-    main()
+    run_suite(main)

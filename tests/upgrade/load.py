@@ -10,11 +10,11 @@ import random
 import threading
 import time
 from collections import Counter
-from collections.abc import Sequence
 from typing import Any
 
-from nodes import Node
-from wire import Error, Wire, encode
+from tests.lab import Command, Connection, ErrorReply, Node, expect
+
+from .nodes import ProxiedCluster
 
 ACCOUNTS = [f"account:{number}" for number in range(6)]
 QUEUES = [f"queue:{number}" for number in range(3)]
@@ -29,40 +29,14 @@ redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
 return redis.call('INCR', KEYS[3])"""
 OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak", "flush"]
 
-Command = Sequence[object]
+
+def transaction(wire: Connection, *commands: Command) -> Any:
+    return wire.run(["MULTI"], *commands, ["EXEC"])
 
 
-class ErrorReply(Exception):
-    """A node returned an error."""
-
-
-class Violation(Exception):
-    """A reply contradicts an invariant."""
-
-
-def expect(is_true: bool, message: str) -> None:
-    if not is_true:
-        raise Violation(message)
-
-
-def call(wire: Wire, *commands: Command) -> Any:
-    """Pipelines the commands and returns the last reply."""
-    wire.raw(b"".join(map(encode, commands)))
-    replies = [wire.reply() for _ in commands]
-    for reply in replies:
-        for part in reply if isinstance(reply, list) else [reply]:
-            if isinstance(part, Error):
-                raise ErrorReply(part)
-    return replies[-1]
-
-
-def transaction(wire: Wire, *commands: Command) -> Any:
-    return call(wire, ["MULTI"], *commands, ["EXEC"])
-
-
-def populate(wire: Wire) -> None:
+def populate(wire: Connection) -> None:
     balances = [["SET", account, BALANCE] for account in ACCOUNTS]
-    call(wire, *balances, ["RPUSH", QUEUES[0], *JOBS], ["SET", TOKENS[0], "token"])
+    wire.run(*balances, ["RPUSH", QUEUES[0], *JOBS], ["SET", TOKENS[0], "token"])
     check_first_request_id(wire)
 
 
@@ -71,29 +45,32 @@ def increment(name: str, number: int) -> Command:
     return ["WITH", name, "linearizable", "ID", f"{name}:{number}", "DO", "INCR", name]
 
 
-def check_first_request_id(wire: Wire) -> None:
-    reply = call(wire, increment("first", 1))
+def check_first_request_id(wire: Connection) -> None:
+    reply = wire.run(increment("first", 1))
     expect(reply == 1, f"a request ID from before the upgrade was applied again: {reply}")
 
 
-def check_balances(wire: Wire) -> None:
+def check_balances(wire: Connection) -> None:
     balances = list(map(int, transaction(wire, *(["GET", account] for account in ACCOUNTS))))
     expect(sum(balances) == BALANCE * len(ACCOUNTS), f"the sum has changed: {balances}")
 
 
-def check_jobs(wire: Wire) -> None:
+def check_jobs(wire: Connection) -> None:
     queues = transaction(wire, *(["LRANGE", queue, 0, -1] for queue in QUEUES))
     jobs = sorted(job for queue in queues for job in queue)
     expect(jobs == JOBS, f"jobs were lost or duplicated: {queues}")
 
 
-def check_carts(wire: Wire, carts: list[str]) -> None:
-    for cart in carts:
-        found = transaction(wire, ["HMGET", cart, "bread", "milk"], ["EXPIRETIME", cart])
-        expect(found == [[b"1", b"1"], FAR_FUTURE_S], f"{cart} has the items and the expiry {found}")
+def wrong_carts(wire: Connection, carts: list[str]) -> dict[str, object]:
+    found = {cart: transaction(wire, ["HMGET", cart, "bread", "milk"], ["EXPIRETIME", cart]) for cart in carts}
+    return {cart: state for cart, state in found.items() if state != [[b"1", b"1"], FAR_FUTURE_S]}
 
 
-def find_token(wire: Wire) -> str:
+def check_carts(wire: Connection, carts: list[str]) -> None:
+    expect(not (wrong := wrong_carts(wire, carts)), f"these carts have wrong items or expiries: {wrong}")
+
+
+def find_token(wire: Connection) -> str:
     values: list[bytes | None] = transaction(wire, *(["GET", name] for name in TOKENS))
     expect(list(filter(None, values)) == [b"token"], f"there is not exactly one token: {values}")
     return TOKENS[values.index(b"token")]
@@ -105,9 +82,9 @@ class Client(threading.Thread):
     An operation may fail only on a connection to a process that has been told to stop.
     """
 
-    def __init__(self, number: int, node: Node) -> None:
+    def __init__(self, cluster: ProxiedCluster, number: int, node: Node) -> None:
         super().__init__(name=f"client-{number}", daemon=True)
-        self.node, self.counter = node, f"{self.name}:transfers"
+        self.cluster, self.node, self.counter = cluster, node, f"{self.name}:transfers"
         self.database = number + 1
         self.stopping = threading.Event()
         self.completed: Counter[str] = Counter()
@@ -124,11 +101,11 @@ class Client(threading.Thread):
     def run(self) -> None:
         while not self.stopping.is_set():
             process = self.node.process
-            if not self.node.takes_load:
+            if not self.cluster.takes_load:
                 self.stopping.wait(0.02)
                 continue
             try:
-                wire = Wire(self.node.address)
+                wire = self.node.connect()
             except ConnectionError:
                 self.stopping.wait(0.02)
                 continue
@@ -143,10 +120,10 @@ class Client(threading.Thread):
                             self.completed[name] += getattr(self, name)(wire)
                 except Exception as error:  # noqa: BLE001 - the main thread reports it
                     self.unknown_transfers += name in ("multi", "watch", "script")
-                    is_interruption = isinstance(error, ErrorReply | OSError | EOFError)
-                    if not (is_interruption and process in self.node.stopped):
+                    is_interruption = isinstance(error, OSError)
+                    if not (is_interruption and process in self.cluster.stopped):
                         now = time.strftime("%H:%M:%S", time.gmtime())  # as in the nodes' logs
-                        self.failures.append(f"{now} {name} at {self.node}: {error!r}")
+                        self.failures.append(f"{now} {name} at {self.node.name}: {error!r}")
 
     def count_transfer(self, counter: int) -> bool:
         self.transfers += 1
@@ -159,71 +136,71 @@ class Client(threading.Thread):
         self.transfers, self.unknown_transfers = counter, max(unknown - (counter - expected), 0)
         expect(expected <= counter <= expected + unknown, message)
 
-    def check_acknowledged(self, wire: Wire) -> None:
+    def check_acknowledged(self, wire: Connection) -> None:
         """Checks that the node has every write that was acknowledged to this client."""
-        self.check_counter(int(call(wire, ["GET", self.counter])))
+        self.check_counter(int(wire.run(["GET", self.counter])))
         for key, value in self.written.items():
-            found = call(wire, ["GET", key])
+            found = wire.run(["GET", key])
             expect(found == value, f"{key} is {found!r} instead of {value!r}")
         check_carts(wire, self.carts)
-        found = call(wire, ["SELECT", self.database], ["EXISTS", *self.flushed])
+        found = wire.run(["SELECT", self.database], ["EXISTS", *self.flushed])
         expect(found == 0, f"{found} flushed keys have returned")
-        call(wire, ["SELECT", 0])
+        wire.run(["SELECT", 0])
 
     # Each operation returns whether it took effect.
 
-    def multi(self, wire: Wire) -> bool:
+    def multi(self, wire: Connection) -> bool:
         source, target = random.sample(ACCOUNTS, 2)
         commands: list[Command] = [["DECRBY", source, 3], ["INCRBY", target, 3]]
         return self.count_transfer(transaction(wire, *commands, ["INCR", self.counter])[-1])
 
-    def watch(self, wire: Wire) -> bool:
+    def watch(self, wire: Connection) -> bool:
         source, target = random.sample(ACCOUNTS, 2)
-        debited = int(call(wire, ["WATCH", source, target], ["GET", source])) - 5
-        credited = int(call(wire, ["GET", target])) + 5
+        debited = int(wire.run(["WATCH", source, target], ["GET", source])) - 5
+        credited = int(wire.run(["GET", target])) + 5
         commands: list[Command] = [["SET", source, debited], ["SET", target, credited]]
         replies = transaction(wire, *commands, ["INCR", self.counter])
         return replies is not None and self.count_transfer(replies[-1])
 
-    def script(self, wire: Wire) -> bool:
+    def script(self, wire: Connection) -> bool:
         keys = [*random.sample(ACCOUNTS, 2), self.counter]
-        return self.count_transfer(call(wire, ["EVAL", TRANSFER, len(keys), *keys, 7]))
+        return self.count_transfer(wire.run(["EVAL", TRANSFER, len(keys), *keys, 7]))
 
-    def lmove(self, wire: Wire) -> bool:
-        return call(wire, ["LMOVE", *random.sample(QUEUES, 2), "LEFT", "RIGHT"]) is not None
+    def lmove(self, wire: Connection) -> bool:
+        return wire.run(["LMOVE", *random.sample(QUEUES, 2), "LEFT", "RIGHT"]) is not None
 
-    def rename(self, wire: Wire) -> bool:
+    def rename(self, wire: Connection) -> bool:
         source = find_token(wire)
         try:
-            call(wire, ["RENAME", source, random.choice([it for it in TOKENS if it != source])])
+            wire.run(["RENAME", source, random.choice([it for it in TOKENS if it != source])])
         except ErrorReply as error:
             if "no such key" not in str(error):
                 raise
             return False  # another client was faster
         return True
 
-    def mset(self, wire: Wire) -> bool:
+    def mset(self, wire: Connection) -> bool:
         value = b"%s:%d" % (self.name.encode(), self.completed["mset"])
         keys = [f"{self.name}:{self.connections}:{number}" for number in range(4)]
         for key in keys:
             self.written.pop(key, None)
-        call(wire, ["MSET", *(word for key in keys for word in (key, value))])
+        wire.run(["MSET", *(word for key in keys for word in (key, value))])
         self.written |= dict.fromkeys(keys, value)
-        found = call(wire, ["MGET", *keys])
+        found = wire.run(["MGET", *keys])
         expect(found == [value] * len(keys), f"MGET returned {found} after MSET of {value!r}")
-        call(wire, ["MSET", *(word for key in SHARED for word in (key, value))])
-        found = call(wire, ["MGET", *SHARED])
+        wire.run(["MSET", *(word for key in SHARED for word in (key, value))])
+        found = wire.run(["MGET", *SHARED])
         expect(len(set(found)) == 1, f"MGET returned parts of different MSETs: {found}")
         return True
 
-    def retry(self, wire: Wire) -> bool:
+    def retry(self, wire: Connection) -> bool:
         name = f"{self.name}-{self.connections}"
         number = self.completed["retry"] + 1
-        first, second = (call(wire, increment(name, number)) for _ in range(2))
+        first, second = (wire.run(increment(name, number)) for _ in range(2))
         expect(first == second, f"{name}:{number} returned {first} and then {second}")
         return True
 
-    def weak(self, wire: Wire) -> bool:
+    def weak(self, wire: Connection) -> bool:
         """Each write is sent twice, and one level is chosen for all."""
         number, level = self.completed["weak"], random.choice(["causal", "eventual"])
         cart = f"{self.name}:{self.connections}:cart:{number}"
@@ -235,24 +212,24 @@ class Client(threading.Thread):
         ]
         for at, write in enumerate(writes, 1 + len(writes) * number):
             for _ in range(2):
-                reply = call(wire, ["WITH", cart, level, "ID", f"{self.name}-weak-{self.connections}:{at}", "DO", *write])
+                reply = wire.run(["WITH", cart, level, "ID", f"{self.name}-weak-{self.connections}:{at}", "DO", *write])
                 expect(reply == 1, f"{write} at {level} returned {reply}")
         self.carts.append(cart)
         return True
 
-    def flush(self, wire: Wire) -> bool:
+    def flush(self, wire: Connection) -> bool:
         keys = [f"{self.connections}:{self.completed['flush']}:{number}" for number in range(4)]
         levels = ["linearizable", "sequential", "causal", "causal"]
-        call(wire, ["SELECT", self.database])
+        wire.run(["SELECT", self.database])
         for key, level in zip(keys, levels, strict=True):
-            call(wire, [f"SET@{level}", key, "flushed"])
-        call(wire, ["FLUSHDB", random.choice(["SYNC", "ASYNC"])])
-        found = call(wire, ["EXISTS@sequential", *keys])
+            wire.run([f"SET@{level}", key, "flushed"])
+        wire.run(["FLUSHDB", random.choice(["SYNC", "ASYNC"])])
+        found = wire.run(["EXISTS@sequential", *keys])
         expect(found == 0, f"FLUSHDB left {found} of {keys}")
         self.flushed += keys
-        call(wire, ["SELECT", 0])
+        wire.run(["SELECT", 0])
         return True
 
-    def audit(self, wire: Wire) -> bool:
+    def audit(self, wire: Connection) -> bool:
         random.choice([check_balances, check_jobs])(wire)
         return True

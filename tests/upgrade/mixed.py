@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the commands of the differential test on a cluster of the previous release and QUARTET_BIN.
 
 The replicas of both releases compare the digests of their states, which cover values, versions and stored replies.
@@ -6,22 +5,15 @@ No node may report a difference. A third of the commands run in transactions, wh
 """
 
 import argparse
-import os
-import sys
-import tempfile
 import time
 from contextlib import ExitStack
-from pathlib import Path
 from random import Random
 
-sys.path.extend(str(Path(__file__).resolve().parent.parent / name) for name in ("differential", "clients"))
+from tests.differential.generator import Generator
+from tests.differential.templates import FAMILIES
+from tests.lab import Argv, Results, run_suite, words
 
-from generator import Generator
-from nodes import Node, build_release
-from proxy import Recorder
-from resp import Argv, Connection, words
-from run import PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, STATE_DIFFERS, wait_until, wait_until_ready
-from templates import FAMILIES
+from .nodes import STATE_DIFFERS, ProxiedCluster, parse_options
 
 COMMANDS_PER_SEED = 400
 # A replica sends the digest of an idle shard after two rounds of a second.
@@ -47,35 +39,22 @@ def commands_of(seed: int) -> list[Argv]:
     return commands
 
 
-def main() -> int:
+def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
     parser.add_argument("--seeds", type=int, default=60)
-    parser.add_argument("--port", type=int, default=11_500, help="the first of four ports per node")
-    options = parser.parse_args()
-    new, old = Path(os.environ["QUARTET_BIN"]).resolve(), (options.old or build_release(PREVIOUS_RELEASE)).resolve()
+    options = parse_options(parser)
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-mixed-")))
-        nodes, recorder, sent = [], Recorder(), 0
-        for index, binary in enumerate((old, new, new)):
-            nodes.append(Node(index, 3, options.port, directory, binary))
-            stack.callback(nodes[-1].kill)
-            recorder.forward(nodes[-1].proxy_address, nodes[-1].peer_address)
-        wait_until_ready(nodes)
-        wait_until("the previous release's protocol", lambda: all(it.status()["protocol"] == PREVIOUS_PROTOCOL for it in nodes))
+        cluster, sent = ProxiedCluster(stack, [options.old, options.new, options.new]), 0
         for seed in range(options.seeds):
-            connection = Connection(nodes[seed % 3].address)
-            sent += len(connection.pipeline(commands_of(seed)))
-            connection.close()
+            with cluster.nodes[seed % 3].connect() as connection:
+                sent += len(connection.pipeline(commands_of(seed)))
             # Later commands delete values, so the digests must be compared in between.
             time.sleep(COMPARISON_S if seed % 5 == 4 else 0)
         time.sleep(COMPARISON_S)
-        wait_until_ready(nodes)
-        reports = [line for node in nodes for line in node.log.read_text().splitlines() if STATE_DIFFERS in line]
-    print(f"{sent} commands", *(f"not ok {line}" for line in reports[:10]), sep="\n")
-    print(f"{int(not reports)} passed, {int(bool(reports))} failed, 0 skipped")
-    return int(bool(reports))
+        cluster.wait_until_ready()
+        reports = [line for node in cluster.nodes for line in node.log.read_text().splitlines() if STATE_DIFFERS in line]
+    results.record(f"{sent} commands", not reports, "\n".join(reports[:10]))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_suite(main)

@@ -1,88 +1,66 @@
-"""Node processes that can be restarted with another binary, and the build of an earlier release."""
+"""A cluster whose links pass through recording proxies, and whose nodes change their binaries."""
 
-import json
-import os
-import shutil
-import subprocess
-import tempfile
+import argparse
+import socket
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-from wire import Error, Wire
+from tests.lab import HOST, PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, Cluster, Node, Process, Proxy, quartet_binary, released_binary, wait_for
 
-ROOT = Path(__file__).resolve().parents[2]
-STOP_LIMIT_S = 60
 CLUSTER_SECRET = "the secret of the upgrade test"
+# Only ends a hang.
+WAIT_LIMIT_S = 120
+# What a node logs when state digests differ.
+STATE_DIFFERS = "differs between this node and node"
+
+wait_until = partial(wait_for, limit_s=WAIT_LIMIT_S, pause_s=0.05, ignoring=())
 
 
-def build_release(commit: str) -> Path:
-    """Builds a commit of this repository, unless its binary is already in target/gate."""
-    binary = ROOT / f"target/gate/releases/quartet-{commit}"
-    if not binary.exists():
-        binary.parent.mkdir(parents=True, exist_ok=True)
-        # Outside the repository, so that its cargo configuration does not apply.
-        with tempfile.TemporaryDirectory(prefix="quartet-release-") as source:
-            archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
-            subprocess.run(["tar", "-x"], input=archive, cwd=source, check=True)
-            build = ["cargo", "build", "--locked", "--bin", "quartet", "--target-dir", "target"]
-            subprocess.run(build, cwd=source, check=True)
-            partial = binary.with_suffix(".partial")
-            shutil.copy(Path(source, "target/debug/quartet"), partial)
-            partial.rename(binary)
-    return binary
+def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parses the command line, and adds the binaries `old` and `new`."""
+    parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
+    options = parser.parse_args()
+    options.new = quartet_binary()
+    options.old = (options.old or released_binary()).resolve()
+    return options
 
 
-class Node:
-    """One of `count` nodes, which use four ports each from `first_port` upward.
-
-    Other nodes reach it at `proxy_address`, which the caller must forward to `peer_address`.
-    """
-
-    def __init__(self, index: int, count: int, first_port: int, directory: Path, binary: Path, *options: str):
-        port = first_port + 4 * index
-        peers = ",".join(f"127.0.0.1:{first_port + 4 * other + 3}" for other in range(count))
-        self.address, self.log = ("127.0.0.1", port), directory / f"{port}.log"
-        self.peer_address, self.proxy_address = ("127.0.0.1", port + 2), ("127.0.0.1", port + 3)
-        self.data = directory / str(port)
-        self.environment = {**os.environ, "QUARTET_CLUSTER_SECRET": CLUSTER_SECRET}
-        self.arguments = ["start", "--data", str(self.data), *options]
-        self.arguments += f"--resp-port {port} --http-port {port + 1} --peer-port {port + 2}".split()
-        self.arguments += ["--advertise-peer", f"127.0.0.1:{port + 3}"]
-        self.arguments += ["--bootstrap-expect", str(count), "--join", peers]
+class ProxiedCluster(Cluster):
+    def __init__(self, stack: ExitStack, binaries: Sequence[Path], *options: str) -> None:
+        super().__init__(stack, limit_s=WAIT_LIMIT_S)
         # Whether clients may connect. They may not while the whole cluster restarts.
         self.takes_load = True
         # The processes that have received SIGTERM or SIGKILL.
-        self.stopped: list[subprocess.Popen[bytes]] = []
-        self.process = self.spawn(binary)
+        self.stopped: list[Process] = []
+        # Each direction of each connection is kept apart, so that a value is found across reads.
+        self._streams = streams = dict[socket.socket, bytearray]()
 
-    def __str__(self) -> str:
-        return f"port {self.address[1]}"
+        class Recorder(Proxy):
+            def forward(self, data: bytes, source: socket.socket, sink: socket.socket, is_request: bool) -> None:
+                streams.setdefault(source, bytearray()).extend(data)
+                sink.sendall(data)
 
-    def spawn(self, binary: Path) -> subprocess.Popen[bytes]:
-        with self.log.open("ab") as log:
-            return subprocess.Popen([binary, *self.arguments], stdout=log, stderr=log, env=self.environment)
+        for binary in binaries:
+            node = self.define(*options, binary=binary, environment={"QUARTET_CLUSTER_SECRET": CLUSTER_SECRET})
+            proxy = stack.enter_context(closing(Recorder((HOST, node.ports[2]))))
+            node.peer_at = f"{HOST}:{proxy.port}"
+            node.options.append(f"--advertise-peer={node.peer_at}")
+        self.bootstrap()
+        self.wait_for_protocol(PREVIOUS_PROTOCOL)
 
-    def stop(self) -> None:
-        self.stopped.append(self.process)
-        self.process.terminate()
-        if code := self.process.wait(STOP_LIMIT_S):
-            raise RuntimeError(f"the node at {self} exited with {code} after SIGTERM")
+    def recorded_bytes(self) -> int:
+        return sum(map(len, self._streams.copy().values()))
 
-    def restart(self, binary: Path) -> None:
-        self.stop()
-        self.process = self.spawn(binary)
+    def has_recorded(self, value: bytes) -> bool:
+        return any(value in stream for stream in self._streams.copy().values())
 
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+    def stop(self, node: Node) -> None:
+        self.stopped.append(node.process)
+        node.process.stop()
 
-    def status(self) -> dict[str, Any]:
-        """The reply to QUARTET STATUS, or an empty one while the node does not serve."""
-        if (code := self.process.poll()) is not None:
-            raise RuntimeError(f"the node at {self} exited with {code}")
-        try:
-            with Wire(self.address) as wire:
-                reply = wire.do("QUARTET", "STATUS")
-        except (ConnectionError, EOFError):
-            return {}
-        return {} if isinstance(reply, Error) else dict(json.loads(reply))
+    def restart(self, node: Node, binary: Path) -> None:
+        self.stop(node)
+        node.start(binary)
+        self.wait_until_ready()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Records a release's files in crates/cli/tests/stored: five data directories, a backup and an export.
 
 Each shard has a full snapshot, a delta and a log tail, and `write_items` runs before each of them.
@@ -8,21 +7,17 @@ export and conflict listing of the result are what later releases must reproduce
 """
 
 import argparse
-import json
 import shutil
 import subprocess
-import sys
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "clients"))
+from tests.lab import PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, ROOT, Command, expect, stdout_of
 
-from below_14 import PORT, Cluster
-from held import output
-from load import FAR_FUTURE_S, Command, call, expect
-from nodes import ROOT
-from run import PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, wait_until
-from wire import Wire
+from .below_14 import PORTS, FixedCluster, send
+from .load import FAR_FUTURE_S
+from .nodes import wait_until
 
 STORED = ROOT / "crates/cli/tests/stored"
 NODES = range(1, 6)
@@ -90,29 +85,26 @@ HINCRBY@eventual $offline-cart milk 2
 """
 
 
-class Recording(Cluster):
-    def __init__(self, binary: Path, subnet: str) -> None:
-        options = f"--bootstrap-expect 5 --shards 2 --cores 1 --allow-faults --join {subnet}.1:{PORT + 200}"
-        super().__init__(*options.split(), subnet=subnet)
-        self.binary = binary
+class Recording(FixedCluster):
+    def __init__(self, stack: ExitStack, binary: Path, subnet: str) -> None:
+        options = f"--bootstrap-expect 5 --shards 2 --cores 1 --allow-faults --join {subnet}.1:{PORTS[2]}"
+        super().__init__(stack, [binary] * len(NODES), *options.split(), subnet=subnet)
 
     def send(self, node: int, *commands: Command) -> Any:
-        with Wire((f"{self.subnet}.{node}", PORT)) as wire:
-            call(wire, ["CONSISTENCY", "linearizable", "DEADLINE", 20_000])
-            return [call(wire, command) for command in commands][-1]
+        return send(self.nodes[node - 1], *commands)
 
     def send_lines(self, node: int, lines: str, prefix: str = "") -> None:
         self.send(node, *(line.replace("$", prefix).split() for line in lines.strip().splitlines()))
 
     def status(self, node: int) -> Any:
-        return json.loads(self.send(node, ["QUARTET", "STATUS"]))
+        return self.nodes[node - 1].status()
 
     def quartet(self, node: int, *words: object) -> str:
-        return output(self.binary, *words, "--at", f"{self.subnet}.{node}:{PORT}", "--deadline", "60s")
+        return stdout_of(self.nodes[node - 1].cli(*words, "--deadline=60s")).strip()
 
     def start_all(self) -> None:
-        for node in NODES:
-            self.start(node, self.binary)
+        for node in self.nodes:
+            node.start()
         self.wait_until_resolved()
 
     def wait_until_resolved(self) -> None:
@@ -140,7 +132,7 @@ class Recording(Cluster):
 
         wait_until("the snapshots", write_and_count)
 
-    def isolate(self, node: int) -> None:
+    def cut_off(self, node: int) -> None:
         self.send(node, ["QUARTET", "FAULT", "ISOLATE", self.status(node)["node"]])
         wait_until("the isolation", lambda: sum(it["state"] == "up" for it in self.status(node)["nodes"]) == 1)
 
@@ -159,7 +151,7 @@ def record(cluster: Recording) -> None:
     # A node with one replica keeps its writes to the other shard as hints.
     by_replicas = {sum(bool(it.get("local")) for it in cluster.status(node)["shards"]): node for node in NODES}
     isolated, connected = by_replicas[1], by_replicas[2]
-    cluster.isolate(isolated)
+    cluster.cut_off(isolated)
     for tag in TAGS:
         cluster.send_lines(isolated, "SET@eventual $contested weak", tag)
         cluster.send_lines(connected, "SET $contested strong", tag)
@@ -170,15 +162,15 @@ def record(cluster: Recording) -> None:
     shutil.copy(manifest, cluster.directory)
     (cluster.directory / "conflicts.txt").write_text(cluster.quartet(connected, "conflicts", "--all"))
 
-    cluster.isolate(isolated)
+    cluster.cut_off(isolated)
     for tag in TAGS:
         cluster.send_lines(connected, "INCR $sales", tag)
         cluster.send_lines(isolated, UNRESOLVED, tag)
     status = cluster.status(isolated)
     print(f"node-{isolated} has {status['undecided']} unresolved writes, of which {status['hints']} are hints")
     print(f"node-{connected} has both shards")
-    for node in NODES:
-        cluster.kill(node)
+    for member in cluster.nodes:
+        member.kill()
     expect(snapshots == set(cluster.directory.glob("node-*/snapshot-*.qs")), "a snapshot has replaced a log tail")
     files = ["manifest.json", "conflicts.txt", *(f"node-{node}" for node in NODES)]
     archive = STORED / f"cluster-{PREVIOUS_RELEASE}.tar.gz"
@@ -196,8 +188,8 @@ def main() -> None:
     options = parser.parse_args()
     if any(STORED.glob(f"backup-{PREVIOUS_RELEASE}")):
         parser.error(f"the files of {PREVIOUS_RELEASE} exist, and never change")
-    with Recording(options.binary.resolve(), options.subnet) as cluster:
-        record(cluster)
+    with ExitStack() as stack:
+        record(Recording(stack, options.binary.resolve(), options.subnet))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Records five data directories of a release in crates/cli/tests/stored, with the conflicts of two partitions.
 
 The logs have the outcomes of the first partition, and `manifest.json` has their digests. All nodes are
@@ -10,10 +9,12 @@ once the release has resolved those.
 import argparse
 import shutil
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
-from record import NODES, STORED, TAGS, Recording
-from run import PREVIOUS_RELEASE
+from tests.lab import PREVIOUS_RELEASE
+
+from .record import NODES, STORED, TAGS, Recording
 
 # The expiries are in the year 2100.
 BEFORE = """
@@ -71,7 +72,7 @@ def record(cluster: Recording, archive: Path) -> None:
         for tag in TAGS:
             cluster.send_lines(connected, BEFORE, f"{tag}{stage}:")
         cluster.quartet(connected, "wait", "--settled")
-        cluster.isolate(isolated)
+        cluster.cut_off(isolated)
         for tag in TAGS:
             cluster.send_lines(isolated, MINORITY, f"{tag}{stage}:")
             cluster.send_lines(connected, MAJORITY, f"{tag}{stage}:")
@@ -88,8 +89,8 @@ def record(cluster: Recording, archive: Path) -> None:
     print(f"node-{isolated} has {status['undecided']} unresolved writes, of which {status['hints']} are hints")
     print("the replicas are on", *(shard["replicas"] for shard in status["shards"]))
     files = cluster.directory / "files"
-    for node in NODES:
-        cluster.kill(node)
+    for member in cluster.nodes:
+        member.kill()
     for node in NODES:
         shutil.copytree(cluster.directory / f"node-{node}", files / f"node-{node}")
     shutil.copy(Path(backup, "manifest.json"), files)
@@ -108,8 +109,8 @@ def main() -> None:
     archive = STORED / f"conflicts-{PREVIOUS_RELEASE}.tar.gz"
     if archive.exists():
         parser.error(f"{archive} exists, and never changes")
-    with Recording(options.binary.resolve(), options.subnet) as cluster:
-        record(cluster, archive)
+    with ExitStack() as stack:
+        record(Recording(stack, options.binary.resolve(), options.subnet), archive)
 
 
 if __name__ == "__main__":

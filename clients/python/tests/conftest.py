@@ -3,7 +3,6 @@
 import asyncio
 import functools
 import inspect
-import socket
 import threading
 import uuid
 from contextlib import ExitStack
@@ -11,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 import redis.asyncio
 from redis.commands.core import AsyncScript
-from support import HOST, LIMIT_S, PORTS, Proxy
+from support import HOST, LIMIT_S, PORTS, LossyProxy
 
 from quartet_client import AsyncPipeline, AsyncQuartet, Quartet
 
@@ -97,6 +96,6 @@ def key():
 
 @pytest.fixture(scope="session")
 def proxy():
-    proxy = Proxy()
+    proxy = LossyProxy()
     yield proxy
-    proxy.server.shutdown(socket.SHUT_RDWR)
+    proxy.close()

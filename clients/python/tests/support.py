@@ -2,20 +2,15 @@
 
 import json
 import os
-import random
-import select
 import socket
-import subprocess
-import threading
-import time
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 import pytest
 import redis
+from tests.lab import HOST, Proxy, output, quartet_binary, wait_for
 
 from quartet_client import Change, Quartet
 
-HOST = "127.0.0.1"
 NODES = json.loads(os.environ["QUARTET_NODES"])
 PORTS = [int(node["resp"].split(":")[1]) for node in NODES]
 LIMIT_S = 60
@@ -31,11 +26,7 @@ def plain(port, **options):
 
 
 def until(condition):
-    deadline = time.monotonic() + LIMIT_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition never became true"
-        time.sleep(0.002)
-    return result
+    return wait_for("a condition", condition, LIMIT_S, pause_s=0.002, ignoring=())
 
 
 def next_event(watch, kind="change"):
@@ -58,7 +49,7 @@ def forged(token):
 @contextmanager
 def isolated(node):
     def fault(*words):
-        subprocess.run([os.environ["QUARTET_BIN"], "fault", *words, "--at", NODES[0]["resp"]], check=True)
+        output(quartet_binary(), "fault", *words, "--at", NODES[0]["resp"])
 
     fault("isolate", str(node))
     try:
@@ -70,22 +61,14 @@ def isolated(node):
                 db.mget(range(32))
 
 
-def listen():
-    first, last = map(int, os.environ.get("TEST_PORTS", "12000-29999").split("-"))
-    while True:
-        with suppress(OSError):
-            return socket.create_server((HOST, random.randint(first, last)))
-
-
-class Proxy:
+class LossyProxy(Proxy):
     """Forwards to node 1. Closes the connection at the reply to the next request with `lose_reply_to`."""
 
     def __init__(self):
-        self.server = listen()
-        self.port = self.server.getsockname()[1]
+        super().__init__((HOST, PORTS[0]))
         self.lose_reply_to = self.unanswered = None
         self.is_silent = False
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._doomed = set()
 
     def replay(self, port):
         """Sends the request whose reply was lost to another node."""
@@ -93,20 +76,11 @@ class Proxy:
             node.sendall(self.unanswered)
             return node.recv(999)
 
-    def _accept(self):
-        with suppress(OSError), self.server:
-            while True:
-                threading.Thread(target=self._forward, args=[self.server.accept()[0]], daemon=True).start()
-
-    def _forward(self, client):
-        is_doomed = False
-        with suppress(OSError), client, socket.create_connection((HOST, PORTS[0])) as node:
-            while True:
-                source = select.select([client, node], [], [])[0][0]
-                data = source.recv(65536)
-                if not data or (source is node and is_doomed):
-                    return
-                if source is client and self.lose_reply_to and self.lose_reply_to in data:
-                    is_doomed, self.lose_reply_to, self.unanswered = True, None, data
-                if not self.is_silent:
-                    (node if source is client else client).sendall(data)
+    def forward(self, data, source, sink, is_request):
+        if source in self._doomed:
+            raise ConnectionAbortedError
+        if is_request and self.lose_reply_to and self.lose_reply_to in data:
+            self._doomed.add(sink)
+            self.lose_reply_to, self.unanswered = None, data
+        if not self.is_silent:
+            sink.sendall(data)

@@ -24,28 +24,15 @@ fn lints() -> Vec<Step> {
             tools: &[PYTHON, Tool::PythonModule("ruff"), Tool::PythonModule("mypy")],
             commands: &[
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
-                "env MYPYPATH=tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy tests/mixing",
-                "env MYPYPATH=tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy tests/scale",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py benches/compare/memory.py benches/compare/cpu.py benches/compare/disk.py benches/compare/limit.py benches/compare/pipelines.py benches/compare/shapes.py",
-                "env MYPYPATH=tests/endurance:tests/differential:tests/monitoring python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/regions.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/applications/sessions.py tests/differential/partitioned.py tests/clients/run_go.py tests/packages",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/failover",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_14.py tests/upgrade/held.py tests/upgrade/record.py tests/upgrade/record_conflicts.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/instructions/scaling.py",
-                "env MYPYPATH=tests/upgrade:tests/differential python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/mixed.py",
                 "python3 -m ruff check --no-cache clients/python examples",
-                "python3 -m mypy --config-file clients/python/pyproject.toml --cache-dir {tools}/mypy clients/python/src clients/python/tests/usage_types.py examples/shop/shop.py",
+                "python3 -m mypy --config-file .ci/mypy.ini --cache-dir {tools}/mypy",
             ],
             ..Step::FATAL
         },
         Step {
             name: "lint-monitoring",
             tools: &[PYTHON],
-            commands: &["python3 tests/monitoring/references.py"],
+            commands: &["python3 -m tests.monitoring.references"],
             ..Step::FATAL
         },
         Step {
@@ -102,17 +89,17 @@ fn rust_tests() -> Vec<Step> {
 
 fn external_tests() -> Vec<Step> {
     vec![
-        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..Step::TEST },
+        Step { name: "clients", tools: CLIENTS, commands: &["python3 -m tests.clients.run"], ..Step::TEST },
         Step {
             name: "client-packages",
             tools: CLIENT_PACKAGES,
-            commands: &["python3 tests/packages/run.py"],
+            commands: &["python3 -m tests.packages.run"],
             ..Step::TEST
         },
         Step {
             name: "tls-clients",
             tools: TLS_CLIENTS,
-            commands: &["python3 tests/clients/run_tls.py"],
+            commands: &["python3 -m tests.clients.run_tls"],
             ..Step::TEST
         },
         Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/run.js"], ..Step::TEST },
@@ -126,15 +113,16 @@ fn external_tests() -> Vec<Step> {
             name: "differential",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 tests/differential/self_test.py",
-                "python3 tests/differential/command_table.py",
-                "python3 tests/differential/config_values.py",
-                "python3 tests/differential/exact_replies.py",
-                "python3 tests/differential/topologies.py",
+                "python3 -m tests.lab.self_test",
+                "python3 -m tests.differential.self_test",
+                "python3 -m tests.differential.command_table",
+                "python3 -m tests.differential.config_values",
+                "python3 -m tests.differential.exact_replies",
+                "python3 -m tests.differential.topologies",
                 // A busy machine can make a node miss a message from another node.
-                "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
-                "python3 tests/differential/offline.py --seed 1 --windows 3",
-                "python3 tests/differential/mixed_levels.py --seed 1 --rounds 3",
+                "python3 -m tests.differential.run --seed 1 --commands 20000 --without pubsub-nodes",
+                "python3 -m tests.differential.offline --seed 1 --windows 3",
+                "python3 -m tests.differential.mixed_levels --seed 1 --rounds 3",
             ],
             ..Step::TEST
         },
@@ -142,7 +130,7 @@ fn external_tests() -> Vec<Step> {
             name: "migration",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 tests/migration/migrate.py --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica",
+                "python3 -m tests.migration.migrate --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica",
             ],
             ..Step::TEST
         },
@@ -158,7 +146,7 @@ mod tests {
     fn no_step_uses_a_random_seed() {
         for line in steps().iter().flat_map(|step| step.commands) {
             assert!(!line.contains("{seed}"), "{line}");
-            assert!(!line.contains("differential/run.py") || line.contains("--seed "), "{line}");
+            assert!(!line.contains("differential.run") || line.contains("--seed "), "{line}");
         }
     }
 

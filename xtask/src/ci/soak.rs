@@ -27,63 +27,63 @@ fn behaviour() -> Vec<Step> {
         Step {
             name: "large-commands",
             tools: &[PYTHON],
-            commands: &["python3 tests/endurance/large_commands.py"],
+            commands: &["python3 -m tests.endurance.large_commands"],
             ..OPTIMISED
         },
-        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..OPTIMISED },
+        Step { name: "clients", tools: CLIENTS, commands: &["python3 -m tests.clients.run"], ..OPTIMISED },
         Step {
             name: "client-packages",
             tools: CLIENT_PACKAGES,
-            commands: &["python3 tests/packages/run.py --slow"],
+            commands: &["python3 -m tests.packages.run --slow"],
             ..OPTIMISED
         },
         Step {
             name: "tls-clients",
             tools: TLS_CLIENTS,
-            commands: &["python3 tests/clients/run_tls.py"],
+            commands: &["python3 -m tests.clients.run_tls"],
             ..OPTIMISED
         },
         Step {
             name: "tls-versions",
             tools: &[PYTHON, Tool::Program("sslscan")],
-            commands: &["python3 tests/clients/run_tls.py --scan"],
+            commands: &["python3 -m tests.clients.run_tls --scan"],
             ..OPTIMISED
         },
         Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/soak.js"], ..OPTIMISED },
         Step {
             name: "applications",
             tools: APPLICATIONS,
-            commands: &["python3 tests/applications/run.py"],
+            commands: &["python3 -m tests.applications.run"],
             ..OPTIMISED
         },
         Step {
             name: "go-redis",
             tools: &[PYTHON, Tool::Directory("go"), Tool::Directory("go-redis")],
-            commands: &["python3 tests/clients/run_go.py"],
+            commands: &["python3 -m tests.clients.run_go"],
             ..OPTIMISED
         },
         Step {
             name: "failover",
             tools: &[PYTHON, Tool::Program("node"), Tool::Directory("applications"), Tool::Directory("go")],
-            commands: &["python3 tests/failover/run.py"],
+            commands: &["python3 -m tests.failover.run"],
             ..OPTIMISED
         },
         Step {
             name: "upgrade",
             tools: &[PYTHON, Tool::Program("git")],
             commands: &[
-                "python3 tests/upgrade/run.py",
-                "python3 tests/upgrade/run.py --nodes 5",
-                "python3 tests/upgrade/held.py",
-                "python3 tests/upgrade/below_14.py",
-                "python3 tests/upgrade/mixed.py",
+                "python3 -m tests.upgrade.run",
+                "python3 -m tests.upgrade.run --nodes 5",
+                "python3 -m tests.upgrade.held",
+                "python3 -m tests.upgrade.below_14",
+                "python3 -m tests.upgrade.mixed",
             ],
             ..OPTIMISED
         },
         Step {
             name: "monitoring",
             tools: &[PYTHON, Tool::Root, Tool::Directory("prometheus"), Tool::Program("prlimit")],
-            commands: &["python3 tests/monitoring/run.py"],
+            commands: &["python3 -m tests.monitoring.run"],
             ..OPTIMISED
         },
         Step {
@@ -97,13 +97,13 @@ fn behaviour() -> Vec<Step> {
                 Tool::Program("openssl"),
                 Tool::NodeModule("s3rver"),
             ],
-            commands: &["python3 tests/kubernetes/run.py"],
+            commands: &["python3 -m tests.kubernetes.run"],
             ..OPTIMISED
         },
         Step {
             name: "openapi",
             tools: &[PYTHON, Tool::PythonModule("schemathesis")],
-            commands: &["python3 tests/api/run.py"],
+            commands: &["python3 -m tests.api.run"],
             ..OPTIMISED
         },
         Step { name: "redis-units", tools: REDIS_UNITS, commands: &["bash tests/redis/run.sh"], ..OPTIMISED },
@@ -130,12 +130,12 @@ fn behaviour() -> Vec<Step> {
             name: "differential",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 tests/differential/run.py --commands 200000",
-                "env QUARTET_CORES=2 python3 tests/differential/run.py --nodes 5 --commands 100000",
-                "python3 tests/differential/large_values.py",
-                "python3 tests/differential/aof.py --seed 1 --seeds 200",
-                "python3 tests/differential/offline.py --seeds 20 --windows 10",
-                "python3 tests/differential/offline.py --seeds 20 --cores 2",
+                "python3 -m tests.differential.run --commands 200000",
+                "env QUARTET_CORES=2 python3 -m tests.differential.run --nodes 5 --commands 100000",
+                "python3 -m tests.differential.large_values",
+                "python3 -m tests.differential.aof --seed 1 --seeds 200",
+                "python3 -m tests.differential.offline --seeds 20 --windows 10",
+                "python3 -m tests.differential.offline --seeds 20 --cores 2",
             ],
             ..OPTIMISED
         },
@@ -143,14 +143,14 @@ fn behaviour() -> Vec<Step> {
             name: "mixed-levels",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 tests/mixing/run.py",
-                "python3 tests/differential/mixed_levels.py --seeds 6",
-                "python3 tests/differential/mixed_levels.py --seeds 2 --nodes 5",
-                "python3 tests/differential/mixed_levels.py --seeds 2 --round-trip 20",
+                "python3 -m tests.mixing.run",
+                "python3 -m tests.differential.mixed_levels --seeds 6",
+                "python3 -m tests.differential.mixed_levels --seeds 2 --nodes 5",
+                "python3 -m tests.differential.mixed_levels --seeds 2 --round-trip 20",
             ],
             ..OPTIMISED
         },
-        Step { name: "scale", tools: DIFFERENTIAL, commands: &["python3 tests/scale/run.py"], ..OPTIMISED },
+        Step { name: "scale", tools: DIFFERENTIAL, commands: &["python3 -m tests.scale.run"], ..OPTIMISED },
         Step {
             name: "migration",
             tools: &[
@@ -160,7 +160,7 @@ fn behaviour() -> Vec<Step> {
                 Tool::Directory("applications"),
                 Tool::Program("sidekiq"),
             ],
-            commands: &["env SEEDS=30 python3 tests/migration/migrate.py"],
+            commands: &["env SEEDS=30 python3 -m tests.migration.migrate"],
             ..OPTIMISED
         },
     ]
@@ -183,23 +183,23 @@ fn release_binary() -> Vec<Step> {
         Step {
             name: "endurance",
             tools: &[PYTHON, Tool::Root, Tool::Program("ip")],
-            commands: &["python3 tests/endurance/run.py"],
+            commands: &["python3 -m tests.endurance.run"],
             ..RELEASE
         },
         Step {
             name: "weak-targets",
             tools: &[PYTHON],
             commands: &[
-                "python3 tests/endurance/targets.py",
-                "python3 tests/endurance/targets.py --stable-reads",
-                "python3 tests/endurance/idempotency_keys.py",
+                "python3 -m tests.endurance.targets",
+                "python3 -m tests.endurance.targets --stable-reads",
+                "python3 -m tests.endurance.idempotency_keys",
             ],
             ..RELEASE
         },
         Step {
             name: "watch-targets",
             tools: &[PYTHON],
-            commands: &["python3 tests/endurance/watches.py"],
+            commands: &["python3 -m tests.endurance.watches"],
             ..RELEASE
         },
     ]
@@ -240,14 +240,14 @@ fn three_cores() -> Vec<Step> {
             name: "three-cores-clients",
             tools: CLIENTS,
             environment: THREE_CORES,
-            commands: &["python3 tests/clients/run.py"],
+            commands: &["python3 -m tests.clients.run"],
             ..OPTIMISED
         },
         Step {
             name: "three-cores-applications",
             tools: APPLICATIONS,
             environment: THREE_CORES,
-            commands: &["python3 tests/applications/run.py"],
+            commands: &["python3 -m tests.applications.run"],
             ..OPTIMISED
         },
         Step {

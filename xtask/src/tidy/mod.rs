@@ -11,6 +11,7 @@ mod dead_files;
 mod dependency_lines;
 mod determinism;
 mod drivers;
+mod harnesses;
 mod headers;
 mod ignored_tests;
 mod layers;
@@ -61,6 +62,7 @@ const RULES: &[(&str, Rule)] = &[
     ("layers", layers::check),
     ("determinism", determinism::check),
     ("drivers", drivers::check),
+    ("harnesses", harnesses::check),
     ("planted bugs", planted::check),
     ("ignored tests", ignored_tests::check),
     ("headers", headers::check),

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Regenerates the fixtures that a real server writes.
 
-    generate.py redis-8.8 PATH/TO/redis-server
-    generate.py valkey-9.1 PATH/TO/valkey-server
+    python3 -m crates.cli.tests.stored.rdb.generate redis-8.8 PATH/TO/redis-server
+    python3 -m crates.cli.tests.stored.rdb.generate valkey-9.1 PATH/TO/valkey-server
 
 NAME.rdb has the data after all commands. NAME.aof has the same data: a preamble with the result of
 BEFORE, and then the commands that the server logged for AFTER. NAME.dump has a line for each key of
@@ -11,12 +10,11 @@ database 0, with its name and its DUMP payload in base64.
 
 import base64
 import shlex
-import socket
-import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
+
+from tests.lab import Connection, start_redis, wait_for
 
 # The first of January 2100.
 LATE = 4102444800000
@@ -92,51 +90,22 @@ SELECT 0
 """
 
 
-class Server:
-    def __init__(self, path: Path) -> None:
-        self.socket = socket.socket(socket.AF_UNIX)
-        while self.socket.connect_ex(str(path)) != 0:
-            time.sleep(0.05)
-        self.replies = self.socket.makefile("rb")
-
-    def call(self, *words: bytes):
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words))
-        return self.reply()
-
-    def reply(self):
-        line = self.replies.readline()[:-2]
-        if line.startswith(b"-"):
-            raise RuntimeError(line)
-        if line.startswith(b"*"):
-            return [self.reply() for _ in range(int(line[1:]))]
-        if line.startswith(b"$") and line != b"$-1":
-            return self.replies.read(int(line[1:]) + 2)[:-2]
-        return line
-
-    def run(self, commands: str) -> None:
-        for line in commands.strip().splitlines():
-            self.call(*(word.replace("\\n", "\n").encode() for word in shlex.split(line)))
+def run(server: Connection, commands: str) -> None:
+    for line in commands.strip().splitlines():
+        server.require(*(word.replace("\\n", "\n") for word in shlex.split(line)))
 
 
 def main(name: str, program: str) -> None:
     here = Path(__file__).parent
     with tempfile.TemporaryDirectory() as directory:
         data = Path(directory)
-        options = ["--port", "0", "--unixsocket", data / "socket", "--dir", data, "--appendfsync", "always"]
-        with subprocess.Popen([program, *options, "--save", ""], stdout=subprocess.DEVNULL) as process:
-            try:
-                server = Server(data / "socket")
-                server.run(BEFORE + (ONLY_REDIS.lstrip() if name.startswith("redis") else ""))
-                server.run("CONFIG SET appendonly yes")
-                while b"aof_rewrite_in_progress:0" not in server.call(b"INFO", b"persistence"):
-                    time.sleep(0.05)
-                server.run(AFTER)
-                server.call(b"RESTORE", b"restored", b"0", server.call(b"DUMP", b"stream"))
-                server.run("SAVE")
-                keys = sorted(server.call(b"KEYS", b"*"))
-                payloads = [key + b" " + base64.b64encode(server.call(b"DUMP", key)) + b"\n" for key in keys]
-            finally:
-                process.terminate()
+        with start_redis(program, "--dir", data, "--appendfsync", "always", "--save", "") as address, Connection(address) as server:
+            run(server, BEFORE + (ONLY_REDIS.lstrip() if name.startswith("redis") else ""))
+            server.run("CONFIG SET appendonly yes")
+            wait_for("the preamble", lambda: server.info("persistence", "aof_rewrite_in_progress") == "0")
+            run(server, AFTER)
+            server.run(["RESTORE", "restored", 0, server.run("DUMP stream")], "SAVE")
+            payloads = [key + b" " + base64.b64encode(server.run(["DUMP", key])) + b"\n" for key in sorted(server.run("KEYS *"))]
         parts = [*data.glob("appendonlydir/*.base.rdb"), *data.glob("appendonlydir/*.incr.aof")]
         (here / f"{name}.aof").write_bytes(b"".join(part.read_bytes() for part in parts))
         (here / f"{name}.rdb").write_bytes((data / "dump.rdb").read_bytes())

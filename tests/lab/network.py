@@ -12,13 +12,13 @@ import os
 import struct
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import asdict
 from typing import TypeVar
 
-import relay
+from . import relay
 
 T = TypeVar("T")
 
@@ -33,11 +33,21 @@ FARTHEST_HOST = 3
 
 
 class Host:
+    """An address in the test's own network namespace."""
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+
+    def inside(self, action: Callable[[], T]) -> T:
+        return action()
+
+
+class Namespace(Host):
     """Has a thread in its namespace. Sockets and processes that this thread creates stay there."""
 
     def __init__(self, stack: ExitStack, number: int, region: int) -> None:
+        super().__init__(f"10.54.0.{number}")
         self.number = number
-        self.address = f"10.54.0.{number}"
         self.region = region
         self.thread = stack.enter_context(ThreadPoolExecutor(1))
         self.device = self.inside(self.create)
@@ -67,7 +77,7 @@ def round_trip_ms(one: int, other: int) -> int:
     return 0 if one == other else ROUND_TRIPS_MS.get((min(one, other), max(one, other)), OTHER_ROUND_TRIP_MS)
 
 
-def route(source: Host, target: Host, is_far: bool) -> relay.Route:
+def route(source: Namespace, target: Namespace, is_far: bool) -> relay.Route:
     delay_s = round_trip_ms(source.region, target.region) / 2000 if is_far else 0
     return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if delay_s else None)
 
@@ -77,8 +87,8 @@ class Network:
 
     def __init__(self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = ()) -> None:
         numbers = [list(dict.fromkeys(regions)).index(name) for name in regions] or [index % 3 for index in range(hosts)]
-        self.hosts = [Host(stack, number, region) for number, region in enumerate(numbers, 1)]
-        self.cut_off: list[list[int]] = []
+        self.hosts = [Namespace(stack, number, region) for number, region in enumerate(numbers, 1)]
+        self.blocked: list[tuple[int, int]] = []
         routes = [asdict(route(source, target, is_far)) for source, target in itertools.permutations(self.hosts, 2)]
         self.relay = stack.enter_context(
             subprocess.Popen(
@@ -90,15 +100,15 @@ class Network:
             )
         )
 
-    def isolate(self, *hosts: Host) -> None:
-        """Silently drops all packets of these hosts, and of no others."""
-        self.cut_off = [[host.number] for host in hosts]
+    def block(self, directions: Iterable[tuple[int, int]]) -> None:
+        """Silently drops the packets from each first host to each second one, and no others."""
+        self.blocked = list(directions)
         self.exchange()
 
-    def isolate_regions(self, *regions: int) -> None:
-        """Silently drops the packets that enter or leave these regions, and no others."""
-        self.cut_off = [[host.number for host in self.hosts if host.region == region] for region in regions]
-        self.exchange()
+    def isolate(self, *hosts: Host) -> None:
+        """Blocks the links between these hosts and the rest. Without hosts, it heals all."""
+        self.block((a.number, b.number) for a, b in itertools.permutations(self.hosts, 2) if (a in hosts) != (b in hosts))
+
 
     def carried_bytes(self) -> int:
         """Includes the headers of TCP and IP."""
@@ -110,5 +120,5 @@ class Network:
 
     def exchange(self) -> list[int]:
         assert self.relay.stdin and self.relay.stdout
-        print(json.dumps(self.cut_off), file=self.relay.stdin, flush=True)
+        print(json.dumps(self.blocked), file=self.relay.stdin, flush=True)
         return [int(count) for count in self.relay.stdout.readline().split()]

@@ -1,8 +1,8 @@
 """Carries IP packets between TUN devices, with a delay and a rate for each direction.
 
 It runs as a process of its own, so that the test's threads do not delay packets. Its argument is a
-JSON list with one route per direction. Each line on stdin is a JSON list of the groups of hosts that
-are cut off from now on. Its reply is the number of bytes carried so far, in all and on far links.
+JSON list with one route per direction. Each line on stdin is a JSON list of the directions that
+drop packets from now on. Its reply is the number of bytes carried so far, in all and on far links.
 It exits with its stdin.
 """
 
@@ -38,7 +38,7 @@ class Route:
 class Relay:
     def __init__(self, routes: list[Route]) -> None:
         self.routes = {(route.source_device, route.target): route for route in routes}
-        self.group_of: dict[int, int] = {}
+        self.blocked: set[tuple[int, int]] = set()
         self.carried_bytes = self.far_bytes = 0
         # The arrival time, a number that keeps the order, the device and the packet.
         self.in_flight: list[tuple[float, int, int, bytes]] = []
@@ -48,7 +48,7 @@ class Relay:
         is_ipv4 = packet[0] >> 4 == 4
         route = self.routes.get((device, packet[19])) if is_ipv4 else None
         now = time.monotonic()
-        if route is None or self.group_of.get(route.source) != self.group_of.get(route.target) or route.busy_until > now + LONGEST_WAIT_S:
+        if route is None or (route.source, route.target) in self.blocked or route.busy_until > now + LONGEST_WAIT_S:
             return
         route.busy_until = max(now, route.busy_until) + (8 * len(packet) / route.bits_per_s if route.bits_per_s else 0)
         self.carried_bytes += len(packet)
@@ -65,7 +65,7 @@ class Relay:
                         for _ in range(PACKETS_PER_TURN):
                             self.accept(ready, os.read(ready, MTU))
                 elif line := sys.stdin.readline():
-                    self.group_of = {host: number for number, group in enumerate(json.loads(line)) for host in group}
+                    self.blocked = {(source, target) for source, target in json.loads(line)}
                     print(self.carried_bytes, self.far_bytes, flush=True)
                 else:
                     return
