@@ -73,6 +73,7 @@ stories! {
         an_idle_worker_asks_for_numbers_before_it_accepts_a_write
         every_worker_has_the_counts_of_subscribers
         writes_that_wait_for_numbers_outlast_a_busy_first_worker
+        requests_wait_for_a_slow_write_at_the_previous_protocol
     }
     disks {
         a_damaged_snapshot_is_rejected_and_never_served

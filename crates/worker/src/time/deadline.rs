@@ -98,12 +98,6 @@ impl Deadline {
         self.latest - self.due(excused)
     }
 
-    /// This deadline, or a fixed one `at` this time if that is earlier.
-    #[inline]
-    pub fn at_most(self, at: Mono, excused: Excused) -> Deadline {
-        if at < self.due(excused) { Deadline::fixed(at) } else { self }
-    }
-
     /// The deadline whose allowance began at this count, if that is later than its own.
     #[inline]
     pub fn with_allowance_from(self, start: Excused) -> Deadline {
@@ -149,7 +143,6 @@ mod tests {
         let both =
             [true, false].map(|is_default| Deadline::of_request(is_default, Mono(100 * SECOND), excused));
         assert_eq!(both.map(due), [[100, 103, 120], [100; 3]]);
-        assert_eq!(both.map(|it| due(it.at_most(Mono(99 * SECOND), excused))), [[99; 3]; 2]);
         assert_eq!(
             both.map(|it| due(it.with_allowance_from(Excused(9 * SECOND)))),
             [[100, 103, 124], [100; 3]]
