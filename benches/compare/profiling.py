@@ -21,12 +21,12 @@ KERNEL_PARTS = {
 }
 # These in the paths of source files.
 OWN_PARTS = {
-    "consensus: the Raft library and its adapter": r"/raft-|node/src/consensus",
-    "applying, on three nodes": r"storage/src/state|node/src/(state_machine|machine|apply|sessions|arbitration|types)",
+    "consensus: the Raft library and its adapter": r"/raft-|consensus/src/",
+    "applying, on three nodes": r"storage/src/state|(shard|datatypes)/src/",
     "encoding and decoding": r"/postcard-|/crc32c-|proto/src/(frame|peer|log_entry|encoding)",
     "WAL records": r"storage/src/log",
     "the Redis frontend": r"server/src/(front(end)?s/)?resp|proto/src/(resp|commands)",
-    "coordinator, groups, outbox": r"node/src/",
+    "coordinator, groups, outbox": r"(node|coordinator|group|worker|weak|sequencer|maps)/src/",
     "event loop and peer links": r"server/src/",
 }
 ALLOCATOR, UNKNOWN = "the allocator", "not attributed"

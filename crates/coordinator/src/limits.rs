@@ -1,16 +1,16 @@
 //! The limits that this crate enforces. The unit is bytes unless the name has another one.
 
 /// Shards that one SCAN call examines, however few keys they have.
-pub const MAX_SCAN_SHARDS: usize = 64;
+pub(crate) const MAX_SCAN_SHARDS: usize = 64;
 
 /// Scripts for which a node records whether they stay in the shard of their declared keys. Beyond
 /// that it clears all records.
-pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
+pub(crate) const MAX_OBSERVED_SCRIPTS: usize = 16_384;
 /// Keys of recent cross-shard scripts that a worker remembers. A new key replaces an older one.
-pub const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
+pub(crate) const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
 
 /// Bytes of these writes.
-pub const MAX_WRITE_CHANNEL_BYTES: usize = 128 * 1024 * 1024;
+pub(crate) const MAX_WRITE_CHANNEL_BYTES: usize = 128 * 1024 * 1024;
 /// SETs that a write channel sends as one write. Further ones begin another.
 pub const MAX_MERGED_SETS: usize = 32;
 /// The key and value of such a SET. A larger one is sent by itself.
@@ -18,22 +18,22 @@ pub const MAX_MERGED_SET_BYTES: usize = 512;
 
 /// Shards for which a coordinator keeps what one connection wrote there, for `WAIT`. Beyond that
 /// `WAIT` counts no more nodes than the majority that committed the writes.
-pub const MAX_WRITTEN_SHARDS: usize = 64;
+pub(crate) const MAX_WRITTEN_SHARDS: usize = 64;
 /// Keys of its node's unresolved weak writes that one worker records, so that strong requests can
 /// follow those writes. A further write counts for every key of its shard.
-pub const MAX_ORDERED_KEYS: usize = 32_768;
+pub(crate) const MAX_ORDERED_KEYS: usize = 32_768;
 /// Leaders that may die while they hold one script. After that it is not sent to another one.
-pub const MAX_LEADERS_LOST_PER_SCRIPT: usize = 2;
+pub(crate) const MAX_LEADERS_LOST_PER_SCRIPT: usize = 2;
 
 /// The changes of one stream after which XREAD replies, at the end of a commit time.
-pub const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
+pub(crate) const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
 /// The pairs of a watched key or prefix and a shard that one worker follows. Further watches get
 /// `TRYAGAIN`.
-pub const MAX_WATCH_PULLS: usize = 1_048_576;
+pub(crate) const MAX_WATCH_PULLS: usize = 1_048_576;
 /// The pairs that one worker starts at once, for prefixes in several shards. Further watches wait.
-pub const MAX_STARTING_WATCH_PULLS: usize = 4_096;
+pub(crate) const MAX_STARTING_WATCH_PULLS: usize = 4_096;
 /// A watch that has waited this long for its start gets `TRYAGAIN`, in milliseconds.
-pub const MAX_WATCH_START_MS: u64 = 30_000;
+pub(crate) const MAX_WATCH_START_MS: u64 = 30_000;
 /// The changes that one worker buffers for its watchers. Beyond that it drops the buffers that no
 /// request is reading, and new watches get `TRYAGAIN`.
-pub const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;
+pub(crate) const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;

@@ -146,7 +146,7 @@ pub struct Decision {
 
 impl Decision {
     /// The decision in an applied entry. `None` if the entry carried no tentative write.
-    pub fn of(applied: &Applied) -> Option<Decision> {
+    pub(crate) fn of(applied: &Applied) -> Option<Decision> {
         match applied {
             Applied::Tentative { dot, at, verdict, .. } => {
                 Some(Decision { dot: *dot, at: *at, verdict: *verdict })

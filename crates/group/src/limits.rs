@@ -9,19 +9,19 @@ pub const MAX_SPLIT_WRITE_BYTES: usize = 2 * MAX_COPIED_BYTES;
 /// to eight times those that they used before.
 pub const MAX_UNCONFIRMED_UNITS: u64 = 2_000_000;
 /// The unknown replies past which a script continues, in addition to one for each known reply.
-pub const MAX_PLACEHOLDERS: u64 = 16;
+pub(crate) const MAX_PLACEHOLDERS: u64 = 16;
 
 /// The same at the memory limit, for scripts that have `allow-oom` or whose first write adds
 /// nothing.
-pub const MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES: u64 = 64 * 1024;
+pub(crate) const MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES: u64 = 64 * 1024;
 
 /// Sequential reads that wait at one replica of a shard. The replica rejects further reads, and
 /// their coordinator retries there or at another replica.
-pub const MAX_WAITING_READS: usize = 16_384;
+pub(crate) const MAX_WAITING_READS: usize = 16_384;
 
 /// Received pieces of snapshots that one worker queues for its disk. Further slots are kept only in
 /// memory until their snapshot is complete, and so are larger slots.
-pub const MAX_PARTIAL_SNAPSHOT_BACKLOG_BYTES: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_PARTIAL_SNAPSHOT_BACKLOG_BYTES: usize = 8 * 1024 * 1024;
 
 /// The memory for the histories, request IDs and filters of all shards, if no node has a memory
 /// limit. Beyond a shard's quota its oldest records become hashes, and those are shortened.
@@ -30,14 +30,14 @@ pub const MAX_BOOKKEEPING_BYTES: u64 = 128 * 1024 * 1024;
 pub const BOOKKEEPING_SHARE: u64 = 8;
 
 /// Keys that a worker chooses for eviction at a time.
-pub const MAX_VICTIMS: usize = 1_024;
+pub(crate) const MAX_VICTIMS: usize = 1_024;
 /// The size of their names, beyond which it chooses no further one.
-pub const MAX_VICTIM_NAME_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_VICTIM_NAME_BYTES: usize = 1024 * 1024;
 /// Evictions in a leader's queue. It drops further ones, which are then sent again.
-pub const MAX_QUEUED_EVICTIONS: usize = 16;
+pub(crate) const MAX_QUEUED_EVICTIONS: usize = 16;
 /// Key accesses that a worker reports to other replicas in one tick. It drops further ones.
-pub const MAX_REPORTED_ACCESSES: usize = 32_768;
+pub(crate) const MAX_REPORTED_ACCESSES: usize = 32_768;
 
 /// The pulls that the leader of one shard holds. It ignores further ones, whose watches get
 /// `BEHIND`.
-pub const MAX_HELD_PULLS: usize = 65_536;
+pub(crate) const MAX_HELD_PULLS: usize = 65_536;

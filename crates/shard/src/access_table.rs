@@ -55,18 +55,18 @@ pub struct AccessTable {
 
 impl AccessTable {
     /// An empty table for this eviction order.
-    pub fn new(order: Order, epoch: u8) -> AccessTable {
+    pub(crate) fn new(order: Order, epoch: u8) -> AccessTable {
         AccessTable { order, sets: vec![Default::default()], epoch, accesses: 0 }
     }
 
     /// Adopts the node's epoch. Returns the number of accesses since the last call.
-    pub fn age(&mut self, epoch: u8) -> u64 {
+    pub(crate) fn age(&mut self, epoch: u8) -> u64 {
         self.epoch = epoch;
         std::mem::take(&mut self.accesses)
     }
 
     /// Keeps the accesses for another policy.
-    pub fn set_order(&mut self, order: Order) {
+    pub(crate) fn set_order(&mut self, order: Order) {
         self.order = order;
     }
 
@@ -93,7 +93,7 @@ impl AccessTable {
     }
 
     /// Resizes the table if it is far too small or too large for this many keys.
-    pub fn fit(&mut self, keys: usize) {
+    pub(crate) fn fit(&mut self, keys: usize) {
         let wanted = sets_for(keys);
         if wanted > self.sets.len() * 3 / 2 || wanted < self.sets.len() / 2 {
             let old = std::mem::replace(&mut self.sets, vec![Default::default(); wanted]);
@@ -104,7 +104,7 @@ impl AccessTable {
     }
 
     /// Records an access in a shard with this many keys.
-    pub fn record(&mut self, hash: u32, now_ms: u64, keys: usize) {
+    pub(crate) fn record(&mut self, hash: u32, now_ms: u64, keys: usize) {
         self.fit(keys);
         self.accesses += 1;
         let epoch = self.epoch;

@@ -40,11 +40,6 @@ impl ShardMachine {
         Quota { history_bytes, reply_bytes, filter_bytes: self.filter_bytes() }
     }
 
-    /// The highest probability with which a filter matches a key or request ID by mistake.
-    pub fn false_match_rate(&self) -> f64 {
-        self.false_match_rates().by_name().into_iter().map(|(_, rate)| rate).fold(0.0, f64::max)
-    }
-
     /// The same for each kind of filter.
     pub fn false_match_rates(&self) -> FalseMatchRates {
         FalseMatchRates {

@@ -368,7 +368,7 @@ impl StateMachine {
 
     /// The same, to change its local state.
     #[inline]
-    pub fn as_shard_mut(&mut self) -> Option<&mut ShardMachine> {
+    pub(crate) fn as_shard_mut(&mut self) -> Option<&mut ShardMachine> {
         if let StateMachine::Shard(shard) = self { Some(shard) } else { None }
     }
 

@@ -5,50 +5,50 @@
 /// requests wait during a transfer.
 pub const MAX_TRANSFERRED_BYTES: usize = 1024 * 1024 * 1024;
 /// Bytes of the replies in one shard's vote. The rest of a frame is for small replies and versions.
-pub const MAX_VOTE_REPLY_BYTES: usize = 96 * 1024 * 1024;
+pub(crate) const MAX_VOTE_REPLY_BYTES: usize = 96 * 1024 * 1024;
 
 /// Cross-shard transactions that one shard has committed or aborted and whose participants do not
 /// all have the outcome yet.
-pub const MAX_UNFINISHED_TRANSACTIONS: usize = 16_384;
+pub(crate) const MAX_UNFINISHED_TRANSACTIONS: usize = 16_384;
 
 /// Spans of time in which a replica knows that its shard's replies had no dots. An older reply that
 /// is repeated carries all dots of the shard.
-pub const MAX_INDEPENDENT_REPLY_SPANS: usize = 1_024;
+pub(crate) const MAX_INDEPENDENT_REPLY_SPANS: usize = 1_024;
 /// Reply bytes that a shard's dedup table keeps for one coordinator. Beyond that it drops the
 /// oldest replies; a write that is sent again then ends as UNKNOWN.
 pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
 /// Clients with idempotent writes that one shard's dedup table tracks, until its log has a quota.
-pub const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
+pub(crate) const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
 /// Request IDs and replies retained for one such client.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
 /// Bytes of replies retained for one such client.
-pub const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
+pub(crate) const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
 /// Bytes of replies retained for all such clients of one shard, until its log has a quota. Further
 /// idempotent writes are rejected.
-pub const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
 /// How long the replies to idempotent writes are retained, in milliseconds of commit time.
-pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
+pub(crate) const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
 
 /// Keys and fields whose history a shard keeps until its log has a quota. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
-pub const MAX_KEY_HISTORIES: usize = 262_144;
+pub(crate) const MAX_KEY_HISTORIES: usize = 262_144;
 /// Bytes of the absent keys that a shard's leader tracks for `WATCH`. Beyond that it drops the
 /// older half, and deletions of other keys in their slots can abort their transactions.
-pub const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;
 /// Below that limit, such a key is tracked for at least this long.
-pub const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
+pub(crate) const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
 /// Superseded writes in the conflict log of one shard. Beyond that it drops the oldest.
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of these superseded writes.
-pub const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
 
 /// The watched keys and prefixes that a shard always records separately. It records more while they
 /// fit into half of its history, and for further ones their whole database. This is part of the
 /// log's semantics.
-pub const MIN_WATCH_SCOPES: usize = 256;
+pub(crate) const MIN_WATCH_SCOPES: usize = 256;
 /// It keeps them for at least this long, in milliseconds.
 pub const WATCH_BACKLOG_MS: u64 = 10_000;
 
 /// A stream that RESTORE has unpacked from its payload. It is one log entry, so it fits a frame.
-pub const MAX_RESTORED_STREAM_BYTES: usize = 96 * 1024 * 1024;
+pub(crate) const MAX_RESTORED_STREAM_BYTES: usize = 96 * 1024 * 1024;

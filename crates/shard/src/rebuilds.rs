@@ -32,7 +32,7 @@ impl Rebuilds {
 
     /// Records a rebuild. One from an earlier data directory than the newest is ignored. Returns
     /// whether it was recorded.
-    pub fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild) -> bool {
+    pub(crate) fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild) -> bool {
         let is_new = self.data_dir(replica) <= rebuild.data_dir;
         if is_new {
             // Earlier replicas on the same node are never looked up again.

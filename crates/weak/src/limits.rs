@@ -2,26 +2,26 @@
 
 /// The encoded copy of an expired value that a tentative write can bring into the log. A larger
 /// value is not restored, and its origin records it as a conflict.
-pub const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
+pub(crate) const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
 /// The encoded copy that an origin sends unasked. A larger value is restored only if a holder
 /// replies to the leader.
 pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
 /// Writes whose copies a leader requests at once.
-pub const MAX_COPIES_WANTED: usize = 1_024;
+pub(crate) const MAX_COPIES_WANTED: usize = 1_024;
 /// An origin without a replica asks for about this much of keys and their summaries at once.
 pub const MAX_SUMMARY_QUERY_BYTES: usize = 32 * 1024;
 /// Shards that a pending watermark can list. An origin with unresolved writes in more shards sends
 /// none, because the list would be longer than the writes.
-pub const MAX_UNRESOLVED_SHARDS: usize = 64;
+pub(crate) const MAX_UNRESOLVED_SHARDS: usize = 64;
 /// Causal and eventual reads and writes that wait at one replica of a shard for their session's
 /// dependencies.
-pub const MAX_WAITING_TENTATIVE: usize = 16_384;
+pub(crate) const MAX_WAITING_TENTATIVE: usize = 16_384;
 /// Replies to forwarded causal writes that one worker delays. Further ones are sent at once.
 pub const MAX_DELAYED_REPLIES: usize = 16_384;
 /// Unresolved writes of each origin that a replica examines for missing dependencies, to hide them
 /// from a causal request. Later ones can still make the request wait.
-pub const MAX_EXAMINED_WRITES: usize = 16_384;
+pub(crate) const MAX_EXAMINED_WRITES: usize = 16_384;
 
 /// The earlier versions of keys that a node keeps for stable reads, and at most a tenth of its
 /// memory limit. Beyond that, it serves causal requests from its newest state for a minute.
-pub const MAX_EARLIER_VERSION_BYTES: u64 = 256 * 1024 * 1024;
+pub(crate) const MAX_EARLIER_VERSION_BYTES: u64 = 256 * 1024 * 1024;

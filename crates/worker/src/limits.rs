@@ -12,11 +12,11 @@ pub const MAX_BATCH_REQUESTS: usize = 1_024;
 pub const MAX_FORWARDED_REPLY_BYTES: usize = MAX_FRAME_BYTES - 8 * 1024 * 1024;
 /// The smallest send window of one worker towards one peer. Bulk data waits while more bytes than
 /// the window are in flight; nothing is rejected.
-pub const MIN_SEND_WINDOW_BYTES: usize = 128 * 1024;
+pub(crate) const MIN_SEND_WINDOW_BYTES: usize = 128 * 1024;
 /// The largest send window.
-pub const MAX_SEND_WINDOW_BYTES: usize = 32 * 1024 * 1024;
+pub(crate) const MAX_SEND_WINDOW_BYTES: usize = 32 * 1024 * 1024;
 /// Pings of one send window without a pong. Later bytes share the next ping.
-pub const MAX_UNANSWERED_PINGS: usize = 1_024;
+pub(crate) const MAX_UNANSWERED_PINGS: usize = 1_024;
 /// Writes in flight in one coordinator's write channel to one shard. Further writes are rejected
 /// with TRYAGAIN.
 pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;
@@ -25,14 +25,14 @@ pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;
 pub const MIN_CATCH_UP_BUDGET_BYTES: u64 = 16 * 1024 * 1024;
 /// By how much the data of a node may exceed its memory limit, or a sixteenth of the limit if that
 /// is less.
-pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
+pub(crate) const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that
 /// only a dropped watermark covered maps to the later time of the next one.
 pub const MAX_WATERMARKS_PER_ORIGIN: usize = 64;
 /// Changed keys of a shard that a replica records for nodes without a replica. If more keys change
 /// between two polls, those nodes flush their clients' caches.
-pub const MAX_REMEMBERED_CHANGES: usize = 16_384;
+pub(crate) const MAX_REMEMBERED_CHANGES: usize = 16_384;
 /// The newest writes of a tracking client that the node recognizes as its own. Older ones may cause
 /// a redundant invalidation.
 pub const MAX_TRACKED_OWN_WRITES: usize = 1_024;
@@ -54,4 +54,4 @@ pub const BACKUP_LEASE_MS: u64 = 60_000;
 /// The history of changes in one shard, unless the setting `watch-history` changes it.
 pub const DEFAULT_WATCH_HISTORY_BYTES: u64 = 4 * 1024 * 1024;
 /// The changes after which a leader ends its reply to a worker, even within a commit.
-pub const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;

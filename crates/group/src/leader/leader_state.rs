@@ -108,7 +108,7 @@ pub struct LeaderState {
 
 impl LeaderState {
     /// Resets the state when a leadership begins or ends.
-    pub fn begin_leadership(&mut self) {
+    pub(crate) fn begin_leadership(&mut self) {
         self.accepted = AcceptedWrites::default();
         self.submitted = Dots::NONE;
         self.window = TentativeWindow::default();
@@ -126,12 +126,12 @@ impl LeaderState {
     }
 
     /// Records that the replica is poisoned. Returns `true` the first time.
-    pub fn note_poison(&mut self) -> bool {
+    pub(crate) fn note_poison(&mut self) -> bool {
         !std::mem::replace(&mut self.poison_noted, true)
     }
 
     /// Whether a proposal waits.
-    pub fn proposals_wait(&self) -> bool {
+    pub(crate) fn proposals_wait(&self) -> bool {
         !self.proposals.is_empty()
     }
 
@@ -201,7 +201,7 @@ impl LeaderState {
 
     /// Forgets which tentative writes were proposed, because one came too early. Holders send them
     /// again.
-    pub fn forget_submitted(&mut self) {
+    pub(crate) fn forget_submitted(&mut self) {
         self.submitted = Dots::NONE;
     }
 
@@ -250,7 +250,7 @@ impl LeaderState {
     }
 
     /// Proposes a new size for the history of changes. Queued writes may wait for its memory.
-    pub fn propose_history_size(&mut self, max_bytes: u64) {
+    pub(crate) fn propose_history_size(&mut self, max_bytes: u64) {
         if !self.proposals.iter().any(|queued| matches!(queued, Proposal::RecordChanges(None, _))) {
             self.push_front(Proposal::RecordChanges(None, max_bytes));
         }
@@ -313,7 +313,7 @@ impl LeaderState {
 
     /// Proposes to admit a rebuilt replica. Returns `false` if this leadership has already proposed
     /// that.
-    pub fn propose_admitted(&mut self, replica: ReplicaId, rebuild: Rebuild, base: u64) -> bool {
+    pub(crate) fn propose_admitted(&mut self, replica: ReplicaId, rebuild: Rebuild, base: u64) -> bool {
         let is_new = self.rebuilds.insert(replica, rebuild) != Some(rebuild);
         if is_new {
             self.push(Proposal::Admitted(replica, rebuild, base));
@@ -336,7 +336,7 @@ impl LeaderState {
     }
 
     /// Proposes an empty entry unconditionally. `last` is the timestamp of the shard's last entry.
-    pub fn want_entry(&mut self, last: Timestamp) {
+    pub(crate) fn want_entry(&mut self, last: Timestamp) {
         self.push(Proposal::Empty { at: last.max(self.proposed).next() });
     }
 
@@ -346,7 +346,7 @@ impl LeaderState {
     /// the leader proposes an empty entry only if that advances the time beyond the entries in
     /// flight. The entry gets exactly the requested time, so that no other shard has to catch up
     /// with it.
-    pub fn want_time(&mut self, at: Timestamp) {
+    pub(crate) fn want_time(&mut self, at: Timestamp) {
         if at <= self.proposed {
             return;
         }
@@ -362,7 +362,7 @@ impl LeaderState {
 
     /// Queues an entry that removes `most` expired items, ahead of all other proposals. Only one
     /// such entry is in flight at a time. `last` is the timestamp of the shard's last entry.
-    pub fn expire(&mut self, last: Timestamp, most: u32) {
+    pub(crate) fn expire(&mut self, last: Timestamp, most: u32) {
         if match self.expiring {
             Expiring::Not => true,
             Expiring::Waits => false,
@@ -375,7 +375,7 @@ impl LeaderState {
 
     /// Queues an empty entry if the shard has been behind the `newest` time for an `interval`.
     /// Called once per tick. `last` is the timestamp of the shard's last entry.
-    pub fn keep_up(&mut self, last: Timestamp, newest: Timestamp, now: Mono, interval: Duration) {
+    pub(crate) fn keep_up(&mut self, last: Timestamp, newest: Timestamp, now: Mono, interval: Duration) {
         if newest <= last.max(self.proposed) {
             self.behind_since = None;
         } else if now - *self.behind_since.get_or_insert(now) >= interval {
@@ -387,7 +387,7 @@ impl LeaderState {
 
     /// If the time was set forward since the shard's last entry, the next entry records by how
     /// much. That entry gets the time `at`, so no part of the step is recorded twice.
-    pub fn keep_step(&mut self, step: Step, last: Timestamp, at: Timestamp) {
+    pub(crate) fn keep_step(&mut self, step: Step, last: Timestamp, at: Timestamp) {
         let by_ms = step.until(at).ahead_of(last.max(self.proposed));
         if by_ms > 0 && !matches!(self.proposals.front(), Some(Proposal::Stepped(_))) {
             reached(Mark::StepTold);
@@ -542,7 +542,7 @@ impl LeaderState {
 
     /// Ends a leadership. Returns every write that was not proposed and every read, to be sent back
     /// to their coordinators.
-    pub fn give_up(&mut self) -> Vec<(CoordinatorId, Incarnation, RejectedRequest)> {
+    pub(crate) fn give_up(&mut self) -> Vec<(CoordinatorId, Incarnation, RejectedRequest)> {
         let mut back = Vec::new();
         for proposal in self.proposals.drain(..) {
             if let Proposal::Write { forward, .. } = proposal {

@@ -184,7 +184,7 @@ impl Reads {
     /// A read with dots may wait a long time, and its coordinator resends it. Such a duplicate is
     /// dropped, unless its dots have changed, in which case it replaces the original. Reads without
     /// dots are not compared, because there may be very many.
-    pub fn add(&mut self, read: PendingRead) {
+    pub(crate) fn add(&mut self, read: PendingRead) {
         if read.dots.is_empty() {
             return self.waiting.push(read);
         }
@@ -211,7 +211,7 @@ impl Reads {
     }
 
     /// Whether a read waits for the writes that its session's dots cover.
-    pub fn has_dots(&self) -> bool {
+    pub(crate) fn has_dots(&self) -> bool {
         self.proven.iter().any(|proven| !proven.read.dots.is_empty())
     }
 
@@ -221,7 +221,7 @@ impl Reads {
     }
 
     /// The number of reads that wait.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.len()
             + self.proven.len()
             + self.held.len()
@@ -229,13 +229,13 @@ impl Reads {
     }
 
     /// Whether reads or the lease need a round.
-    pub fn wants_round(&self) -> bool {
+    pub(crate) fn wants_round(&self) -> bool {
         !self.waiting.is_empty() || self.must_renew
     }
 
     /// Proves the waiting reads by the lease, if it holds. They need only what is committed by now.
     /// Reads that wait for a round arrived earlier, and are proven with them.
-    pub fn use_lease(&mut self, now: Mono, term: Term, committed: LogIndex, terms: LeaseTerms) {
+    pub(crate) fn use_lease(&mut self, now: Mono, term: Term, committed: LogIndex, terms: LeaseTerms) {
         if self.waiting.is_empty() {
             return;
         }
@@ -254,7 +254,7 @@ impl Reads {
     }
 
     /// Holds a reply that was read under a lease until `until`.
-    pub fn hold(&mut self, read: PendingRead, answer: Message, until: Mono) {
+    pub(crate) fn hold(&mut self, read: PendingRead, answer: Message, until: Mono) {
         self.held.push(LeasedReply { read, answer, until });
     }
 
@@ -265,7 +265,7 @@ impl Reads {
 
     /// Checks the held replies against a new clock reading. Returns those that may be sent, with
     /// their coordinators. A read whose lease has expired waits for a round.
-    pub fn release_held(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
+    pub(crate) fn release_held(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
         for LeasedReply { read, answer, until } in self.held.drain(..) {
             if now < until {
@@ -279,7 +279,7 @@ impl Reads {
     }
 
     /// Begins a round for the waiting reads. Returns its number for `Replica::read_index`.
-    pub fn begin_round(&mut self, now: Mono) -> u64 {
+    pub(crate) fn begin_round(&mut self, now: Mono) -> u64 {
         self.next_round += 1;
         (self.last_round, self.must_renew) = (now, false);
         self.rounds.push(Round {
@@ -293,7 +293,7 @@ impl Reads {
     /// Restarts rounds that have had no response within `timeout`, and asks for one for reads that
     /// have outlasted their lease. Drops reads past their deadline, because their coordinator has
     /// already replied to the client.
-    pub fn retry(&mut self, now: Mono, timeout: Duration) {
+    pub(crate) fn retry(&mut self, now: Mono, timeout: Duration) {
         for round in self.rounds.extract_if(.., |round| now - round.sent > timeout) {
             reached(Mark::ReadRoundRepeated);
             self.waiting.extend(round.reads);
@@ -307,7 +307,7 @@ impl Reads {
 
     /// A round is proven. Its reads, and those of earlier rounds, need `index` applied. It also
     /// renews the lease.
-    pub fn proven(&mut self, number: u64, index: LogIndex, term: Term, terms: LeaseTerms) {
+    pub(crate) fn proven(&mut self, number: u64, index: LogIndex, term: Term, terms: LeaseTerms) {
         let Some(at) = self.rounds.iter().position(|round| round.number == number) else { return };
         let later = self.rounds.split_off(at + 1);
         let earlier = std::mem::replace(&mut self.rounds, later);
@@ -322,7 +322,7 @@ impl Reads {
     }
 
     /// Gives up the lease for the rest of this term, because a leadership transfer begins.
-    pub fn give_up_lease(&mut self, term: Term) {
+    pub(crate) fn give_up_lease(&mut self, term: Term) {
         self.lease = None;
         let under_it = self.proven.extract_if(.., |proven| proven.valid_until.is_some());
         self.waiting.extend(under_it.map(|proven| proven.read));
@@ -332,7 +332,7 @@ impl Reads {
 
     /// Takes the reads that can be served now. `applied` is the last applied entry, and `ready`
     /// checks all other conditions.
-    pub fn take_answerable(
+    pub(crate) fn take_answerable(
         &mut self,
         applied: LogIndex,
         mut ready: impl FnMut(&PendingRead) -> bool,
@@ -341,12 +341,12 @@ impl Reads {
     }
 
     /// Puts a proven read back, because it must wait for longer.
-    pub fn put_back(&mut self, proven: ProvenRead) {
+    pub(crate) fn put_back(&mut self, proven: ProvenRead) {
         self.proven.push(proven);
     }
 
     /// Ends a leadership. Returns all reads, to be sent back to their coordinators.
-    pub fn give_up(&mut self) -> Vec<PendingRead> {
+    pub(crate) fn give_up(&mut self) -> Vec<PendingRead> {
         self.lease = None;
         let mut all = std::mem::take(&mut self.waiting);
         all.extend(std::mem::take(&mut self.rounds).into_iter().flat_map(|round| round.reads));

@@ -61,7 +61,7 @@ impl Group {
     }
 
     /// Whether a read may outlast a lease.
-    pub fn is_slow(&self, read: &Read) -> bool {
+    pub(crate) fn is_slow(&self, read: &Read) -> bool {
         self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
     }
 

@@ -194,7 +194,7 @@ pub struct CompleteSnapshot {
 impl CompleteSnapshot {
     /// The replica ID of the leader that offered it. If the leader's own configuration omits it,
     /// the leader is being removed and its replica number is irrelevant.
-    pub fn leader(&self) -> ReplicaId {
+    pub(crate) fn leader(&self) -> ReplicaId {
         let named = self.point.configuration.replica_on(self.from);
         named.unwrap_or_else(|| ReplicaId::of(ReplicaNumber::INITIAL, self.from))
     }

@@ -90,7 +90,7 @@ impl CapturedState {
     }
 
     /// Replaces the state by its file, and returns it to be freed.
-    pub fn store(&mut self, file: Arc<dyn StoredFile>) -> Frozen {
+    pub(crate) fn store(&mut self, file: Arc<dyn StoredFile>) -> Frozen {
         self.stored = Some(StoredState { file, keys: self.keys(), digest: self.digest() });
         std::mem::take(&mut self.content)
     }
@@ -189,7 +189,7 @@ impl Group {
     }
 
     /// Marks pending requests as missed, because a received snapshot has replaced the state.
-    pub fn miss_point_in_time(&mut self) {
+    pub(crate) fn miss_point_in_time(&mut self) {
         for snapshot in &mut self.point_in_time_snapshots {
             if !matches!(snapshot, PointInTimeSnapshot::Kept(_)) {
                 *snapshot = PointInTimeSnapshot::Missed(snapshot.at());

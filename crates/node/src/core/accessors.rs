@@ -56,7 +56,7 @@ impl Core {
     }
 
     /// `held_operations` as a `u64`.
-    pub fn unresolved_writes(&self) -> u64 {
+    pub(crate) fn unresolved_writes(&self) -> u64 {
         self.held_operations() as u64
     }
 
@@ -237,7 +237,7 @@ impl Core {
 
     /// The leader of the metadata group, as far as this node can tell. The first worker has the
     /// replica; the others assume that it keeps leading while the node reaches a majority.
-    pub fn metadata_leader(&self) -> Option<NodeId> {
+    pub(crate) fn metadata_leader(&self) -> Option<NodeId> {
         let env = &self.env;
         match env.routing.group_leader(GroupId::METADATA) {
             Some((_, leader)) if leader == env.me && !env.layout.is_first() => {
@@ -316,14 +316,8 @@ impl Core {
     }
 
     /// Whether all replicas of this worker run, have their votes, and know a leader that serves.
-    pub fn are_replicas_ready(&self) -> bool {
+    pub(crate) fn are_replicas_ready(&self) -> bool {
         self.readiness.are_replicas_ready(&self.env)
-    }
-
-    /// The weight of the data of all local replicas, which stands in for the size of their
-    /// snapshots.
-    pub fn data_bytes(&self) -> u64 {
-        self.env.data_bytes()
     }
 
     /// Bytes of the log entries that the local replicas keep in memory.
@@ -467,7 +461,7 @@ impl Core {
     }
 
     /// The reachable member that has the same peer address as this silent one.
-    pub fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
+    pub(crate) fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
         self.env
             .metadata
             .sharing_address(node)

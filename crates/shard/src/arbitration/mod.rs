@@ -240,7 +240,7 @@ impl Arbitration {
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.
-    pub fn resolved_number(&self, origin: Origin) -> u64 {
+    pub(crate) fn resolved_number(&self, origin: Origin) -> u64 {
         self.resolved.of(origin)
     }
 
@@ -255,7 +255,7 @@ impl Arbitration {
     }
 
     /// The number of the newest resolved write, for all origins.
-    pub fn resolved(&self) -> &Dots {
+    pub(crate) fn resolved(&self) -> &Dots {
         &self.resolved
     }
 
@@ -359,7 +359,7 @@ impl Arbitration {
     }
 
     /// The part of that which counts toward the quota.
-    pub fn history_bytes(&self) -> u64 {
+    pub(crate) fn history_bytes(&self) -> u64 {
         (self.keys.bytes() + self.commit_times.bytes()) as u64
     }
 

@@ -35,7 +35,7 @@ pub struct OverlayWrite<'a> {
 
 impl<'a> OverlayWrite<'a> {
     /// An unresolved write with the lifetime that it carries.
-    pub fn of(operation: &'a Operation) -> OverlayWrite<'a> {
+    pub(crate) fn of(operation: &'a Operation) -> OverlayWrite<'a> {
         OverlayWrite { operation, lifetime: operation.lifetime(), took_effect: false }
     }
 }

@@ -97,7 +97,7 @@ pub enum BatchProgress {
 
 impl Batches {
     /// Whether no entry about a batch was ever applied.
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.expired_ms == 0
     }
 

@@ -134,7 +134,7 @@ impl DedupTable {
     }
 
     /// Records that the write at `position` was applied, with its outcome.
-    pub fn applied(&mut self, position: &ChannelPosition, outcome: Outcome) {
+    pub(crate) fn applied(&mut self, position: &ChannelPosition, outcome: Outcome) {
         let coordinator = self.passed(position);
         coordinator.reply_bytes = coordinator.reply_bytes.saturating_add(weight(&outcome));
         coordinator.replies.push_back((position.number, outcome));
@@ -170,7 +170,7 @@ impl DedupTable {
 
     /// Records a read at `position`. The reply is not stored: it can be large, and the client can
     /// retry.
-    pub fn read(&mut self, position: &ChannelPosition) {
+    pub(crate) fn read(&mut self, position: &ChannelPosition) {
         self.passed(position);
     }
 

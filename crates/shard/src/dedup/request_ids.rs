@@ -146,7 +146,7 @@ impl Client {
 
 impl RequestIds {
     /// Looks up an ID.
-    pub fn state_of(&self, id: &ClientRequestId) -> IdState<'_> {
+    pub(crate) fn state_of(&self, id: &ClientRequestId) -> IdState<'_> {
         let client = self.clients.get(&id.client);
         if let Some(client) = client {
             if let Ok(place) = client.place_of(id.number) {
@@ -216,7 +216,7 @@ impl RequestIds {
     }
 
     /// Records the outcome of an idempotent write at commit timestamp `at`.
-    pub fn remember(&mut self, id: &ClientRequestId, outcome: Outcome, at: Timestamp) {
+    pub(crate) fn remember(&mut self, id: &ClientRequestId, outcome: Outcome, at: Timestamp) {
         self.with_client(&id.client, at, |table, name, client| {
             table.add(name, client, id.number, Some(outcome));
         });
@@ -224,7 +224,7 @@ impl RequestIds {
     }
 
     /// Records that a weak attempt without effect has used this ID at commit timestamp `at`.
-    pub fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
+    pub(crate) fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
         if self.quota.is_some() {
             self.with_client(&id.client, at, |table, name, client| table.add(name, client, id.number, None));
             self.enforce_quota(at);
@@ -365,7 +365,7 @@ impl RequestIds {
     }
 
     /// Sets the quota at commit timestamp `at`. Only the first `seed` counts.
-    pub fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
+    pub(crate) fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
         match self.quota.replace(quota) {
             None => self.seed = seed,
             Some(old) if old.filter_bytes < quota.filter_bytes => self.filter.start_over(),
@@ -398,7 +398,7 @@ impl RequestIds {
 
     /// Merges in the table of another shard, whose last entry has the time `at`. If that has a
     /// quota, this one must have one too.
-    pub fn join(&mut self, other: &RequestIds, at: Timestamp) {
+    pub(crate) fn join(&mut self, other: &RequestIds, at: Timestamp) {
         for (name, known) in &other.clients {
             let last = self.clients.get(name).map_or(known.last, |client| client.last.max(known.last));
             self.with_client(name, last, |table, name, client| {
@@ -415,7 +415,7 @@ impl RequestIds {
     }
 
     /// Compensates for a forward clock step of `by_ms`, which must not count as client idle time.
-    pub fn keep_longer(&mut self, by_ms: u64) {
+    pub(crate) fn keep_longer(&mut self, by_ms: u64) {
         let later = |time: Timestamp| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms));
         self.clients.values_mut().for_each(|client| client.last = later(client.last));
         self.index_by_age();
@@ -428,7 +428,7 @@ impl RequestIds {
 
     /// Drops the clients that have been idle for too long at commit timestamp `now`.
     #[inline]
-    pub fn age(&mut self, now: Timestamp) {
+    pub(crate) fn age(&mut self, now: Timestamp) {
         let is_old = |last: Timestamp| last.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS <= now.wall_ms();
         while self.by_age.first().is_some_and(|(last, _)| is_old(*last)) {
             self.remove_oldest();
@@ -476,7 +476,7 @@ impl RequestIds {
     }
 
     /// The same without the filter.
-    pub fn table_bytes(&self) -> u64 {
+    pub(crate) fn table_bytes(&self) -> u64 {
         self.counted_reply_bytes().saturating_add(self.counted_client_bytes())
     }
 

@@ -142,7 +142,7 @@ impl Memory {
 
     /// Whether the data has reached the limit.
     #[inline]
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
     }
 
