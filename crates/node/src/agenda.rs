@@ -73,8 +73,13 @@ impl Agenda {
         std::mem::take(&mut self.commit_unsent)
     }
 
-    pub(crate) fn commit_unsent(&self) -> &GroupSet {
-        &self.commit_unsent
+    pub(crate) fn has_commit_unsent(&self) -> bool {
+        !self.commit_unsent.is_empty()
+    }
+
+    /// Whether the outcome of a batch will soon carry one of the unsent commit indexes.
+    pub(crate) fn expects_outcome(&self, env: &Env) -> bool {
+        self.commit_unsent.clone().filter_map(|id| env.groups.get(&id)).any(Group::expects_outcome)
     }
 
     pub(crate) fn effort(&mut self) -> &mut usize {

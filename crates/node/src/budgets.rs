@@ -110,10 +110,9 @@ fn forget_lost_leaderships(env: &mut Env) {
 }
 
 fn broadcast_memory(env: &mut Env, report: MemoryReport) {
-    for node in env.outbox.reachable().collect::<Vec<_>>() {
-        env.outbox.send(node, Message::Memory(report.clone()));
-    }
-    env.outbox.send(env.me, Message::Memory(report));
+    let message = Message::Memory(report);
+    env.send_to_peers(&message);
+    env.outbox.send(env.me, message);
 }
 
 pub(crate) fn memory_reported(env: &mut Env, from: NodeId, report: &MemoryReport) {

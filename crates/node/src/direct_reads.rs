@@ -49,6 +49,14 @@ use weak::{StableReads, Tentative};
 use worker::io::Output;
 use worker::siblings::{DirectRead, DirectReadResult, WorkerMessage};
 
+/// The state from which direct reads are served.
+pub(crate) struct ReadContext<'a> {
+    pub(crate) env: &'a mut Env,
+    pub(crate) coordinator: &'a mut Coordinator,
+    pub(crate) tentative: &'a Tentative,
+    pub(crate) stable: &'a StableReads,
+}
+
 /// The reads for one sibling, which replies in order.
 #[derive(Debug, Default)]
 struct SiblingQueue {
@@ -88,6 +96,37 @@ pub(crate) struct DirectReads {
 }
 
 impl DirectReads {
+    /// Queues a client's request, or passes it to the coordinator if no read can precede it.
+    #[inline]
+    pub(crate) fn accept(
+        &mut self,
+        env: &Env,
+        coordinator: &mut Coordinator,
+        connection: ConnectionId,
+        request: RequestId,
+        body: Request,
+    ) {
+        // A sibling's message that this request must follow can still arrive before the flush.
+        if env.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
+            self.take_slow_path(env, coordinator, connection, request, body);
+        } else {
+            self.arrived.push((connection, request, body));
+        }
+    }
+
+    /// Queues another coordinator's linearizable read.
+    pub(crate) fn queue_forwarded(&mut self, id: GroupId, read: PendingRead) {
+        self.forwarded_reads.push((id, read));
+    }
+
+    pub(crate) fn queue_from_sibling(&mut self, from: CoreId, reads: Vec<(DirectRead, Read)>) {
+        self.from_siblings.push((from, reads));
+    }
+
+    pub(crate) fn has_forwarded(&self) -> bool {
+        !self.forwarded_reads.is_empty()
+    }
+
     /// Whether no read is at a sibling.
     pub(crate) fn has_none_at_siblings(&self) -> bool {
         self.connections.is_empty()
@@ -115,42 +154,32 @@ impl DirectReads {
 
     /// At the start of a flush, serves the queued requests that qualify for the fast path and
     /// passes the rest to the coordinator.
-    pub(crate) fn serve_queued_requests(
-        &mut self,
-        env: &mut Env,
-        coordinator: &mut Coordinator,
-        tentative: &Tentative,
-        stable: &StableReads,
-    ) {
-        prefetch_queued(env, &self.arrived, &self.forwarded_reads);
-        self.serve_forwarded_reads(env, tentative, stable);
+    pub(crate) fn serve_queued_requests(&mut self, ctx: &mut ReadContext<'_>) {
+        prefetch_queued(ctx.env, &self.arrived, &self.forwarded_reads);
+        self.serve_forwarded_reads(ctx);
         let mut arrived = std::mem::take(&mut self.arrived);
-        env.out.reserve(arrived.len());
+        ctx.env.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
-            match self.as_direct_read(env, coordinator, connection, &body) {
-                Some((direct, read)) if !env.layout.has(direct.group) => {
-                    self.ask_sibling(env, (direct, read.clone()), (connection, request, body));
+            match self.as_direct_read(ctx, connection, &body) {
+                Some((direct, read)) if !ctx.env.layout.has(direct.group) => {
+                    self.ask_sibling(ctx.env, (direct, read.clone()), (connection, request, body));
                 }
-                direct => match direct
-                    .and_then(|(direct, read)| read_directly(env, tentative, stable, direct, read))
-                {
-                    Some(found) => {
-                        answer_directly(env, coordinator, connection, request, body.wants_token, found)
-                    }
-                    None => self.take_slow_path(env, coordinator, connection, request, body),
+                direct => match direct.and_then(|(direct, read)| ctx.read_directly(direct, read)) {
+                    Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
+                    None => self.take_slow_path(ctx.env, ctx.coordinator, connection, request, body),
                 },
             }
         }
         self.arrived = arrived;
-        self.exchange_reads(env, tentative, stable);
+        self.exchange_reads(ctx);
     }
 
     /// Serves the forwarded reads that qualify, and passes the rest to their groups.
-    fn serve_forwarded_reads(&mut self, env: &mut Env, tentative: &Tentative, stable: &StableReads) {
+    fn serve_forwarded_reads(&mut self, ctx: &mut ReadContext<'_>) {
         let mut forwarded = std::mem::take(&mut self.forwarded_reads);
         for (group, read) in forwarded.drain(..) {
-            let Some(found) = read_for_peer(env, tentative, stable, group, &read) else {
-                forwarded_read(env, group, read);
+            let Some(found) = ctx.read_for_peer(group, &read) else {
+                forwarded_read(ctx.env, group, read);
                 continue;
             };
             reached(Mark::ForwardedReadAnsweredDirectly);
@@ -159,7 +188,7 @@ impl DirectReads {
                 (read.incarnation, read.id, Outcome::Done { reply, certificate });
             let (dots, state) = (Dots::NONE, State::Committed);
             let reply = Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups };
-            env.outbox.answer(read.coordinator, reply);
+            ctx.env.outbox.answer(read.coordinator, reply);
         }
         self.forwarded_reads = forwarded;
     }
@@ -167,8 +196,7 @@ impl DirectReads {
     /// Returns the read, unless the request or its connection requires the slow path.
     fn as_direct_read<'a>(
         &self,
-        env: &Env,
-        coordinator: &Coordinator,
+        ReadContext { env, coordinator, .. }: &ReadContext<'_>,
         connection: ConnectionId,
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
@@ -196,24 +224,6 @@ impl DirectReads {
         Some((DirectRead { group, level, session, uses_cut }, read))
     }
 
-    /// Queues a client's request, or passes it to the coordinator if no read can precede it.
-    #[inline]
-    pub(crate) fn accept(
-        &mut self,
-        env: &Env,
-        coordinator: &mut Coordinator,
-        connection: ConnectionId,
-        request: RequestId,
-        body: Request,
-    ) {
-        // A sibling's message that this request must follow can still arrive before the flush.
-        if env.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
-            self.take_slow_path(env, coordinator, connection, request, body);
-        } else {
-            self.arrived.push((connection, request, body));
-        }
-    }
-
     /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
     fn take_slow_path(
         &mut self,
@@ -224,7 +234,8 @@ impl DirectReads {
         body: Request,
     ) {
         if let Some(remote) = self.connections.get_mut(&connection) {
-            let is_apart = matches!(body.command, Command::Read { slot, .. } if remote.groups & bit_of(env.routing.shard_of(slot).group()) == 0);
+            let is_apart = matches!(body.command, Command::Read { slot, .. }
+                if remote.groups & bit_of(env.routing.shard_of(slot).group()) == 0);
             if remote.holds_back() || !is_apart {
                 reached(Mark::RequestBehindSiblingRead);
                 return remote.behind.push((request, body));
@@ -249,28 +260,24 @@ impl DirectReads {
     }
 
     /// Sends this worker's new reads, and serves those from its siblings.
-    fn exchange_reads(&mut self, env: &mut Env, tentative: &Tentative, stable: &StableReads) {
+    fn exchange_reads(&mut self, ctx: &mut ReadContext<'_>) {
         for (queue, core) in self.queue.iter_mut().zip(0..).filter(|(queue, _)| !queue.unsent.is_empty()) {
-            env.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
+            ctx.env.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
         }
         for (core, reads) in std::mem::take(&mut self.from_siblings) {
-            let found = reads
-                .iter()
-                .map(|(direct, read)| read_directly(env, tentative, stable, *direct, read))
-                .collect();
-            env.outbox.post(core, WorkerMessage::ReadResults(found));
+            let found = reads.iter().map(|(direct, read)| ctx.read_directly(*direct, read)).collect();
+            ctx.env.outbox.post(core, WorkerMessage::ReadResults(found));
         }
     }
 
     /// Handles a sibling's results for the oldest reads sent to it.
     pub(crate) fn found_at_sibling(
         &mut self,
-        env: &mut Env,
-        coordinator: &mut Coordinator,
+        ctx: &mut ReadContext<'_>,
         core: CoreId,
         all: Vec<Option<DirectReadResult>>,
     ) {
-        env.out.reserve(all.len());
+        ctx.env.out.reserve(all.len());
         for found in all {
             let (connection, request, body) =
                 self.queue[core.index()].unanswered.pop_front().expect("each result has a pending read");
@@ -282,18 +289,18 @@ impl DirectReads {
                 Some(mut found) => {
                     if found.level == Level::Sequential {
                         // Its place follows the reads that have returned since it was sent.
-                        let earlier = coordinator.session_time(connection).min(found.safe);
+                        let earlier = ctx.coordinator.session_time(connection).min(found.safe);
                         found.certificate.as_of = found.certificate.as_of.max(earlier);
                     }
-                    answer_directly(env, coordinator, connection, request, body.wants_token, found);
+                    ctx.answer_directly(connection, request, body.wants_token, found);
                 }
                 None => {
                     reached(Mark::SiblingReadSentBack);
-                    coordinator.request(connection, request, body, &env.routing);
+                    ctx.coordinator.request(connection, request, body, &ctx.env.routing);
                 }
             }
             if is_last {
-                self.release_behind(env, coordinator, connection);
+                self.release_behind(ctx.env, ctx.coordinator, connection);
             }
         }
     }
@@ -310,124 +317,97 @@ impl DirectReads {
             coordinator.request(connection, request, body, &env.routing);
         }
     }
-
-    /// Queues another coordinator's linearizable read.
-    pub(crate) fn queue_forwarded(&mut self, id: GroupId, read: PendingRead) {
-        self.forwarded_reads.push((id, read));
-    }
-
-    pub(crate) fn has_forwarded(&self) -> bool {
-        !self.forwarded_reads.is_empty()
-    }
-
-    pub(crate) fn queue_from_sibling(&mut self, from: CoreId, reads: Vec<(DirectRead, Read)>) {
-        self.from_siblings.push((from, reads));
-    }
 }
 
-fn read_for_peer(
-    env: &Env,
-    tentative: &Tentative,
-    stable: &StableReads,
-    group: GroupId,
-    read: &PendingRead,
-) -> Option<DirectReadResult> {
-    let shard = env.groups.get(&group)?.shard()?;
-    // The leader keeps track of the keys of a WATCH.
-    let is_plain = env.config.fast_paths.has(FastPath::DirectReads)
-        && read.dots.is_empty()
-        && !read.read.is_keyspace_read()
-        && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
-        && (read.after_write == 0
-            || shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write);
-    let direct = DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
-    is_plain.then(|| read_directly(env, tentative, stable, direct, &read.read))?
-}
-
-/// Reads from this worker's replica, if that requires no waiting.
-fn read_directly(
-    env: &Env,
-    tentative: &Tentative,
-    stable: &StableReads,
-    DirectRead { group: id, level, session, uses_cut }: DirectRead,
-    read: &Read,
-) -> Option<DirectReadResult> {
-    let group = env.groups.get(&id)?;
-    let shard = group.shard()?;
-    let is_stale = env.config.planted.is(Planted::LeaseByAnEarlierClock);
-    let may_answer = match level {
-        Level::Linearizable => group.is_newest_at(if is_stale { env.stepped_at } else { env.now.mono }),
-        Level::Sequential => true,
-        Level::Causal | Level::Eventual => !tentative.has_overlay(id, read, shard),
-    };
-    if !may_answer || !env.time.is_known_for_logs() || shard.is_locked(read) {
-        return None;
+impl ReadContext<'_> {
+    fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
+        let shard = self.env.groups.get(&group)?.shard()?;
+        // The leader keeps track of the keys of a WATCH.
+        let is_plain = self.env.config.fast_paths.has(FastPath::DirectReads)
+            && read.dots.is_empty()
+            && !read.read.is_keyspace_read()
+            && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
+            && (read.after_write == 0
+                || shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write);
+        let direct =
+            DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
+        is_plain.then(|| self.read_directly(direct, &read.read))?
     }
-    let now_ms = env.clock.peek(env.now.wall_ms).max(shard.last()).wall_ms();
-    let safe =
-        if uses_cut { time_at_cut(tentative, stable, (id, shard), session, read)? } else { shard.last() };
-    if matches!(level, Level::Sequential | Level::Causal) && safe < session
-        || query::needs_empty_entry(shard.state(), now_ms, read)
-        || effort(shard.state(), read) > SMALL_EFFORT
-    {
-        return None;
+
+    /// Reads from this worker's replica, if that requires no waiting.
+    fn read_directly(
+        &self,
+        DirectRead { group: id, level, session, uses_cut }: DirectRead,
+        read: &Read,
+    ) -> Option<DirectReadResult> {
+        let group = self.env.groups.get(&id)?;
+        let shard = group.shard()?;
+        let is_stale = self.env.config.planted.is(Planted::LeaseByAnEarlierClock);
+        let may_answer = match level {
+            Level::Linearizable => {
+                group.is_newest_at(if is_stale { self.env.stepped_at } else { self.env.now.mono })
+            }
+            Level::Sequential => true,
+            Level::Causal | Level::Eventual => !self.tentative.has_overlay(id, read, shard),
+        };
+        if !may_answer || !self.env.time.is_known_for_logs() || shard.is_locked(read) {
+            return None;
+        }
+        let now_ms = self.env.clock.peek(self.env.now.wall_ms).max(shard.last()).wall_ms();
+        let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.last() };
+        if matches!(level, Level::Sequential | Level::Causal) && safe < session
+            || query::needs_empty_entry(shard.state(), now_ms, read)
+            || effort(shard.state(), read) > SMALL_EFFORT
+        {
+            return None;
+        }
+        let answered = Some(query::serve_within_limit(shard, now_ms, read))
+            .filter(|answered| answered.dots.is_empty())?;
+        reached(Mark::ReadAnsweredDirectly);
+        let is_capped = uses_cut && !self.env.config.planted.is(Planted::VersionNotCapped);
+        let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
+        let session = if level == Level::Eventual { session } else { session.max(seen) };
+        let as_of = if level == Level::Sequential { session } else { safe };
+        let age_ms = if level == Level::Linearizable {
+            0
+        } else {
+            self.env.now.wall_ms.saturating_sub(safe.wall_ms())
+        };
+        let certificate = Certificate { version: answered.version, as_of, served_by: self.env.me };
+        let (reply, lookups) = (answered.reply, answered.lookups);
+        Some(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })
     }
-    let answered =
-        Some(query::serve_within_limit(shard, now_ms, read)).filter(|answered| answered.dots.is_empty())?;
-    reached(Mark::ReadAnsweredDirectly);
-    let is_capped = uses_cut && !env.config.planted.is(Planted::VersionNotCapped);
-    let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
-    let session = if level == Level::Eventual { session } else { session.max(seen) };
-    let as_of = if level == Level::Sequential { session } else { safe };
-    let age_ms =
-        if level == Level::Linearizable { 0 } else { env.now.wall_ms.saturating_sub(safe.wall_ms()) };
-    let certificate = Certificate { version: answered.version, as_of, served_by: env.me };
-    Some(DirectReadResult {
-        reply: answered.reply,
-        certificate,
-        level,
-        session,
-        safe,
-        age_ms,
-        lookups: answered.lookups,
-    })
-}
 
-/// The time at which a session reads from the node's cut, if the keys have not changed since.
-fn time_at_cut(
-    tentative: &Tentative,
-    stable: &StableReads,
-    (id, shard): (GroupId, &ShardMachine),
-    session: Timestamp,
-    read: &Read,
-) -> Option<Timestamp> {
-    let cut = stable.cut_for(&Session::at(session))?;
-    let time = cut.time.max(session).max(shard.base()).max(tentative.promised(id));
-    let has_changed = |key: &Bytes| shard.has_changed_after(key, time);
-    let is_unchanged = match scope_of(read) {
-        ReadScope::Keys(keys) => !keys.iter().any(has_changed),
-        ReadScope::Pair(..) | ReadScope::KeySpace => false,
-    };
-    (is_unchanged && time <= shard.last()).then_some(time)
-}
+    /// The time at which a session reads from the node's cut, if the keys have not changed since.
+    fn time_at_cut(
+        &self,
+        (id, shard): (GroupId, &ShardMachine),
+        session: Timestamp,
+        read: &Read,
+    ) -> Option<Timestamp> {
+        let cut = self.stable.cut_for(&Session::at(session))?;
+        let time = cut.time.max(session).max(shard.base()).max(self.tentative.promised(id));
+        let has_changed = |key: &Bytes| shard.has_changed_after(key, time);
+        let is_unchanged = match scope_of(read) {
+            ReadScope::Keys(keys) => !keys.iter().any(has_changed),
+            ReadScope::Pair(..) | ReadScope::KeySpace => false,
+        };
+        (is_unchanged && time <= shard.last()).then_some(time)
+    }
 
-fn answer_directly(
-    env: &mut Env,
-    coordinator: &mut Coordinator,
-    connection: ConnectionId,
-    request: RequestId,
-    wants_token: bool,
-    found: DirectReadResult,
-) {
-    let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
-    let token = coordinator.record_direct_read(connection, session, lookups, wants_token);
-    let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
-    env.out.push(Output::Answer {
-        connection,
-        request,
-        outcome: Outcome::Done { reply, certificate },
-        achieved,
-    });
+    fn answer_directly(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        wants_token: bool,
+        found: DirectReadResult,
+    ) {
+        let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
+        let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
+        let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
+        let outcome = Outcome::Done { reply, certificate };
+        self.env.out.push(Output::Answer { connection, request, outcome, achieved });
+    }
 }
 
 /// A linearizable read, for the leader of a group.

@@ -8,6 +8,7 @@ use crate::members::local_metadata::LocalMetadata;
 use group::rebuild::RebuildingReplicas;
 use group::{Group, Removals};
 use maps::{GroupMap, GroupSet};
+use metadata::placement::Placement;
 use metadata::routing::Routing;
 use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, LogIndex, NodeId};
@@ -66,41 +67,14 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    /// Runs `body` on the disk health with its context.
-    pub(crate) fn with_disk_health<R>(
-        &mut self,
-        body: impl FnOnce(&mut DiskHealth, &mut DiskContext<'_>) -> R,
-    ) -> R {
-        let mut ctx = DiskContext {
-            now: self.now.mono,
-            config: &self.config,
-            log: self.log.owned_mut(),
-            events: &mut self.events,
-        };
-        body(&mut self.disk_health, &mut ctx)
+    /// The last announcement of a peer, unless it is silent.
+    pub(crate) fn announcement_of(&self, node: NodeId) -> Option<&Announce> {
+        self.peers.get(node, self.now.mono).filter(|(_, is_silent, _)| !is_silent).map(|(.., it)| it)
     }
 
-    /// Begins a disk job.
-    pub(crate) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
-        let id = self.jobs.begin(purpose, self.layout, &mut self.out);
-        self.out.push(Output::Disk(DiskJob { id, lane, ops }));
-    }
-
-    /// Begins a job that nothing waits for, if there are operations.
-    pub(crate) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
-        if !ops.is_empty() {
-            self.job(Lane::Bulk, ops, Purpose::Housekeeping);
-        }
-    }
-
-    /// The weight of the replicas of all workers.
-    pub(crate) fn node_data_bytes(&self) -> u64 {
-        self.data_bytes() + self.memory.workers().elsewhere(|usage| usage.data_bytes)
-    }
-
-    /// The state of this worker's replica of a shard.
-    pub(crate) fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
-        self.groups.get(&group)?.shard()
+    /// Whether `node` is this node or a peer that is not silent.
+    pub(crate) fn answers(&self, node: NodeId) -> bool {
+        node == self.me || self.announcement_of(node).is_some()
     }
 
     /// Whether a majority of the members in voter regions is reachable, including this node.
@@ -115,24 +89,23 @@ impl Env {
         announce.leads.iter().any(|(led, _)| *led == group).then_some((leader, announce))
     }
 
-    /// The weight of the data of all local replicas, which stands in for the size of their
-    /// snapshots.
-    pub(crate) fn data_bytes(&self) -> u64 {
-        self.groups.values().map(|group| group.machine().bytes()).sum()
+    /// Whether this node should lead: its disk is healthy and its wall clock is correct.
+    pub(crate) fn may_lead(&self) -> bool {
+        self.disk_health.may_lead() && !self.time.is_own_wrong()
     }
 
-    /// Bytes of the log entries that the local replicas keep in memory.
-    pub(crate) fn tail_bytes(&self) -> usize {
-        self.groups.values().map(|group| group.replica_ref().tail_bytes()).sum()
+    /// Whether the local replica of the metadata group serves as its leader.
+    pub(crate) fn leads_metadata(&self) -> bool {
+        self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
     }
 
-    /// Whether the replica here keeps the copy up to date.
+    /// Whether a local replica keeps the cluster metadata up to date.
     pub(crate) fn follows_metadata(&self) -> bool {
         let replica = self.groups.get(&GroupId::METADATA).map(|group| group.replica_ref());
         replica.is_some_and(|replica| replica.view().leader.0 != 0 && replica.is_named())
     }
 
-    /// Whether the copy is known to be the newest: the replica here serves as the leader, or a
+    /// Whether the metadata is known to be the newest: its replica here serves as leader, or a
     /// majority is reachable and no node has a newer one.
     pub(crate) fn is_metadata_current(&self) -> bool {
         let heard = self.metadata.members.keys().filter_map(|node| self.announcement_of(*node));
@@ -142,14 +115,9 @@ impl Env {
                 && newest.is_some_and(|newest| (LogIndex(1)..=self.metadata.index()).contains(&newest))
     }
 
-    /// Whether `node` is this node or a peer that is not silent.
-    pub(crate) fn answers(&self, node: NodeId) -> bool {
-        node == self.me || self.announcement_of(node).is_some()
-    }
-
-    /// Sends a change to the node that leads the metadata group.
-    pub(crate) fn propose_to_metadata(&mut self, change: &Change) {
-        self.send_to_leader(GroupId::METADATA, Message::ProposeMetadata { change: change.encode() });
+    /// Where the cluster metadata places the replicas of a group.
+    pub(crate) fn placement(&self, id: GroupId) -> Option<&Placement> {
+        self.metadata.membership.groups.get(&id)
     }
 
     /// The time after which a silent node counts as lost.
@@ -157,28 +125,30 @@ impl Env {
         self.metadata.replace_after().unwrap_or(self.config.replace_after)
     }
 
-    /// Whether this node should lead: its disk is healthy and its wall clock is correct.
-    pub(crate) fn may_lead(&self) -> bool {
-        self.disk_health.may_lead() && !self.time.is_own_wrong()
-    }
-
     /// This node's region, if the cluster metadata has another.
     pub(crate) fn unrecorded_region(&self) -> Option<&String> {
         self.config.region.as_ref().filter(|region| *region != self.metadata.regions.of(self.me))
     }
 
-    pub(crate) fn reject(&mut self, node: NodeId, why: String) {
-        self.events.push(Event::PeerRejected { node, why });
+    /// The state of this worker's replica of a shard.
+    pub(crate) fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
+        self.groups.get(&group)?.shard()
     }
 
-    /// Forwards an input to the worker that it is for.
-    pub(crate) fn pass_on(&mut self, to: CoreId, input: Input) {
-        self.outbox.post(to, WorkerMessage::Input(Box::new(input)));
+    /// The weight of the data of all local replicas, which stands in for the size of their
+    /// snapshots.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        self.groups.values().map(|group| group.machine().bytes()).sum()
     }
 
-    /// Whether the local replica of the metadata group serves as its leader.
-    pub(crate) fn leads_metadata(&self) -> bool {
-        self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
+    /// The weight of the replicas of all workers.
+    pub(crate) fn node_data_bytes(&self) -> u64 {
+        self.data_bytes() + self.memory.workers().elsewhere(|usage| usage.data_bytes)
+    }
+
+    /// Bytes of the log entries that the local replicas keep in memory.
+    pub(crate) fn tail_bytes(&self) -> usize {
+        self.groups.values().map(|group| group.replica_ref().tail_bytes()).sum()
     }
 
     /// Sends a message to the leader of a group, if one is known.
@@ -188,8 +158,53 @@ impl Env {
         }
     }
 
-    /// The last announcement of a peer, unless it is silent.
-    pub(crate) fn announcement_of(&self, node: NodeId) -> Option<&Announce> {
-        self.peers.get(node, self.now.mono).filter(|(_, is_silent, _)| !is_silent).map(|(.., it)| it)
+    /// Sends a message to every reachable peer.
+    pub(crate) fn send_to_peers(&mut self, message: &Message) {
+        for node in self.outbox.reachable().collect::<Vec<_>>() {
+            self.outbox.send(node, message.clone());
+        }
+    }
+
+    /// Sends a change to the node that leads the metadata group.
+    pub(crate) fn propose_to_metadata(&mut self, change: &Change) {
+        self.send_to_leader(GroupId::METADATA, Message::ProposeMetadata { change: change.encode() });
+    }
+
+    /// At the first worker, repeats an input to the others.
+    pub(crate) fn pass_to_siblings(&mut self, input: impl Fn() -> Input) {
+        if self.layout.is_first() {
+            self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(input())));
+        }
+    }
+
+    /// Forwards an input to the worker that it is for.
+    pub(crate) fn pass_on(&mut self, to: CoreId, input: Input) {
+        self.outbox.post(to, WorkerMessage::Input(Box::new(input)));
+    }
+
+    pub(crate) fn reject(&mut self, node: NodeId, why: String) {
+        self.events.push(Event::PeerRejected { node, why });
+    }
+
+    /// Runs `body` on the disk health with its context.
+    pub(crate) fn with_disk_health<R>(
+        &mut self,
+        body: impl FnOnce(&mut DiskHealth, &mut DiskContext<'_>) -> R,
+    ) -> R {
+        let Env { now, config, log, events, disk_health, .. } = self;
+        body(disk_health, &mut DiskContext { now: now.mono, config, log: log.owned_mut(), events })
+    }
+
+    /// Begins a disk job.
+    pub(crate) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
+        let id = self.jobs.begin(purpose, self.layout, &mut self.out);
+        self.out.push(Output::Disk(DiskJob { id, lane, ops }));
+    }
+
+    /// Begins a job that nothing waits for, if there are operations.
+    pub(crate) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
+        if !ops.is_empty() {
+            self.job(Lane::Bulk, ops, Purpose::Housekeeping);
+        }
     }
 }

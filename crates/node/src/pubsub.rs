@@ -38,7 +38,7 @@ impl PubSub {
     /// Subscribes or unsubscribes a client of any worker.
     pub(crate) fn set_subscription(
         &mut self,
-        env: &mut Env,
+        env: &Env,
         client: (CoreId, ConnectionId),
         subscription: Subscription,
         is_on: bool,
@@ -92,10 +92,8 @@ impl PubSub {
         for (to, number, report) in
             self.count_exchange.reports((env.me, &self.subscriber_counts), others, now)
         {
-            env.outbox.send(
-                to,
-                Message::Subscribers { incarnation, number, step: SubscribersStep::Counts(report) },
-            );
+            let step = SubscribersStep::Counts(report);
+            env.outbox.send(to, Message::Subscribers { incarnation, number, step });
         }
     }
 
@@ -148,14 +146,8 @@ impl PubSub {
     ) {
         match step {
             SubscribersStep::Request(order) => {
-                let reply = self.subscriptions.execute_remote(
-                    from,
-                    incarnation,
-                    number,
-                    &order,
-                    &mut env.outbox,
-                    &mut env.out,
-                );
+                let Env { outbox, out, .. } = env;
+                let reply = self.subscriptions.execute_remote(from, incarnation, number, &order, outbox, out);
                 if let Some(reply) = reply {
                     let step = SubscribersStep::Reply(reply);
                     env.outbox.send(from, Message::Subscribers { incarnation, number, step });

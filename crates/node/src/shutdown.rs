@@ -18,36 +18,15 @@ const STOP_LINGER: Duration = Duration::from_millis(100);
 /// How far a worker is from its end.
 #[derive(Default)]
 pub(crate) struct Shutdown {
+    /// When the graceful stop began.
     stopping: Option<Mono>,
-    leaderless_since: Option<Mono>,
+    /// Since when it has had no leadership and no work.
+    quiet_since: Option<Mono>,
     stopped: bool,
-    fatal: bool,
+    is_aborted: bool,
 }
 
 impl Shutdown {
-    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
-    /// write in flight, or after `STOP_TIMEOUT`.
-    pub(crate) fn stop_if_done(&mut self, env: &mut Env, siblings: &Siblings, has_work: bool) {
-        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
-        let now = env.now.mono;
-        let others_live = !env.peers.eligible().is_empty();
-        let leads = others_live && env.groups.values().any(|group| group.view().leads);
-
-        let busy = leads || has_work;
-        if busy {
-            self.leaderless_since = None;
-        } else {
-            self.leaderless_since.get_or_insert(now);
-        }
-        let linger = STOP_LINGER + env.outbox.round_trips().farthest();
-        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= linger);
-        let is_last = !env.layout.is_first() || siblings.have_stopped();
-        if lingered && is_last || now - since > STOP_TIMEOUT {
-            self.stopped = true;
-            env.out.push(Output::Stopped);
-        }
-    }
-
     pub(crate) fn begin_stop(&mut self, now: Mono) {
         self.stopping.get_or_insert(now);
     }
@@ -56,13 +35,31 @@ impl Shutdown {
         self.stopping.is_some()
     }
 
+    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
+    /// write in flight, or after `STOP_TIMEOUT`.
+    pub(crate) fn stop_if_done(&mut self, env: &mut Env, siblings: &Siblings, has_work: bool) {
+        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
+        let now = env.now.mono;
+        let others_live = !env.peers.eligible().is_empty();
+        let leads = others_live && env.groups.values().any(|group| group.view().leads);
+
+        self.quiet_since = self.quiet_since.or(Some(now)).filter(|_| !leads && !has_work);
+        let linger = STOP_LINGER + env.outbox.round_trips().farthest();
+        let lingered = self.quiet_since.is_some_and(|quiet| now - quiet >= linger);
+        let is_last = !env.layout.is_first() || siblings.have_stopped();
+        if lingered && is_last || now - since > STOP_TIMEOUT {
+            self.stopped = true;
+            env.out.push(Output::Stopped);
+        }
+    }
+
     /// Ends all work. `reason` tells the driver how to go on.
     pub(crate) fn abort(&mut self, env: &mut Env, reason: Output) {
-        self.fatal = true;
+        self.is_aborted = true;
         env.out.push(reason);
     }
 
     pub(crate) fn is_aborted(&self) -> bool {
-        self.fatal
+        self.is_aborted
     }
 }

@@ -48,6 +48,46 @@ impl Siblings {
         Siblings { reports, running: layout.count() - 1, ..Siblings::default() }
     }
 
+    /// Stores a worker's report. Returns whether its leaderships have changed.
+    pub(crate) fn record_report(&mut self, from: CoreId, report: Report) -> bool {
+        let known = &mut self.reports[from.index()];
+        std::mem::replace(known, report).leads != known.leads
+    }
+
+    /// The last report of each worker.
+    pub(crate) fn reports(&self) -> &[Report] {
+        &self.reports
+    }
+
+    /// The report of each worker, or `None` for one that has not acted on the newest metadata.
+    pub(crate) fn current_reports(&self, env: &Env) -> impl Iterator<Item = Option<&Report>> {
+        self.reports.iter().map(|report| (report.metadata == env.metadata.index()).then_some(report))
+    }
+
+    /// The final watermarks of earlier data directories that the shards of all workers have closed.
+    pub(crate) fn closed_everywhere(&self, env: &Env) -> Vec<Watermark> {
+        let of_all = |own: &Watermark| {
+            self.current_reports(env).try_fold(*own, |all, report| {
+                let more = report?.closed.iter().find(|more| more.origin == all.origin)?;
+                Some(Watermark { at: all.at.max(more.at), ..all })
+            })
+        };
+        self.reports[0].closed.iter().filter_map(of_all).collect()
+    }
+
+    pub(crate) fn one_stopped(&mut self) {
+        self.running -= 1;
+    }
+
+    pub(crate) fn have_stopped(&self) -> bool {
+        self.running == 0
+    }
+
+    /// Notes a new measurement.
+    pub(crate) fn outdate_view(&mut self) {
+        self.is_view_outdated = true;
+    }
+
     /// Sends the view if it has changed. Called once per tick.
     pub(crate) fn update_view(&mut self, env: &mut Env, leaders: &Leaders) {
         let peers = env.outbox.reachable().filter(|node| env.outbox.may_hand_to(*node));
@@ -84,24 +124,6 @@ impl Siblings {
             };
             env.outbox.post(core, WorkerMessage::View(Box::new(view)));
         }
-    }
-
-    /// The report of each worker, or `None` for one that has not acted on the newest metadata.
-    pub(crate) fn current_reports(&self, env: &Env) -> impl Iterator<Item = Option<&Report>> {
-        self.reports
-            .iter()
-            .map(|report| Some(report).filter(|report| report.metadata == env.metadata.index()))
-    }
-
-    /// The final watermarks of earlier data directories that the shards of all workers have closed.
-    pub(crate) fn closed_everywhere(&self, env: &Env) -> Vec<Watermark> {
-        let of_all = |own: &Watermark| {
-            self.current_reports(env).try_fold(*own, |all, report| {
-                let more = report?.closed.iter().find(|more| more.origin == all.origin)?;
-                Some(Watermark { at: all.at.max(more.at), ..all })
-            })
-        };
-        self.reports[0].closed.iter().filter_map(of_all).collect()
     }
 
     /// Delays frames during a release (`tentative::shared_origin`), but only briefly, because they
@@ -148,35 +170,9 @@ impl Siblings {
         let batch = env.layout.siblings().filter_map(|to| {
             let worker_messages =
                 env.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
-            Some(Output::WorkerBatch {
-                to,
-                batch: WorkerBatch { from, clock, precedents: precedents.clone(), worker_messages },
-            })
+            let batch = WorkerBatch { from, clock, precedents: precedents.clone(), worker_messages };
+            Some(Output::WorkerBatch { to, batch })
         });
         env.out.splice(..0, batch);
-    }
-
-    /// Notes a new measurement.
-    pub(crate) fn outdate_view(&mut self) {
-        self.is_view_outdated = true;
-    }
-
-    /// The last report of each worker.
-    pub(crate) fn reports(&self) -> &[Report] {
-        &self.reports
-    }
-
-    /// Stores a worker's report. Returns whether its leaderships have changed.
-    pub(crate) fn record_report(&mut self, from: CoreId, report: Report) -> bool {
-        let known = &mut self.reports[from.index()];
-        std::mem::replace(known, report).leads != known.leads
-    }
-
-    pub(crate) fn one_stopped(&mut self) {
-        self.running -= 1;
-    }
-
-    pub(crate) fn have_stopped(&self) -> bool {
-        self.running == 0
     }
 }

@@ -38,6 +38,45 @@ impl Timers {
         }
     }
 
+    pub(crate) fn next_deadline(&self) -> Mono {
+        self.next_tick.min(self.next_announce)
+    }
+
+    /// Whether a tick is due. If so, schedules the next.
+    #[inline]
+    pub(crate) fn begin_tick(&mut self, env: &Env) -> bool {
+        let is_due = env.now.mono >= self.next_tick;
+        if is_due {
+            self.next_tick = env.now.mono + env.config.tick;
+        }
+        is_due
+    }
+
+    /// If an announcement is due, schedules the next, and returns whether this one visits the
+    /// groups.
+    #[inline]
+    pub(crate) fn begin_announcement(&mut self, env: &Env) -> Option<bool> {
+        (env.now.mono >= self.next_announce || self.announce_soon).then(|| {
+            self.next_announce = env.now.mono + env.config.announce_interval;
+            std::mem::take(&mut self.announce_soon) || !self.sleep.rests() || env.now.mono >= self.next_review
+        })
+    }
+
+    /// Sends the next announcement with the next flush.
+    pub(crate) fn announce_soon(&mut self) {
+        self.announce_soon = true;
+    }
+
+    /// Notes that an announcement has visited the groups.
+    pub(crate) fn groups_reviewed(&mut self, env: &Env) {
+        self.next_review = env.now.mono + SWEEP_TICKS as u32 * env.config.tick;
+    }
+
+    /// Whether a resting worker visits its groups only because that is due.
+    pub(crate) fn is_review_routine(&self, now: Mono) -> bool {
+        self.sleep.rests() && now >= self.next_review
+    }
+
     /// Lets groups fall asleep or wake. Returns those that get this tick.
     pub(crate) fn awake_groups(&mut self, env: &mut Env, tentative: &Tentative, may_sleep: bool) -> GroupSet {
         let (local, newest) = (env.groups.ids().clone(), env.clock.newest_seen());
@@ -60,14 +99,13 @@ impl Timers {
         let Changes { fallen_asleep, abandoned } = self.sleep.settle(&local);
         for id in fallen_asleep {
             reached(Mark::GroupFellAsleep);
-            env.groups.get_mut(&id).into_iter().for_each(|group| group.replica().fall_asleep());
+            let Some(group) = env.groups.get_mut(&id) else { continue };
+            group.replica().fall_asleep();
         }
         for (id, ticks) in abandoned {
             reached(Mark::SleeperAbandoned);
-            env.groups
-                .get_mut(&id)
-                .into_iter()
-                .for_each(|group| group.replica().count_silence(ticks as usize));
+            let Some(group) = env.groups.get_mut(&id) else { continue };
+            group.replica().count_silence(ticks as usize);
         }
         if self.sleep.is_every(env.config.pace.heartbeat_ticks as u64) {
             self.sleep.send(&mut env.outbox);
@@ -95,7 +133,7 @@ impl Timers {
     }
 
     /// Lets the workers of a node take as few turns as possible while they rest.
-    pub(crate) fn doze(&mut self, env: &mut Env) {
+    pub(crate) fn doze(&mut self, env: &Env) {
         let (now, rests) = (env.now.mono, self.sleep.rests());
         if rests && !env.layout.is_first() {
             self.next_tick = self.sleep.doze(env.config.pace.heartbeat_ticks as u64, env.config.tick, now);
@@ -103,45 +141,6 @@ impl Timers {
         if rests && now < self.next_announce {
             self.next_announce = self.next_announce.max(self.next_tick);
         }
-    }
-
-    /// Whether a tick is due. If so, schedules the next.
-    #[inline]
-    pub(crate) fn begin_tick(&mut self, env: &Env) -> bool {
-        let is_due = env.now.mono >= self.next_tick;
-        if is_due {
-            self.next_tick = env.now.mono + env.config.tick;
-        }
-        is_due
-    }
-
-    /// If an announcement is due, schedules the next, and returns whether this one visits the
-    /// groups.
-    #[inline]
-    pub(crate) fn begin_announcement(&mut self, env: &Env) -> Option<bool> {
-        (env.now.mono >= self.next_announce || self.announce_soon).then(|| {
-            self.next_announce = env.now.mono + env.config.announce_interval;
-            std::mem::take(&mut self.announce_soon) || !self.sleep.rests() || env.now.mono >= self.next_review
-        })
-    }
-
-    /// Notes that an announcement has visited the groups.
-    pub(crate) fn groups_reviewed(&mut self, env: &Env, now: Mono) {
-        self.next_review = now + SWEEP_TICKS as u32 * env.config.tick;
-    }
-
-    /// Whether a resting worker visits its groups only because that is due.
-    pub(crate) fn is_review_routine(&self, now: Mono) -> bool {
-        self.sleep.rests() && now >= self.next_review
-    }
-
-    pub(crate) fn next_deadline(&self) -> Mono {
-        self.next_tick.min(self.next_announce)
-    }
-
-    /// Sends the next announcement with the next flush.
-    pub(crate) fn announce_soon(&mut self) {
-        self.announce_soon = true;
     }
 
     pub(crate) fn sleep(&self) -> &Sleep {

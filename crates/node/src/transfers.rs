@@ -44,177 +44,9 @@ impl Transfers {
         Transfers { streams, claims: Claims::default(), turns: Turns::default(), received_bytes: 0 }
     }
 
-    /// Handles a leader's snapshot offer.
-    fn snapshot_offered(&mut self, env: &mut Env, planner: &Planner, id: GroupId, offer: Offer) {
-        let placement = id.shard().and_then(|shard| env.routing.placement(shard));
-        let slots = placement.map_or(0..0, |shard| shard.first_slot.0..shard.last_slot.0 + 1);
-        if !offer.slots.iter().map(|(slot, _)| slot.0).eq(slots) {
-            return reject_snapshot(env, offer.from, id, offer.transfer, "the wrong slots");
-        }
-        let has_replica = env.groups.contains_key(&id) || env.rebuilding.contains(id);
-        if !has_replica || self.claims.knows(id, &offer) {
-            return;
-        }
-        if state_to_replace(env, id, &offer).is_none() {
-            return refuse_offer(env, id, &offer);
-        }
-        // A snapshot that has arrived is installed first. The log may then be enough.
-        if self.claims.stage(id) == Some(Stage::Running) && !self.is_installing(env, id) {
-            self.streams.abandon_incoming(id);
-            self.end_claim(env, planner, id);
-        }
-        if self.claims.hold(id, offer, env.now.mono) == Stage::Invited {
-            self.begin_fetching(env, planner, id);
-        }
-        self.request_turn(env, planner, id);
-    }
-
-    /// Whether a whole snapshot of this group has arrived, and waits only for the disk.
-    fn is_installing(&self, env: &Env, id: GroupId) -> bool {
-        self.streams.has_arrived(id)
-            || env.rebuilding.has_received(id)
-            || env.groups.get(&id).is_some_and(|group| group.has_offered_snapshot())
-    }
-
-    /// Accepts the offer of a claim that has its turn, or asks for a new one.
-    fn begin_fetching(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
-        let now = env.now.mono;
-        let Some(offer) = self.claims.begin(id, now, &mut env.outbox) else {
-            return env.rebuilding.ask_soon(id);
-        };
-        let Some(machine) = state_to_replace(env, id, &offer) else {
-            refuse_offer(env, id, &offer);
-            return self.end_claim(env, planner, id);
-        };
-        let own = machine.as_shard().map(|shard| shard.state().freeze()).unwrap_or_default();
-        self.streams.accept(id, offer, own, now, &mut env.outbox);
-        env.dirty.insert(id);
-    }
-
-    /// Tells the first worker about a claim that is new, or whose priority has changed.
-    fn request_turn(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
-        // A full learner declines offers until its shards fit again.
-        if env.memory.nodes().declines_data(id) {
-            return;
-        }
-        let priority = self.snapshot_priority(env, id);
-        if let Some(ticket) = self.claims.set_priority(id, priority) {
-            let bytes = env.groups.get(&id).map_or(0, |group| group.machine().allocated_bytes());
-            self.send_turn_message(
-                env,
-                planner,
-                CoreId::FIRST,
-                TurnMessage::Request { group: id, ticket, bytes, priority },
-            );
-        }
-    }
-
-    fn snapshot_priority(&self, env: &Env, id: GroupId) -> Priority {
-        let voters = env.routing.voters(id);
-        let others = voters.iter().filter(|node| **node != env.me && env.outbox.may_hand_to(**node));
-        if id == GroupId::METADATA {
-            Priority::Metadata
-        } else if voters.contains(&env.me) && 2 * others.count() <= voters.len() {
-            Priority::Quorum
-        } else if self.streams.can_resume(id) {
-            Priority::Resumed
-        } else {
-            Priority::Usual
-        }
-    }
-
-    /// Ends the claim of a group, if it has one.
-    fn end_claim(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
-        if self.claims.end(id, &mut env.outbox) {
-            self.send_turn_message(env, planner, CoreId::FIRST, TurnMessage::Release { group: id });
-        }
-    }
-
-    fn send_turn_message(&mut self, env: &mut Env, planner: &Planner, to: CoreId, message: TurnMessage) {
-        match to == env.layout.me {
-            true => self.turn_message(env, planner, message),
-            false => env.outbox.post(to, WorkerMessage::SnapshotTurn(message)),
-        }
-    }
-
-    /// Handles a message of this worker or a sibling.
-    pub(crate) fn turn_message(&mut self, env: &mut Env, planner: &Planner, message: TurnMessage) {
-        match message {
-            TurnMessage::Request { group, ticket, bytes, priority } => {
-                self.turns.request(group, ticket, bytes, priority);
-                self.grant_turns(env, planner);
-            }
-            TurnMessage::Release { group } => {
-                self.turns.release(group);
-                self.grant_turns(env, planner);
-            }
-            TurnMessage::Grant { group, ticket } if self.claims.has_ticket(group, ticket) => {
-                self.begin_fetching(env, planner, group);
-            }
-            TurnMessage::Grant { .. } => {}
-        }
-    }
-
-    fn grant_turns(&mut self, env: &mut Env, planner: &Planner) {
-        // Weights can be several times the memory, which is what a second copy costs.
-        let reported = planner.shard_bytes();
-        let local = reported.iter().filter(|(id, _)| env.routing.replicas(**id).contains(&env.me));
-        let data_bytes = local.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
-        let budget_bytes = (data_bytes / DATA_PER_CATCH_UP_BUDGET).max(env.config.catch_up.snapshot_bytes);
-        for (group, ticket) in self.turns.grant(budget_bytes, |id| reported.get(&id).copied()) {
-            self.send_turn_message(
-                env,
-                planner,
-                env.layout.core_of(group),
-                TurnMessage::Grant { group, ticket },
-            );
-        }
-    }
-
-    /// Ends the transfers and claims that make no progress, and keeps the others alive. Called once
-    /// per tick.
-    pub(crate) fn tick(&mut self, env: &mut Env, planner: &Planner) {
-        let now = env.now.mono;
-        for (group, to) in self.streams.expire_outgoing(now, env.outbox.excused()) {
-            report_transfer(env, group, to, false);
-        }
-        self.streams.expire_incoming(now, env.disk_health.is_out(), &mut env.outbox);
-        let ops = self.streams.expire_attempts(now, &self.claims);
-        env.housekeeping(ops);
-        let may_decline = env.routing.protocol() >= DECLINES_FROM_PROTOCOL;
-        let decline_after = may_decline.then_some(env.config.decline_snapshot_after);
-        for id in self.claims.groups() {
-            if env.memory.nodes().is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
-                self.streams.abandon_incoming(id);
-            }
-            if self.is_claim_needed(env, id) && self.claims.tick(id, now, decline_after, &mut env.outbox) {
-                self.request_turn(env, planner, id);
-            } else {
-                self.end_claim(env, planner, id);
-            }
-        }
-    }
-
-    fn is_claim_needed(&self, env: &Env, id: GroupId) -> bool {
-        if self.claims.stage(id) == Some(Stage::Running) {
-            return self.streams.receives(id) || self.is_installing(env, id);
-        }
-        // After an election, the claim keeps its place for the new leader's offer.
-        self.claims.offer(id).is_some_and(|offer| {
-            let lacks_it = env.groups.get(&id).is_some_and(|group| group.applied() < offer.point.index);
-            (lacks_it || env.rebuilding.contains(id)) && env.outbox.may_hand_to(offer.from)
-        })
-    }
-
-    /// Offers a snapshot of a group to a follower.
-    pub(crate) fn offer_snapshot(&mut self, env: &mut Env, id: GroupId, wanted: WantedSnapshot) {
-        let (to, index) = (wanted.to.node(), wanted.point.index);
-        // The offer would be lost, and a node that returns soon would wait for its timeout.
-        if !env.outbox.reaches(to) {
-            return report_transfer(env, id, wanted.to, false);
-        }
-        env.events.push(Event::SnapshotOffered { group: id, to, index });
-        self.streams.offer(id, wanted, env.now.mono, &mut env.outbox);
+    /// The transfers in progress.
+    pub(crate) fn streams(&self) -> &SnapshotTransfers {
+        &self.streams
     }
 
     /// Handles a peer's message about a snapshot transfer.
@@ -273,6 +105,17 @@ impl Transfers {
         }
     }
 
+    /// Offers a snapshot of a group to a follower.
+    pub(crate) fn offer_snapshot(&mut self, env: &mut Env, id: GroupId, wanted: WantedSnapshot) {
+        let (to, index) = (wanted.to.node(), wanted.point.index);
+        // The offer would be lost, and a node that returns soon would wait for its timeout.
+        if !env.outbox.reaches(to) {
+            return report_transfer(env, id, wanted.to, false);
+        }
+        env.events.push(Event::SnapshotOffered { group: id, to, index });
+        self.streams.offer(id, wanted, env.now.mono, &mut env.outbox);
+    }
+
     /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
     pub(crate) fn offer_rebuild_snapshot(&mut self, env: &mut Env, to: ReplicaId, id: GroupId) {
         let Some(group) = env.groups.get(&id) else { return impossible() };
@@ -281,6 +124,162 @@ impl Transfers {
         }
         let (term, point, content) = (group.view().term, group.point(), group.machine().freeze());
         self.offer_snapshot(env, id, WantedSnapshot { to, term, point, content });
+    }
+
+    /// Handles a leader's snapshot offer.
+    fn snapshot_offered(&mut self, env: &mut Env, planner: &Planner, id: GroupId, offer: Offer) {
+        let placement = id.shard().and_then(|shard| env.routing.placement(shard));
+        let slots = placement.map_or(0..0, |shard| shard.first_slot.0..shard.last_slot.0 + 1);
+        if !offer.slots.iter().map(|(slot, _)| slot.0).eq(slots) {
+            return reject_snapshot(env, offer.from, id, offer.transfer, "the wrong slots");
+        }
+        let has_replica = env.groups.contains_key(&id) || env.rebuilding.contains(id);
+        if !has_replica || self.claims.knows(id, &offer) {
+            return;
+        }
+        if state_to_replace(env, id, &offer).is_none() {
+            return refuse_offer(env, id, &offer);
+        }
+        // A snapshot that has arrived is installed first. The log may then be enough.
+        if self.claims.stage(id) == Some(Stage::Running) && !self.is_installing(env, id) {
+            self.streams.abandon_incoming(id);
+            self.end_claim(env, planner, id);
+        }
+        if self.claims.hold(id, offer, env.now.mono) == Stage::Invited {
+            self.begin_fetching(env, planner, id);
+        }
+        self.request_turn(env, planner, id);
+    }
+
+    /// Whether a whole snapshot of this group has arrived, and waits only for the disk.
+    fn is_installing(&self, env: &Env, id: GroupId) -> bool {
+        self.streams.has_arrived(id)
+            || env.rebuilding.has_received(id)
+            || env.groups.get(&id).is_some_and(|group| group.has_offered_snapshot())
+    }
+
+    /// Accepts the offer of a claim that has its turn, or asks for a new one.
+    fn begin_fetching(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        let now = env.now.mono;
+        let Some(offer) = self.claims.begin(id, now, &mut env.outbox) else {
+            return env.rebuilding.ask_soon(id);
+        };
+        let Some(machine) = state_to_replace(env, id, &offer) else {
+            refuse_offer(env, id, &offer);
+            return self.end_claim(env, planner, id);
+        };
+        let own = machine.as_shard().map(|shard| shard.state().freeze()).unwrap_or_default();
+        self.streams.accept(id, offer, own, now, &mut env.outbox);
+        env.dirty.insert(id);
+    }
+
+    /// Tells the first worker about a claim that is new, or whose priority has changed.
+    fn request_turn(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        // A full learner declines offers until its shards fit again.
+        if env.memory.nodes().declines_data(id) {
+            return;
+        }
+        let priority = self.snapshot_priority(env, id);
+        if let Some(ticket) = self.claims.set_priority(id, priority) {
+            let bytes = env.groups.get(&id).map_or(0, |group| group.machine().allocated_bytes());
+            self.send_turn_message(env, planner, TurnMessage::Request { group: id, ticket, bytes, priority });
+        }
+    }
+
+    fn snapshot_priority(&self, env: &Env, id: GroupId) -> Priority {
+        let voters = env.routing.voters(id);
+        let others = voters.iter().filter(|node| **node != env.me && env.outbox.may_hand_to(**node));
+        if id == GroupId::METADATA {
+            Priority::Metadata
+        } else if voters.contains(&env.me) && 2 * others.count() <= voters.len() {
+            Priority::Quorum
+        } else if self.streams.can_resume(id) {
+            Priority::Resumed
+        } else {
+            Priority::Usual
+        }
+    }
+
+    /// Ends the claim of a group, if it has one.
+    fn end_claim(&mut self, env: &mut Env, planner: &Planner, id: GroupId) {
+        if self.claims.end(id, &mut env.outbox) {
+            self.send_turn_message(env, planner, TurnMessage::Release { group: id });
+        }
+    }
+
+    fn send_turn_message(&mut self, env: &mut Env, planner: &Planner, message: TurnMessage) {
+        let to = match message {
+            TurnMessage::Grant { group, .. } => env.layout.core_of(group),
+            TurnMessage::Request { .. } | TurnMessage::Release { .. } => CoreId::FIRST,
+        };
+        match to == env.layout.me {
+            true => self.turn_message(env, planner, message),
+            false => env.outbox.post(to, WorkerMessage::SnapshotTurn(message)),
+        }
+    }
+
+    /// Handles a message of this worker or a sibling.
+    pub(crate) fn turn_message(&mut self, env: &mut Env, planner: &Planner, message: TurnMessage) {
+        match message {
+            TurnMessage::Request { group, ticket, bytes, priority } => {
+                self.turns.request(group, ticket, bytes, priority);
+                self.grant_turns(env, planner);
+            }
+            TurnMessage::Release { group } => {
+                self.turns.release(group);
+                self.grant_turns(env, planner);
+            }
+            TurnMessage::Grant { group, ticket } if self.claims.has_ticket(group, ticket) => {
+                self.begin_fetching(env, planner, group);
+            }
+            TurnMessage::Grant { .. } => {}
+        }
+    }
+
+    fn grant_turns(&mut self, env: &mut Env, planner: &Planner) {
+        // Weights can be several times the memory, which is what a second copy costs.
+        let reported = planner.shard_bytes();
+        let local = reported.iter().filter(|(id, _)| env.routing.replicas(**id).contains(&env.me));
+        let data_bytes = local.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
+        let budget_bytes = (data_bytes / DATA_PER_CATCH_UP_BUDGET).max(env.config.catch_up.snapshot_bytes);
+        for (group, ticket) in self.turns.grant(budget_bytes, |id| reported.get(&id).copied()) {
+            self.send_turn_message(env, planner, TurnMessage::Grant { group, ticket });
+        }
+    }
+
+    /// Ends the transfers and claims that make no progress, and keeps the others alive. Called once
+    /// per tick.
+    pub(crate) fn tick(&mut self, env: &mut Env, planner: &Planner) {
+        let now = env.now.mono;
+        for (group, to) in self.streams.expire_outgoing(now, env.outbox.excused()) {
+            report_transfer(env, group, to, false);
+        }
+        self.streams.expire_incoming(now, env.disk_health.is_out(), &mut env.outbox);
+        let ops = self.streams.expire_attempts(now, &self.claims);
+        env.housekeeping(ops);
+        let may_decline = env.routing.protocol() >= DECLINES_FROM_PROTOCOL;
+        let decline_after = may_decline.then_some(env.config.decline_snapshot_after);
+        for id in self.claims.groups() {
+            if env.memory.nodes().is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
+                self.streams.abandon_incoming(id);
+            }
+            if self.is_claim_needed(env, id) && self.claims.tick(id, now, decline_after, &mut env.outbox) {
+                self.request_turn(env, planner, id);
+            } else {
+                self.end_claim(env, planner, id);
+            }
+        }
+    }
+
+    fn is_claim_needed(&self, env: &Env, id: GroupId) -> bool {
+        if self.claims.stage(id) == Some(Stage::Running) {
+            return self.streams.receives(id) || self.is_installing(env, id);
+        }
+        // After an election, the claim keeps its place for the new leader's offer.
+        self.claims.offer(id).is_some_and(|offer| {
+            let lacks_it = env.groups.get(&id).is_some_and(|group| group.applied() < offer.point.index);
+            (lacks_it || env.rebuilding.contains(id)) && env.outbox.may_hand_to(offer.from)
+        })
     }
 
     /// Ends the transfers to a node whose frames may be lost.
@@ -360,11 +359,6 @@ impl Transfers {
 
     pub(crate) fn send(&mut self, outbox: &mut Outbox) {
         self.streams.send(outbox);
-    }
-
-    /// The transfers in progress.
-    pub(crate) fn streams(&self) -> &SnapshotTransfers {
-        &self.streams
     }
 
     /// Removes the partial files and the claim of a group that has installed a snapshot.

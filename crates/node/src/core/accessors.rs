@@ -55,11 +55,6 @@ impl Core {
         self.tentative.hints()
     }
 
-    /// `held_operations` as a `u64`.
-    pub(crate) fn unresolved_writes(&self) -> u64 {
-        self.held_operations() as u64
-    }
-
     /// How far the time of the next tentative write is ahead of this worker's clock, in
     /// milliseconds. It follows held writes from faster clocks, even where the clock does not.
     pub fn operation_lead_ms(&self) -> u64 {
@@ -198,11 +193,8 @@ impl Core {
 
     /// The consensus state and the last applied entry of every group that is not frozen. Cheap.
     pub fn views(&self) -> impl Iterator<Item = (GroupId, View, LogIndex)> + '_ {
-        self.env
-            .groups
-            .iter()
-            .filter(|(_, group)| !group.replica_ref().frozen())
-            .map(|(id, group)| (*id, group.view(), group.applied()))
+        let live = self.env.groups.iter().filter(|(_, group)| !group.replica_ref().frozen());
+        live.map(|(id, group)| (*id, group.view(), group.applied()))
     }
 
     /// Reads one key from the local replica's committed state. `None` if the key's shard has no
@@ -214,30 +206,22 @@ impl Core {
         Some(shard::query::read(machine.state(), machine.last().wall_ms(), read).reply)
     }
 
+    /// The state of each group that is not frozen.
+    pub fn probes(&self) -> Vec<Probe> {
+        let probe =
+            |(group, view, applied)| Some(Probe { group, view, applied, digest: self.digest(group)? });
+        self.views().filter_map(probe).collect()
+    }
+
     /// A hash of a group's whole replicated state. `None` if the group is not here. Expensive: it
     /// reads all slots.
     pub fn digest(&self, group: GroupId) -> Option<u128> {
         self.env.groups.get(&group).map(|group| group.machine().digest())
     }
 
-    /// The state of each group that is not frozen.
-    pub fn probes(&self) -> Vec<Probe> {
-        self.env
-            .groups
-            .iter()
-            .filter(|(_, group)| !group.replica_ref().frozen())
-            .map(|(id, group)| Probe {
-                group: *id,
-                view: group.view(),
-                applied: group.applied(),
-                digest: group.machine().digest(),
-            })
-            .collect()
-    }
-
     /// The leader of the metadata group, as far as this node can tell. The first worker has the
     /// replica; the others assume that it keeps leading while the node reaches a majority.
-    pub(crate) fn metadata_leader(&self) -> Option<NodeId> {
+    fn metadata_leader(&self) -> Option<NodeId> {
         let env = &self.env;
         match env.routing.group_leader(GroupId::METADATA) {
             Some((_, leader)) if leader == env.me && !env.layout.is_first() => {
@@ -264,14 +248,10 @@ impl Core {
     /// The leader of a group according to its local replica, so that a partitioned node shows no
     /// leader. Without a local replica it is the last announced leader, unless that node is silent.
     pub(super) fn known_leader(&self, id: GroupId) -> Option<NodeId> {
-        match self.env.groups.get(&id) {
+        let env = &self.env;
+        match env.groups.get(&id) {
             Some(group) => Some(group.view().leader).filter(|leader| leader.0 != 0).map(ReplicaId::node),
-            None => self
-                .env
-                .routing
-                .group_leader(id)
-                .map(|(_, leader)| leader)
-                .filter(|leader| self.env.announcement_of(*leader).is_some()),
+            None => Some(env.routing.group_leader(id)?.1).filter(|it| env.announcement_of(*it).is_some()),
         }
     }
 
@@ -294,12 +274,7 @@ impl Core {
         KeyLocation {
             slot: slot.0,
             shard: shard.0,
-            replicas: self
-                .env
-                .routing
-                .placement(shard)
-                .map(|placement| placement.replicas.clone())
-                .unwrap_or_default(),
+            replicas: self.env.routing.placement(shard).map(|it| it.replicas.clone()).unwrap_or_default(),
             leader: self.known_leader(shard.group()),
             local,
         }
@@ -420,7 +395,7 @@ impl Core {
         let env = &self.env;
         let geography = env.routing.geography();
         let members = geography.voting_members().filter(|node| env.answers(*node)).count();
-        let has_quorum = env.metadata.membership.groups.get(&GroupId::METADATA).is_some_and(|group| {
+        let has_quorum = env.placement(GroupId::METADATA).is_some_and(|group| {
             group.now.voters.iter().filter(|voter| env.answers(voter.node())).count() >= group.now.quorum()
         });
         has_quorum && 2 * members >= geography.active_voting_members()
@@ -438,7 +413,7 @@ impl Core {
     pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
         let name =
             id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
-        let Some(placement) = self.env.metadata.membership.groups.get(&id) else {
+        let Some(placement) = self.env.placement(id) else {
             return Some(format!("{name} does not exist"));
         };
         let voters = &placement.now.voters;
@@ -458,14 +433,6 @@ impl Core {
     pub fn taking_over(&self) -> usize {
         let siblings: usize = self.siblings.reports()[1..].iter().map(|report| report.taking_over).sum();
         self.readiness.missing_votes() + siblings
-    }
-
-    /// The reachable member that has the same peer address as this silent one.
-    pub(crate) fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
-        self.env
-            .metadata
-            .sharing_address(node)
-            .find(|other| !self.env.answers(node) && self.env.answers(*other))
     }
 
     /// This node's memory limit: the lower of its own and the cluster's.

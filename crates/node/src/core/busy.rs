@@ -59,9 +59,7 @@ impl Core {
             Busy::Peer(node) => {
                 self.busy.peers.insert(node, now);
                 self.heard_from(node);
-                if self.env.layout.is_first() {
-                    self.env.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(busy))));
-                }
+                self.env.pass_to_siblings(|| Input::Busy(busy));
                 self.hold_elections(node);
                 self.env.outbox.note_held_up(node, now);
                 self.coordinator.target_is_busy(node);
@@ -118,22 +116,14 @@ impl Core {
                 .any(|(from, ago_ms)| *from == self.env.me && is_recent(*ago_ms))
         {
             // Lost announcements look the same, so resends must not wait. They are small.
-            if self.env.layout.is_first() {
-                self.env
-                    .outbox
-                    .post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Sending(node)))));
-            }
+            self.env.pass_to_siblings(|| Input::Busy(Busy::Sending(node)));
             self.hold_elections(node);
         }
     }
 
     /// Delays the elections and resends that a large frame from this node would cause.
     fn link_is_occupied(&mut self, node: NodeId) {
-        if self.env.layout.is_first() {
-            self.env
-                .outbox
-                .post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Receiving(node)))));
-        }
+        self.env.pass_to_siblings(|| Input::Busy(Busy::Receiving(node)));
         self.hold_elections(node);
         self.env.outbox.note_held_up(node, self.env.now.mono);
     }

@@ -4,6 +4,8 @@
 //! next to the component (`GroupContext` in `group`, for example).
 
 use crate::core::Core;
+use crate::direct_reads::{DirectReads, ReadContext};
+use crate::env::Env;
 use group::eviction::{Eviction, EvictionContext};
 use group::rebuild::{RebuildContext, RebuildingReplicas};
 use group::{Group, GroupContext};
@@ -52,6 +54,12 @@ impl Core {
         Some(body(group, &mut ctx))
     }
 
+    /// Runs `body` on the direct reads with their context.
+    pub(super) fn with_reads(&mut self, body: impl FnOnce(&mut DirectReads, &mut ReadContext<'_>)) {
+        let Core { reads, env, coordinator, tentative, stable, .. } = self;
+        body(reads, &mut ReadContext { env, coordinator, tentative, stable });
+    }
+
     /// Runs `body` on the sequencer with its context.
     pub(super) fn with_sequencer<R>(
         &mut self,
@@ -82,15 +90,8 @@ impl Core {
         &mut self,
         body: impl FnOnce(&mut Eviction, &mut EvictionContext<'_>) -> R,
     ) -> R {
-        let env = &mut self.env;
-        let mut ctx = EvictionContext {
-            now: env.now,
-            groups: &mut env.groups,
-            routing: &env.routing,
-            memory: &mut env.memory,
-            outbox: &mut env.outbox,
-        };
-        body(&mut self.eviction, &mut ctx)
+        let Env { now, groups, routing, memory, outbox, .. } = &mut self.env;
+        body(&mut self.eviction, &mut EvictionContext { now: *now, groups, routing, memory, outbox })
     }
 
     /// Runs `body` on the tentative writes with their context, then passes new watermarks to the

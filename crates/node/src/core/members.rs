@@ -60,13 +60,9 @@ impl Core {
 
     /// Requests permission to delete the local replicas that are no longer assigned.
     fn request_removals(&mut self) {
-        let unwanted: Vec<(GroupId, ReplicaId)> = self
-            .env
-            .groups
-            .iter()
-            .map(|(id, group)| (*id, group.replica_ref().id()))
-            .filter(|(id, replica)| is_unassigned(&self.env, *id, *replica))
-            .collect();
+        let local = self.env.groups.iter().map(|(id, group)| (*id, group.replica_ref().id()));
+        let unwanted: Vec<_> =
+            local.filter(|(id, replica)| is_unassigned(&self.env, *id, *replica)).collect();
         for (id, replica) in unwanted {
             if self.env.config.planted.is(Planted::DestroyedAtOnce) {
                 self.drop_replica(id, replica);

@@ -195,9 +195,7 @@ impl Core {
                 self.backups.release(env, at);
             }
             Input::Stop => {
-                if env.layout.is_first() {
-                    env.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Stop)));
-                }
+                env.pass_to_siblings(|| Input::Stop);
                 self.shutdown.begin_stop(now.mono);
                 self.timers.announce_soon();
             }
@@ -224,12 +222,7 @@ impl Core {
             self.credit_busy_time();
             self.revocations.enforce_users(&mut self.env, &mut self.coordinator);
             self.pubsub.report_subscribers(&mut self.env);
-            self.reads.serve_queued_requests(
-                &mut self.env,
-                &mut self.coordinator,
-                &self.tentative,
-                &self.stable,
-            );
+            self.with_reads(DirectReads::serve_queued_requests);
             self.run_timers();
             self.settle();
             if self.eviction.is_on() && self.with_eviction(Eviction::advance) {
@@ -241,7 +234,7 @@ impl Core {
             if self.env.memory.nodes().is_active() {
                 self.follow_node_limits();
             }
-            if !self.agenda.commit_unsent().is_empty() && self.is_idle() {
+            if self.agenda.has_commit_unsent() && self.is_idle() {
                 self.broadcast_commit();
             }
             self.tracking.report_changes(&mut self.env);
@@ -377,12 +370,7 @@ impl Core {
             && !self.sequencer.is_active()
             && !self.wal.is_syncing(&self.env)
             && !self.env.log.has_queued()
-            && !self
-                .agenda
-                .commit_unsent()
-                .clone()
-                .filter_map(|id| self.env.groups.get(&id))
-                .any(Group::expects_outcome)
+            && !self.agenda.expects_outcome(&self.env)
     }
 
     /// Leaders send their followers the commit index if no append has carried it

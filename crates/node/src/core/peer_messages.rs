@@ -56,9 +56,8 @@ impl Core {
         };
         let source = frame.source;
         if source != from && (source == self.env.me || !self.env.metadata.members.contains_key(&source)) {
-            return self
-                .env
-                .reject(from, format!("a relayed frame from node {source}, which is not a member"));
+            let why = format!("a relayed frame from node {source}, which is not a member");
+            return self.env.reject(from, why);
         }
         if self.env.layout.is_first() {
             self.mesh.frame_received(from, self.env.now.mono);

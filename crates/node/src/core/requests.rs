@@ -47,28 +47,24 @@ impl Core {
 
     /// Queues a write for proposal, if this node is the serving leader.
     fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
-        let (position, is_outdated) = (
-            forward.position,
-            self.revocations.is_write_outdated(
-                &self.env,
-                forward.position.coordinator.node(),
-                forward.users_revision,
-            ),
-        );
-        let group = self.env.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
+        let env = &mut self.env;
+        let position = forward.position;
+        let is_outdated =
+            self.revocations.is_write_outdated(env, position.coordinator.node(), forward.users_revision);
+        let group = env.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
         if !view.leads {
             reached(Mark::WriteAtFollower);
             return Err(RejectReason::NotLeader { leader: view.leader.node() });
         }
         // A rejection needs WAL space too, because only a logged rejection is final.
-        if !view.serves || self.env.disk_health.is_out() {
+        if !view.serves || env.disk_health.is_out() {
             reached(Mark::WriteAtNewLeader);
             return Err(RejectReason::Busy);
         }
-        let is_merged = !self.env.config.planted.is(Planted::SessionNotMerged);
+        let is_merged = !env.config.planted.is(Planted::SessionNotMerged);
         let session = if is_merged { forward.session } else { Timestamp::ZERO };
-        if !self.env.clock.merge_session(session, self.env.now.wall_ms) {
+        if !env.clock.merge_session(session, env.now.wall_ms) {
             reached(Mark::SessionAheadOfClock);
             return Err(RejectReason::Busy);
         }
@@ -79,9 +75,8 @@ impl Core {
         }
         let mark = shard.dedup().mark(position.coordinator, position.incarnation);
         if position.number <= mark {
-            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, self.env.me)
-            {
-                self.env.outbox.answer(position.coordinator, answer);
+            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, env.me) {
+                env.outbox.answer(position.coordinator, answer);
             }
             return Ok(());
         }
@@ -109,12 +104,12 @@ impl Core {
             | EntryAction::Return(_)
             | EntryAction::Sequence { .. } => false,
         };
-        let refused = growth_rejection(false, &self.env.disk_health).filter(|_| grows);
+        let refused = growth_rejection(false, &env.disk_health).filter(|_| grows);
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
-        self.env.dirty.insert(id);
-        as_result(group.leader().accept(forward, refused, mark, self.env.now.mono, self.env.outbox.excused()))
+        env.dirty.insert(id);
+        as_result(group.leader().accept(forward, refused, mark, env.now.mono, env.outbox.excused()))
     }
 
     /// Handles a message for the sequencer or for a shard's leader. A node that is not the leader
@@ -180,11 +175,11 @@ impl Core {
     }
 
     fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, batch: BatchId) {
+        let env = &mut self.env;
         match self.sequencer.is_running(batch) {
-            Some(true) => self
-                .env
-                .outbox
-                .send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) }),
+            Some(true) => {
+                env.outbox.send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) })
+            }
             // The commit is in flight.
             Some(false) => {}
             None => {
@@ -324,12 +319,8 @@ impl Core {
         let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.env.now.wall_ms));
         let at = at.max(bound.unwrap_or_default());
         let Some(group) = self.env.groups.get_mut(&id) else {
-            return read_not_taken(
-                &mut self.env,
-                id,
-                requester,
-                RejectReason::NotLeader { leader: NodeId(0) },
-            );
+            let why = RejectReason::NotLeader { leader: NodeId(0) };
+            return read_not_taken(&mut self.env, id, requester, why);
         };
         if group.add_replica_read(read, at, ask_for) {
             self.env.dirty.insert(id);

@@ -46,37 +46,7 @@ use worker::network::{Outbox, Peers};
 use worker::siblings::Precedents;
 use worker::time::ClusterTime;
 
-impl PendingEntries {
-    /// Completes the logs of the replicas. `cores` are all workers of the node, in order.
-    fn replay(self, cores: &mut [Core], disk: &mut dyn Disk) -> Result<(), LogError> {
-        let layout = cores[0].env.layout;
-        self.deferred.read(disk, |id, entries| cores[layout.core_of(id).index()].replay(id, entries))?;
-        for (id, newest) in self.newest {
-            cores[layout.core_of(id).index()].finish_replay(id, newest);
-        }
-        Ok(())
-    }
-}
-
 impl Core {
-    fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {
-        self.with_group(id, |group, ctx| group.replay(entries, ctx));
-        if let Some(StateMachine::Shard(shard)) =
-            self.env.groups.get_mut(&id).map(|group| group.machine_mut())
-        {
-            self.env.remains.absorb(shard.lazy_free());
-        }
-    }
-
-    fn finish_replay(&mut self, id: GroupId, newest: Vec<ConsensusEntry>) {
-        reached(Mark::DeferredEntriesReplayed);
-        self.with_group(id, |group, _| group.finish_replay(newest));
-        // A weak request can arrive before the first flush, and must not find resolved writes.
-        if self.tentative.is_busy_with(id) {
-            self.with_tentative(|tentative, ctx| tentative.tentative_applied(ctx, id));
-        }
-    }
-
     /// Recovers all workers of a node, regardless of how many wrote its data directory.
     pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
         let begin = |found| {
@@ -191,5 +161,35 @@ impl Core {
             }
         }
         cores.iter_mut().for_each(|core| core.coordinator.learn_precedents(&all));
+    }
+
+    fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {
+        self.with_group(id, |group, ctx| group.replay(entries, ctx));
+        if let Some(StateMachine::Shard(shard)) =
+            self.env.groups.get_mut(&id).map(|group| group.machine_mut())
+        {
+            self.env.remains.absorb(shard.lazy_free());
+        }
+    }
+
+    fn finish_replay(&mut self, id: GroupId, newest: Vec<ConsensusEntry>) {
+        reached(Mark::DeferredEntriesReplayed);
+        self.with_group(id, |group, _| group.finish_replay(newest));
+        // A weak request can arrive before the first flush, and must not find resolved writes.
+        if self.tentative.is_busy_with(id) {
+            self.with_tentative(|tentative, ctx| tentative.tentative_applied(ctx, id));
+        }
+    }
+}
+
+impl PendingEntries {
+    /// Completes the logs of the replicas. `cores` are all workers of the node, in order.
+    fn replay(self, cores: &mut [Core], disk: &mut dyn Disk) -> Result<(), LogError> {
+        let layout = cores[0].env.layout;
+        self.deferred.read(disk, |id, entries| cores[layout.core_of(id).index()].replay(id, entries))?;
+        for (id, newest) in self.newest {
+            cores[layout.core_of(id).index()].finish_replay(id, newest);
+        }
+        Ok(())
     }
 }

@@ -8,6 +8,7 @@ use crate::inspect::info_stats::{InfoStats, WatchStats, mean};
 use crate::members::protocol_version::offered_version;
 use group::Group;
 use group::quotas::budget_bytes;
+use metadata::map::ShardPlacement;
 use metadata::placement::Placement;
 use proto::database::Database;
 use proto::ids::{GroupId, NodeId, ReplicaId};
@@ -185,11 +186,8 @@ impl Core {
 
     /// The bookkeeping of all local replicas.
     fn bookkeeping(&self) -> BookkeepingStatus {
-        self.env
-            .groups
-            .values()
-            .filter_map(group_bookkeeping)
-            .fold(BookkeepingStatus::default(), BookkeepingStatus::join)
+        let all = self.env.groups.values().filter_map(group_bookkeeping);
+        all.fold(BookkeepingStatus::default(), BookkeepingStatus::join)
     }
 
     /// Keys of all local replicas.
@@ -279,9 +277,7 @@ impl Core {
             }
         };
         let via = self.mesh.hops().get(&id).copied().filter(|hop| *hop != id);
-        let leads = |placement: &&metadata::map::ShardPlacement| {
-            self.known_leader(placement.shard.group()) == Some(id)
-        };
+        let leads = |placement: &&ShardPlacement| self.known_leader(placement.shard.group()) == Some(id);
         let membership = &env.metadata.membership;
         let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
         NodeStatus {
@@ -304,7 +300,7 @@ impl Core {
                 _ if membership.draining.contains(&id) => "drains",
                 _ => "no",
             },
-            replaced_by: self.replaced_by(id),
+            replaced_by: env.metadata.sharing_address(id).find(|new| !env.answers(id) && env.answers(*new)),
             zone: membership.zones.get(&id).cloned(),
             region: Some(env.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
             may_vote: env.routing.geography().may_vote(id),
@@ -312,14 +308,12 @@ impl Core {
         }
     }
 
-    fn shard_status(&self, placement: &metadata::map::ShardPlacement) -> ShardStatus {
-        let replica_set = self.env.metadata.membership.groups.get(&placement.shard.group());
+    fn shard_status(&self, placement: &ShardPlacement) -> ShardStatus {
+        let replica_set = self.env.placement(placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {
             followers: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
-            next: replica_set
-                .and_then(|replica_set| replica_set.next.as_ref())
-                .map(|next| nodes(&next.voters)),
+            next: replica_set.and_then(|it| it.next.as_ref()).map(|next| nodes(&next.voters)),
             shard: placement.shard.0,
             first_slot: placement.first_slot.0,
             last_slot: placement.last_slot.0,
@@ -331,19 +325,10 @@ impl Core {
     }
 
     fn metadata_placement(&self) -> MetadataPlacement {
-        let replica_set =
-            self.env.metadata.membership.groups.get(&GroupId::METADATA).map(|placement| &placement.now);
+        let replicas = self.env.placement(GroupId::METADATA).map(|placement| &placement.now);
         MetadataPlacement {
-            replicas: replica_set
-                .iter()
-                .flat_map(|replica_set| replica_set.iter())
-                .map(ReplicaId::node)
-                .collect(),
-            followers: replica_set
-                .iter()
-                .flat_map(|replica_set| &replica_set.learners)
-                .map(|replica| replica.node())
-                .collect(),
+            replicas: replicas.iter().flat_map(|it| it.iter()).map(ReplicaId::node).collect(),
+            followers: replicas.iter().flat_map(|it| &it.learners).map(|learner| learner.node()).collect(),
             leader: self.known_leader(GroupId::METADATA),
         }
     }
@@ -363,13 +348,14 @@ impl Core {
     }
 
     fn group_status(&self, group: &Group) -> GroupStatus {
+        let shard = group.shard();
         let view = group.view();
-        let ids = group.shard().map(|shard| shard.dedup().ids());
+        let ids = shard.map(|shard| shard.dedup().ids());
         GroupStatus {
             group: group.id(),
             term: view.term,
             leader: (view.leader.0 != 0).then_some(view.leader.node()),
-            migration: group.shard().map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
+            migration: shard.map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
             decided: view.committed,
             applied: view.applied,
             lag: view.committed.0.saturating_sub(view.applied.0),
@@ -380,7 +366,7 @@ impl Core {
             keys: group_keys(group),
             data_bytes: group.machine().allocated_bytes(),
             weight_bytes: group.machine().bytes(),
-            large_slot: group.shard().and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
+            large_slot: shard.and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),

@@ -13,7 +13,7 @@ use crate::core::Core;
 use crate::disk::snapshot_files::{drive_snapshots, own_snapshot_piece};
 use crate::log_retention::trim_logs;
 use crate::members::local_metadata::propose_migration;
-use crate::members::planner::{register, register_region};
+use crate::members::planner::register;
 use crate::members::protocol_version::offered_version;
 use crate::sleep::SWEEP_TICKS;
 use crate::watches::{limit_backlogs, resize_histories};
@@ -47,7 +47,7 @@ impl Core {
         if let Some(visits_groups) = self.timers.begin_announcement(&self.env) {
             self.announce(visits_groups);
             if visits_groups {
-                self.timers.groups_reviewed(&self.env, now);
+                self.timers.groups_reviewed(&self.env);
                 resize_histories(&mut self.env, &mut self.watch_sources);
             }
         }
@@ -104,7 +104,7 @@ impl Core {
             if self.env.layout.is_first() {
                 self.siblings.update_view(&mut self.env, &self.leaders);
             }
-            self.timers.doze(&mut self.env);
+            self.timers.doze(&self.env);
         }
     }
 
@@ -157,7 +157,7 @@ impl Core {
     }
 
     fn has_lost_majority_for(&self, span: Duration) -> bool {
-        self.env.metadata.membership.groups.get(&GroupId::METADATA).is_some_and(|placement| {
+        self.env.placement(GroupId::METADATA).is_some_and(|placement| {
             let present =
                 placement.now.voters.iter().filter(|it| !self.env.outbox.is_absent_for(it.node(), span));
             present.count() < placement.now.quorum()
@@ -193,11 +193,8 @@ impl Core {
             self.env.outbox.round_trips_mut().retain(|node| self.env.metadata.members.contains_key(&node));
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);
-            self.env.outbox.fell_silent(self.env.peers.tick(
-                now,
-                self.env.config.silence,
-                &mut self.env.events,
-            ));
+            let silent = self.env.peers.tick(now, self.env.config.silence, &mut self.env.events);
+            self.env.outbox.fell_silent(silent);
             self.leaders.find_slow_nodes(&mut self.env, |node| self.busy.has(node, now));
             self.siblings.outdate_view();
         }
@@ -210,7 +207,6 @@ impl Core {
             return;
         }
         register(&mut self.env);
-        register_region(&mut self.env);
         if visits_groups {
             self.replicas.restart_for_forced_recovery(&mut self.env, &mut self.shutdown);
             self.planner.propose_changes(&mut self.env, &self.siblings);

@@ -27,7 +27,7 @@ impl Core {
                 WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
                 WorkerMessage::Reads(reads) => self.reads.queue_from_sibling(from, reads),
                 WorkerMessage::ReadResults(found) => {
-                    self.reads.found_at_sibling(env, &mut self.coordinator, from, found)
+                    self.with_reads(|reads, ctx| reads.found_at_sibling(ctx, from, found))
                 }
                 WorkerMessage::KeySource(message) => {
                     self.participant.key_source_message(&mut self.sequencer, from, message)

@@ -72,6 +72,38 @@ impl WalBatches {
         WalBatches { batching: Batching::new(now), handovers, unsealed, awaited }
     }
 
+    /// Notes what a group has added to the next batch.
+    #[inline]
+    pub(crate) fn note_logged(&mut self, id: GroupId, logged: Logged) {
+        if logged != Logged::Nothing {
+            self.unsealed.insert(id);
+        }
+        if logged == Logged::Urgent {
+            self.batching.hurry();
+        }
+        if logged >= Logged::Awaited {
+            self.awaited.insert(id);
+        }
+    }
+
+    /// Lets the queued records be sealed without delay.
+    pub(crate) fn hurry(&mut self) {
+        self.batching.hurry();
+    }
+
+    /// Forgets a group whose replica was removed.
+    pub(crate) fn forget(&mut self, id: GroupId) {
+        self.unsealed.remove(&id);
+        self.awaited.remove(&id);
+    }
+
+    /// When the queued records must be sealed, if they wait only for more writes.
+    #[inline]
+    pub(crate) fn next_deadline(&self, env: &Env, tentative: &Tentative) -> Option<Mono> {
+        let waits = env.log.has_queued() && !self.is_syncing(env) && !awaits_segment(env);
+        waits.then(|| self.batching.deadline(self.waiters(tentative)))
+    }
+
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
     /// tentative writes that this node has accepted.
     fn waiters(&self, tentative: &Tentative) -> usize {
@@ -163,38 +195,6 @@ impl WalBatches {
         self.handovers.parts.pop_front().expect("each record message has a pending part")
     }
 
-    /// Notes what a group has added to the next batch.
-    #[inline]
-    pub(crate) fn note_logged(&mut self, id: GroupId, logged: Logged) {
-        if logged != Logged::Nothing {
-            self.unsealed.insert(id);
-        }
-        if logged == Logged::Urgent {
-            self.batching.hurry();
-        }
-        if logged >= Logged::Awaited {
-            self.awaited.insert(id);
-        }
-    }
-
-    /// Lets the queued records be sealed without delay.
-    pub(crate) fn hurry(&mut self) {
-        self.batching.hurry();
-    }
-
-    /// When the queued records must be sealed, if they wait only for more writes.
-    #[inline]
-    pub(crate) fn next_deadline(&self, env: &Env, tentative: &Tentative) -> Option<Mono> {
-        let waits = env.log.has_queued() && !self.is_syncing(env) && !awaits_segment(env);
-        waits.then(|| self.batching.deadline(self.waiters(tentative)))
-    }
-
-    /// Forgets a group whose replica was removed.
-    pub(crate) fn forget(&mut self, id: GroupId) {
-        self.unsealed.remove(&id);
-        self.awaited.remove(&id);
-    }
-
     /// Every record is queued or in the one batch in flight, and its group learns when it is
     /// durable.
     #[cfg(debug_assertions)]
@@ -220,7 +220,7 @@ impl WalBatches {
         for (id, group) in env.groups.iter() {
             let Some(work) = group.newest_in_log() else { continue };
             assert!(
-                works.contains(&(*id, work)) || self.unsealed.clone().any(|of| of == *id),
+                works.contains(&(*id, work)) || self.unsealed.contains(*id),
                 "no batch will report the work of group {id} as durable"
             );
         }

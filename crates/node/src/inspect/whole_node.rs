@@ -48,7 +48,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// How many unresolved tentative writes it holds.
     pub fn unresolved_writes(&self) -> u64 {
-        self.cores().map(Core::unresolved_writes).sum()
+        self.cores().map(|core| core.held_operations() as u64).sum()
     }
 
     /// The groups whose replicas are being rebuilt.

@@ -39,9 +39,7 @@ impl Leaders {
 
         let slow: Vec<NodeId> = self.slow_peers.reported().collect();
         if !slow.is_empty() {
-            for node in env.outbox.reachable().collect::<Vec<_>>() {
-                env.outbox.send(node, Message::SlowPeers { nodes: slow.clone() });
-            }
+            env.send_to_peers(&Message::SlowPeers { nodes: slow.clone() });
             self.slow_nodes.record(env.me, slow, now);
         }
         self.slow_nodes.count(env.me, &regions, now, &mut env.events);
@@ -58,14 +56,8 @@ impl Leaders {
         let fast = eligible.difference(self.slow_nodes.marked()).copied().collect();
         let by_region =
             self.leader_regions.rank(env.me, &fast, env.routing.geography(), env.config.region_settle, now);
-        self.leadership.update(
-            eligible,
-            fast,
-            by_region,
-            &env.routing,
-            &env.metadata.metadata_replicas(),
-            now,
-        );
+        let metadata_replicas = env.metadata.metadata_replicas();
+        self.leadership.update(eligible, fast, by_region, &env.routing, &metadata_replicas, now);
     }
 
     /// Begins the leadership transfers that are due.
@@ -81,14 +73,9 @@ impl Leaders {
         // A new leader would begin the snapshot again.
         let may_wait = !at_once && !self.slow_nodes.marked().contains(&env.me);
         let stays = |group| may_wait && transfers.streams().is_fetched(group);
-        let begun = self.leadership.hand_over(
-            env.me,
-            at_once,
-            env.config.settle,
-            now,
-            &mut env.groups,
-            |group, node| env.outbox.reaches(node) && !is_busy(node) && !stays(group),
-        );
+        let may_take = |group, node| env.outbox.reaches(node) && !is_busy(node) && !stays(group);
+        let begun =
+            self.leadership.hand_over(env.me, at_once, env.config.settle, now, &mut env.groups, may_take);
         for (group, to) in begun {
             env.dirty.insert(group);
             env.events.push(Event::TransferBegun { group, to });

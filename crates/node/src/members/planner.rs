@@ -50,6 +50,13 @@ pub(crate) struct Planner {
 }
 
 impl Planner {
+    /// Proposes the changes that are due, on the first worker.
+    pub(crate) fn propose_changes(&mut self, env: &mut Env, siblings: &Siblings) {
+        self.leave_if_empty(env, siblings);
+        self.raise_version(env);
+        self.plan_members(env);
+    }
+
     /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
     /// new one waits until its region is recorded, and takes no vote by mistake.
     pub(crate) fn report_usage(&mut self, env: &mut Env, siblings: &Siblings) {
@@ -73,11 +80,9 @@ impl Planner {
             },
             shard_bytes,
         };
-        for node in env.outbox.reachable().collect::<Vec<_>>() {
-            env.outbox.send(node, Message::Usage(usage.clone()));
-            if !weights.is_empty() {
-                env.outbox.send(node, Message::ShardWeights { weights: weights.clone() });
-            }
+        env.send_to_peers(&Message::Usage(usage.clone()));
+        if !weights.is_empty() {
+            env.send_to_peers(&Message::ShardWeights { weights: weights.clone() });
         }
         self.usage_reported(env, env.me, usage);
         self.weights_reported(weights);
@@ -135,13 +140,6 @@ impl Planner {
         {
             env.propose_to_metadata(&own_removal(env));
         }
-    }
-
-    /// Proposes the changes that are due, on the first worker.
-    pub(crate) fn propose_changes(&mut self, env: &mut Env, siblings: &Siblings) {
-        self.leave_if_empty(env, siblings);
-        self.raise_version(env);
-        self.plan_members(env);
     }
 
     /// Plans further changes, if this node leads the metadata group.
@@ -232,19 +230,13 @@ fn own_removal(env: &Env) -> Change {
     Change::Remove { node: env.me, force: false }
 }
 
-/// Proposes this node's region until the cluster metadata has it.
-pub(crate) fn register_region(env: &mut Env) {
+/// Proposes this incarnation, its addresses and its region until the cluster metadata has them.
+pub(crate) fn register(env: &mut Env) {
+    let (member, known) = (&env.config.member, env.metadata.members.get(&env.me));
+    if !known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
+        env.propose_to_metadata(&Change::MemberStarted { member: member.clone() });
+    }
     if let Some(region) = env.unrecorded_region().filter(|_| !env.routing.awaits_protocol()) {
         env.propose_to_metadata(&Change::Region { node: env.me, region: region.clone() });
     }
-}
-
-/// Proposes this incarnation and its addresses until the cluster metadata has them.
-pub(crate) fn register(env: &mut Env) {
-    let member = &env.config.member;
-    let known = env.metadata.members.get(&env.me);
-    if known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
-        return;
-    }
-    env.propose_to_metadata(&Change::MemberStarted { member: member.clone() });
 }

@@ -83,77 +83,6 @@ impl ReplicaChanges {
         }
     }
 
-    /// Records a remote replica's request to be rebuilt.
-    pub(crate) fn note_rebuilding_peer(&mut self, env: &Env, id: GroupId, replica: ReplicaId) {
-        let Some(placement) = env.metadata.membership.groups.get(&id) else { return };
-        let requests = self.rebuild_requests.entry(id).or_default();
-        requests.insert(replica, env.now.mono);
-        requests.retain(|replica, _| placement.now.voters.contains(replica));
-    }
-
-    /// See `Core::rebuilding_voters`.
-    pub(crate) fn rebuilding_voters(&self, env: &Env, id: GroupId) -> Vec<NodeId> {
-        let Some(placement) = env.metadata.membership.groups.get(&id) else { return Vec::new() };
-        let is_led = match env.groups.get(&id) {
-            Some(group) => group.view().leader.0 != 0,
-            None => env.announced_leader(id).is_some(),
-        };
-        if is_led || placement.force_recovered().is_some() {
-            return Vec::new();
-        }
-        let is_waiting = |voter: &&ReplicaId| {
-            let asked = self.rebuild_requests.get(&id).and_then(|requests| requests.get(voter));
-            asked.is_some_and(|asked| env.now.mono - *asked < REQUEST_LIFETIME)
-                || env.rebuilding.awaiting_snapshot().any(|local| local == (id, **voter))
-        };
-        placement.now.voters.iter().filter(is_waiting).map(|voter| voter.node()).collect()
-    }
-
-    /// Runs `body` on the state digests with their context.
-    pub(crate) fn with_digests<R>(
-        &mut self,
-        env: &mut Env,
-        body: impl FnOnce(&mut Digests, &mut DigestContext<'_>) -> R,
-    ) -> R {
-        let mut ctx = DigestContext {
-            now: env.now.mono,
-            routing: &env.routing,
-            groups: &env.groups,
-            outbox: &mut env.outbox,
-            events: &mut env.events,
-        };
-        body(&mut self.digests, &mut ctx)
-    }
-
-    /// Renames the files of a group's damaged snapshot, if it has one.
-    pub(crate) fn set_aside_damaged(&mut self, env: &mut Env, id: GroupId) {
-        for file in self.damaged.take(id) {
-            env.job(Lane::Bulk, vec![snapshot::set_aside_op(file)], Purpose::SetAside);
-        }
-    }
-
-    /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
-    /// and a little longer, so that one restart covers several lost groups.
-    pub(crate) fn restart_for_forced_recovery(&mut self, env: &mut Env, shutdown: &mut Shutdown) {
-        let (now, log) = (env.now.mono, &env.log);
-        let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, env.me, &env.metadata, (log.replica(*id), log.gone(*id))).is_some()
-        };
-        if !env.metadata.membership.groups.keys().any(is_wanted) {
-            return;
-        }
-        let since = *self.forced_recovery_since.get_or_insert(now);
-        let is_stored = !env
-            .jobs
-            .in_flight()
-            .values()
-            .any(|purpose| matches!(purpose, Purpose::Housekeeping | Purpose::SetAside));
-        if is_stored && now - since >= FORCED_RECOVERY_DELAY && !shutdown.is_aborted() {
-            let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
-            shutdown.abort(env, Output::StartAgain { message });
-        }
-    }
-
     /// Creates the replicas assigned to this node.
     pub(crate) fn begin_new_replicas(&self, env: &mut Env, coordinator: &mut Coordinator) {
         let placements = &env.metadata.membership.groups;
@@ -186,6 +115,99 @@ impl ReplicaChanges {
         coordinator.leader_changed();
     }
 
+    /// Asks a group's voters for permission to delete the local replica, if that is due.
+    pub(crate) fn ask_to_leave(&mut self, env: &mut Env, id: GroupId, replica: ReplicaId) {
+        if !is_due(&mut self.asked, id, env.now.mono, &env.outbox) {
+            return;
+        }
+        let placement = &env.metadata.membership.groups[&id];
+        let peers: BTreeSet<NodeId> = placement.now.voters.iter().map(|voter| voter.node()).collect();
+        for peer in peers {
+            env.outbox.send(peer, Message::MayGo { group: id, replica });
+        }
+    }
+
+    /// Stops the local replica of a group, and frees its data. Returns its ID.
+    pub(crate) fn remove(&mut self, env: &mut Env, id: GroupId) -> Option<ReplicaId> {
+        self.digests.forget(id);
+        let group = env.groups.remove(&id)?;
+        let replica = group.replica_ref().id();
+        if let StateMachine::Shard(shard) = group.into_machine() {
+            env.remains.absorb(&mut shard.into_lazy_free());
+        }
+        Some(replica)
+    }
+
+    /// Reports a leader's new configuration to the metadata group, if that is due.
+    pub(crate) fn report_configuration(&mut self, env: &mut Env, id: GroupId, report: Report) {
+        let Report { at, replica_set } = report;
+        if is_due(&mut self.reported, id, env.now.mono, &env.outbox) {
+            env.propose_to_metadata(&Change::Configured { group: id, at, replicas: replica_set });
+        }
+    }
+
+    /// Records a remote replica's request to be rebuilt.
+    pub(crate) fn note_rebuilding_peer(&mut self, env: &Env, id: GroupId, replica: ReplicaId) {
+        let Some(placement) = env.placement(id) else { return };
+        let requests = self.rebuild_requests.entry(id).or_default();
+        requests.insert(replica, env.now.mono);
+        requests.retain(|replica, _| placement.now.voters.contains(replica));
+    }
+
+    /// See `Core::rebuilding_voters`.
+    pub(crate) fn rebuilding_voters(&self, env: &Env, id: GroupId) -> Vec<NodeId> {
+        let Some(placement) = env.placement(id) else { return Vec::new() };
+        let is_led = match env.groups.get(&id) {
+            Some(group) => group.view().leader.0 != 0,
+            None => env.announced_leader(id).is_some(),
+        };
+        if is_led || placement.force_recovered().is_some() {
+            return Vec::new();
+        }
+        let is_waiting = |voter: &&ReplicaId| {
+            let asked = self.rebuild_requests.get(&id).and_then(|requests| requests.get(voter));
+            asked.is_some_and(|asked| env.now.mono - *asked < REQUEST_LIFETIME)
+                || env.rebuilding.awaiting_snapshot().any(|local| local == (id, **voter))
+        };
+        placement.now.voters.iter().filter(is_waiting).map(|voter| voter.node()).collect()
+    }
+
+    /// Runs `body` on the state digests with their context.
+    pub(crate) fn with_digests<R>(
+        &mut self,
+        env: &mut Env,
+        body: impl FnOnce(&mut Digests, &mut DigestContext<'_>) -> R,
+    ) -> R {
+        let Env { now, routing, groups, outbox, events, .. } = env;
+        body(&mut self.digests, &mut DigestContext { now: now.mono, routing, groups, outbox, events })
+    }
+
+    /// Renames the files of a group's damaged snapshot, if it has one.
+    pub(crate) fn set_aside_damaged(&mut self, env: &mut Env, id: GroupId) {
+        for file in self.damaged.take(id) {
+            env.job(Lane::Bulk, vec![snapshot::set_aside_op(file)], Purpose::SetAside);
+        }
+    }
+
+    /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
+    /// and a little longer, so that one restart covers several lost groups.
+    pub(crate) fn restart_for_forced_recovery(&mut self, env: &mut Env, shutdown: &mut Shutdown) {
+        let (now, log) = (env.now.mono, &env.log);
+        let is_wanted = |id: &GroupId| {
+            forced_recovery::wanted(*id, env.me, &env.metadata, (log.replica(*id), log.gone(*id))).is_some()
+        };
+        if !env.metadata.membership.groups.keys().any(is_wanted) {
+            return;
+        }
+        let since = *self.forced_recovery_since.get_or_insert(now);
+        let mut jobs = env.jobs.in_flight().values();
+        let is_stored = !jobs.any(|purpose| matches!(purpose, Purpose::Housekeeping | Purpose::SetAside));
+        if is_stored && now - since >= FORCED_RECOVERY_DELAY && !shutdown.is_aborted() {
+            let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
+            shutdown.abort(env, Output::StartAgain { message });
+        }
+    }
+
     /// Handles proof that the data directory was rolled back: the machine was restored from a
     /// snapshot, or the disk lost fsynced writes. The node cannot tell what it has acknowledged
     /// since.
@@ -204,44 +226,9 @@ impl ReplicaChanges {
         self.data_dir.number
     }
 
-    /// Asks a group's voters for permission to delete the local replica, if that is due.
-    pub(crate) fn ask_to_leave(&mut self, env: &mut Env, id: GroupId, replica: ReplicaId) {
-        if !is_due(&mut self.asked, id, env.now.mono, &env.outbox) {
-            return;
-        }
-        let placement = &env.metadata.membership.groups[&id];
-        let peers: BTreeSet<NodeId> = placement.now.voters.iter().map(|voter| voter.node()).collect();
-        for peer in peers {
-            env.outbox.send(peer, Message::MayGo { group: id, replica });
-        }
-    }
-
-    /// Reports a leader's new configuration to the metadata group, if that is due.
-    pub(crate) fn report_configuration(
-        &mut self,
-        env: &mut Env,
-        id: GroupId,
-        Report { at, replica_set }: Report,
-    ) {
-        if is_due(&mut self.reported, id, env.now.mono, &env.outbox) {
-            env.propose_to_metadata(&Change::Configured { group: id, at, replicas: replica_set });
-        }
-    }
-
     /// The replicas that differ from a majority, and at which entry.
     pub(crate) fn diverged(&self) -> Vec<(GroupId, LogIndex)> {
         self.digests.diverged()
-    }
-
-    /// Stops the local replica of a group, and frees its data. Returns its ID.
-    pub(crate) fn remove(&mut self, env: &mut Env, id: GroupId) -> Option<ReplicaId> {
-        self.digests.forget(id);
-        let group = env.groups.remove(&id)?;
-        let replica = group.replica_ref().id();
-        if let StateMachine::Shard(shard) = group.into_machine() {
-            env.remains.absorb(&mut shard.into_lazy_free());
-        }
-        Some(replica)
     }
 
     #[cfg(debug_assertions)]
