@@ -556,6 +556,7 @@ impl LeaderState {
         }
         (self.proposal_bytes, self.queued_part, self.queued_evictions) = (0, None, 0);
         self.deferred = Deferred::default();
+        self.allowance_from = None;
         if !back.is_empty() {
             reached(Mark::WorkSentBack);
         }
@@ -756,6 +757,22 @@ mod tests {
         let sizes: Vec<_> =
             batch.entries.iter().map(|data| proto::entry_run::entries(data).count()).collect();
         assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);
+    }
+
+    #[test]
+    fn a_lost_leadership_does_not_use_up_the_allowance_of_the_next() {
+        let (mut leader_state, mut excused) = (LeaderState::default(), Excused::default());
+        let (minute, second) = (Duration::from_secs(60), Duration::from_secs(1));
+        accept(&mut leader_state, forward(1, 0));
+        leader_state.give_up();
+        leader_state.begin_leadership();
+        excused += minute;
+        leader_state.accept(forward(1, 0), None, 0, Mono(0) + minute, excused);
+        excused += second;
+        let now = Mono(0) + minute + second;
+        let batch = leader_state.next_batch(now, excused, || Timestamp(1), |_, _| Admission::Propose);
+        let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
+        assert!(matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }));
     }
 
     #[test]
