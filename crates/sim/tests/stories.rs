@@ -277,6 +277,7 @@ stories! {
         stable_reads_cover_an_outage_with_a_full_history_quota
         a_write_that_was_applied_after_the_cut_does_not_lose_to_a_later_filter
         a_history_that_was_compacted_after_the_cut_adds_no_dependency_to_its_slot
+        a_compacted_write_does_not_hide_the_next_one_of_its_origin
     }
     sessions {
         a_retried_read_is_not_overtaken_by_the_next_one

@@ -538,7 +538,12 @@ impl Arbitration {
 /// The newest recorded strong write of a key. The session of an assignment joins it.
 pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp {
     let shard = shard.into();
-    let of = |history: &KeyHistory| history.strong.max(history.later.forgotten);
+    // A compacted write may have been strong, unless the earlier versions show that it was not.
+    let limit = |at: Timestamp| match shard.shard.earlier_versions() {
+        Some(versions) if at > Timestamp::ZERO => at.min(versions.written_by(key)),
+        _ => at,
+    };
+    let of = |history: &KeyHistory| history.strong.max(limit(history.later.forgotten));
     let implied = || of(&shard.arbitration.implied_history(shard.state, key));
     shard.arbitration.keys.get(key).map_or_else(implied, of).max(shard.arbitration.flush_of_database(key))
 }

@@ -44,6 +44,8 @@ struct EarlierVersion {
     lock: Option<(Timestamp, Timestamp)>,
     /// The tentative write that the entry resolved, and whether it took effect.
     write: Option<Box<(Operation, bool)>>,
+    /// Whether the change is an expiry.
+    is_expiry: bool,
     /// The hash of the request ID that the entry consumed.
     id: Option<u64>,
     /// About how much memory only this saved version keeps alive.
@@ -66,6 +68,8 @@ pub struct KeyVersions {
     writes: VecDeque<u64>,
     /// The time of the newest change that no overlay can show: all but tentative writes.
     pub strong_at: Timestamp,
+    /// The same without expiries.
+    written_at: Timestamp,
     /// The time of the newest change other than an applied write of this node's origin.
     pub foreign_at: Timestamp,
     /// Those own writes, and what they depend on.
@@ -148,6 +152,12 @@ impl EarlierVersions {
         self.base
     }
 
+    /// No strong write of this key was committed after this time.
+    pub(crate) fn written_by(&self, key: &[u8]) -> Timestamp {
+        let start = self.base.max(self.dropped);
+        self.after(key, start).map_or(start, |of_key| of_key.written_at.max(start))
+    }
+
     /// Whether a change at this time needs an earlier version.
     fn are_needed_at(&self, at: Timestamp) -> bool {
         at > self.dropped
@@ -193,6 +203,9 @@ impl EarlierVersions {
             }
             Some(_) => of_key.foreign_at = of_key.foreign_at.max(earlier.at),
             None => {
+                if !earlier.is_expiry {
+                    of_key.written_at = of_key.written_at.max(earlier.at);
+                }
                 of_key.strong_at = of_key.strong_at.max(earlier.at);
                 of_key.foreign_at = of_key.foreign_at.max(earlier.at);
             }

@@ -89,7 +89,7 @@ impl ShardMachine {
         let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
         let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));
         let (history, bytes) = (self.arbitration.save(&key), (VERSION_BYTES + key.len()) as u64);
-        EarlierVersion { key, at, item, history, lock, write: None, id: None, bytes }
+        EarlierVersion { key, at, item, history, lock, write: None, is_expiry: false, id: None, bytes }
     }
 
     fn keep_version(&mut self, mut earlier: EarlierVersion) {
@@ -130,7 +130,7 @@ impl ShardMachine {
     /// history changes.
     pub(crate) fn keep_expiring(&mut self, key: &[u8], item: Option<Item>) {
         let earlier = self.version_with(key, item, self.state.last());
-        self.keep_version(earlier);
+        self.keep_version(EarlierVersion { is_expiry: true, ..earlier });
     }
 
     /// Before a batch's outcome, keeps the items that have expired under its lock without an
