@@ -46,7 +46,7 @@ const EARLY_DROP_MS: u64 = 10_000;
 
 /// What the table knows about a request ID.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum IdState<'a> {
+pub(crate) enum IdState<'a> {
     /// It was not applied.
     New,
     /// It was applied, with this outcome.
