@@ -96,7 +96,7 @@ impl PendingRead {
 
 /// A read that is proven, with the index that it needs.
 #[derive(Clone, Debug)]
-pub struct ProvenRead {
+pub(crate) struct ProvenRead {
     /// The read.
     pub read: PendingRead,
     /// The read may be served once this entry is applied.
