@@ -1,7 +1,7 @@
 """Regenerates the fixtures that a real server writes.
 
-    python3 -m crates.cli.tests.stored.rdb.generate redis-8.8 PATH/TO/redis-server
-    python3 -m crates.cli.tests.stored.rdb.generate valkey-9.1 PATH/TO/valkey-server
+    python3 -m crates.transfer.tests.stored.generate redis-8.8 PATH/TO/redis-server
+    python3 -m crates.transfer.tests.stored.generate valkey-9.1 PATH/TO/valkey-server
 
 NAME.rdb has the data after all commands. NAME.aof has the same data: a preamble with the result of
 BEFORE, and then the commands that the server logged for AFTER. NAME.dump has a line for each key of
