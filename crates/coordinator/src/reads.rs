@@ -88,6 +88,11 @@ impl PendingReads {
         self.reads[&id].only = Some(node);
     }
 
+    /// All parts that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
+        self.reads.values().map(|read| read.part)
+    }
+
     /// The part that waits for a pending read.
     #[cfg(debug_assertions)]
     pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {

@@ -143,7 +143,7 @@ impl Coordinator {
         let Some(record) = self.requests.get_mut(id.record) else { return impossible() };
         let Attempt { parts, observed, atomic_read, .. } = &mut record.attempt;
         let part = &mut parts[id.part];
-        // Only linearizable reads are ordered. A failure exposes no state, so it is always accepted.
+        // Only linearizable reads are ordered. A failure exposes no state, so it never waits.
         let is_ordered =
             record.plan.ordering == OrderingClass::Read && !self.planted.is(Planted::ReadsOutOfOrder);
         if let Some(as_of) = as_of(&answered.outcome) {

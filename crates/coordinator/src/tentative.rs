@@ -322,6 +322,11 @@ impl PendingWeakWrites {
         Some(entry)
     }
 
+    /// All parts that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
+        self.entries.values().map(|entry| entry.asked.part)
+    }
+
     /// The part that waits for a write.
     pub(super) fn waiter_of(&self, id: u64) -> Option<PartId> {
         self.entries.get(&id).map(|entry| entry.asked.part)

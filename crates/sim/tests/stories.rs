@@ -238,6 +238,7 @@ stories! {
         a_weak_deletion_holds_after_its_tombstone_was_dropped
     }
     mixing {
+        a_blocking_pop_waits_for_its_session_beyond_its_step
         a_command_of_several_shards_steps_down_behind_weak_writes
         a_hint_loses_only_to_a_later_strong_write
         a_prompt_write_follows_the_commits_of_other_nodes

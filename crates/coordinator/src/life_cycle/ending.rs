@@ -102,6 +102,8 @@ impl Coordinator {
     pub fn timers(&mut self, routing: &Routing) {
         self.channels.check_all();
         self.reads.mark_for_resend();
+        let open = self.channels.waiters().chain(self.reads.waiters()).chain(self.tentative.waiters());
+        self.requests.sweep(open.map(|part| part.record), self.clock.now);
         for id in self.requests.take_due(self.clock.now) {
             self.check_time(id, routing);
             // Reads behind it may have the same deadline and a buffered reply.
@@ -174,24 +176,23 @@ impl Coordinator {
 
     /// Gives up the parts whose replicas are all absent. Called once per tick.
     pub fn give_up_unreachable(&mut self, routing: &Routing, outbox: &Outbox) {
-        if self.requests.is_idle() {
-            return;
-        }
-        let is_unreachable = |group| routing.replicas(group).iter().all(|node| outbox.is_absent(*node));
-        let hopeless_part = |id| {
-            let record = self.requests.peek(id)?;
-            let part = record.attempt.parts.iter().position(|part| {
-                let level = record.schedule.level();
-                let may_end = match part.what {
-                    PartOperation::Read { .. } => level < Level::Linearizable,
-                    PartOperation::Tentative(id) => level == Level::Causal && self.tentative.can_withdraw(id),
-                    PartOperation::Write(_) | PartOperation::Placed(_) => false,
-                };
-                may_end && part.outcome.is_none() && is_unreachable(part.group)
-            })?;
-            self.is_causal(record.connection).then_some(PartId { record: id, part })
+        let is_hopeless = |id: &PartId| {
+            let Some(record) = self.requests.peek(id.record) else { return false };
+            let Some(part) = record.attempt.parts.get(id.part) else { return false };
+            let level = record.schedule.level();
+            let may_end = match part.what {
+                PartOperation::Tentative(id) => level == Level::Causal && self.tentative.can_withdraw(id),
+                _ => level < Level::Linearizable,
+            };
+            may_end
+                && self.is_causal(record.connection)
+                && routing.replicas(part.group).iter().all(|node| outbox.is_absent(*node))
         };
-        let hopeless: Vec<PartId> = self.requests.ids().filter_map(hopeless_part).collect();
+        let mut hopeless: Vec<PartId> =
+            self.reads.waiters().chain(self.tentative.waiters()).filter(is_hopeless).collect();
+        // A request that steps down has new parts.
+        hopeless.sort_unstable();
+        hopeless.dedup_by_key(|part| part.record);
         hopeless.into_iter().for_each(|part| self.give_up(part));
     }
 

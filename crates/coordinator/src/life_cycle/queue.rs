@@ -176,6 +176,7 @@ impl Coordinator {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let connection = self.connections.entry(record.connection).or_default();
         connection.queue.pop_front();
+        record.schedule.begin(self.clock);
         match &record.body.command {
             Command::SessionToken => {
                 let token = self.key.seal(&record.session);

@@ -34,8 +34,10 @@ impl Coordinator {
         let record = self.requests.get_mut(id).or_else(impossible)?;
         let connection = self.connections.get_mut(&record.connection).or_else(impossible)?;
         let Record { body, schedule, plan, session, .. } = record;
-        schedule.begin(self.clock);
-        // Each sub-request of a blocking command waits by itself, until its own deadline.
+        // Each sub-request of a blocking command waits by itself, before its first step.
+        if record.parent.is_none() {
+            schedule.begin(self.clock);
+        }
         if checks_names || matches!(body.command, Command::Blocking(_)) {
             return None;
         }

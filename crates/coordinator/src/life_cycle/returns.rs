@@ -36,6 +36,7 @@ const LOCKED_DELAY: Duration = Duration::from_millis(300);
 /// What a request keeps from its earlier attempts.
 #[derive(Debug, Default)]
 pub(crate) struct Retry {
+    was_returned: bool,
     pub(crate) needs_sequencer: bool,
     /// Whether it is a script that a later request to another shard has passed.
     pub(crate) is_overtaken: bool,
@@ -144,6 +145,7 @@ impl Coordinator {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
         let (group, retry) = (record.attempt.parts[0].group, &mut record.retry);
+        retry.was_returned = true;
         retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
         retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
         if let Some(scripts) = record.plan.scripts.filter(|_| retry.needs_sequencer) {
@@ -178,7 +180,10 @@ impl Coordinator {
         let queue = &mut self.connections.entry(record.connection).or_default().queue;
         let at = if record.parent.is_some() { 0 } else { queue.partition_point(|other| *other < id) };
         for changed in queue.front().copied().into_iter().chain([id]) {
-            self.requests.get_mut(changed).into_iter().for_each(|record| record.schedule.rewind());
+            self.requests
+                .get_mut(changed)
+                .into_iter()
+                .for_each(|record| record.schedule.rewind(record.retry.was_returned));
             self.requests.set_state(changed, State::Queued);
         }
         queue.insert(at, id);

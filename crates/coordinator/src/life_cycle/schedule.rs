@@ -146,9 +146,9 @@ impl Schedule {
         self.is_overdue = false;
     }
 
-    /// Lets a request with a single step begin it anew. Any other keeps its place on the ladder.
-    pub(super) fn rewind(&mut self) {
-        if self.steps.len() == 1 {
+    /// Lets the request begin its ladder anew, unless it `was_returned` and has several steps.
+    pub(super) fn rewind(&mut self, was_returned: bool) {
+        if !was_returned || self.steps.len() == 1 {
             (self.begun, self.step_end) = (0, None);
         }
     }

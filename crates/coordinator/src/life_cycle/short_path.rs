@@ -86,6 +86,10 @@ impl ShortRecord {
         matches!(&self.command, Command::Write { write, .. } if write.returns_old_value())
     }
 
+    pub(super) fn age(&self, now: Mono) -> Duration {
+        now - self.sent.clock.now
+    }
+
     /// The full record, and the earliest time at which it can be due.
     #[cold]
     pub(super) fn expand(&self) -> (Box<Record>, Mono) {

@@ -56,8 +56,7 @@ pub(crate) struct Requests {
     timers: BTreeSet<(Mono, RecordId)>,
     /// The number of requests that are not in flight.
     waiting: usize,
-    /// The time of the last sweep, and the newest ID at that time.
-    swept: (Mono, RecordId),
+    next_sweep: Mono,
 }
 
 impl Requests {
@@ -161,16 +160,22 @@ impl Requests {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Clears the timers that are due, and returns their requests.
-    pub(super) fn take_due(&mut self, now: Mono) -> Vec<RecordId> {
-        if !self.is_idle() && now >= self.swept.0 + SWEEP_INTERVAL {
-            let (_, old) = std::mem::replace(&mut self.swept, (now, self.newest));
-            let short =
-                self.records.iter().filter(|(id, form)| **id <= old && matches!(form, Form::Short(_)));
-            for id in short.map(|(id, _)| *id).collect::<Vec<_>>() {
+    /// Expands the old compact records, if a sweep is due. `sent` has all requests with open parts,
+    /// so that those which wait cost nothing.
+    pub(super) fn sweep(&mut self, sent: impl Iterator<Item = RecordId>, now: Mono) {
+        if self.is_idle() || now < self.next_sweep {
+            return;
+        }
+        self.next_sweep = now + SWEEP_INTERVAL;
+        for id in sent {
+            if matches!(self.records.get(&id), Some(Form::Short(it)) if it.age(now) >= SWEEP_INTERVAL) {
                 self.get_mut(id);
             }
         }
+    }
+
+    /// Clears the timers that are due, and returns their requests.
+    pub(super) fn take_due(&mut self, now: Mono) -> Vec<RecordId> {
         let due = self.timers.extract_if(..=(now, self.newest), |_| true);
         let due: Vec<RecordId> = due.map(|(_, id)| id).collect();
         due.iter().for_each(|id| self.get_mut(*id).into_iter().for_each(|record| record.place.timer = None));

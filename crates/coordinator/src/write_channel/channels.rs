@@ -1,5 +1,6 @@
 //! All write channels of a coordinator. A flush visits only those that have something to send.
 
+use crate::life_cycle::attempt::PartId;
 use crate::write_channel::WriteChannel;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
@@ -40,6 +41,11 @@ impl WriteChannels {
 
     pub(crate) fn pushes_back(&self, group: GroupId) -> bool {
         self.get(group).is_some_and(WriteChannel::pushes_back)
+    }
+
+    /// All parts that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
+        self.channels.values().flat_map(|channel| &channel.pending).filter_map(|pending| pending.waiter)
     }
 
     /// Lets the next `send` visit all channels, because a leader may have changed or timed out.

@@ -23,9 +23,9 @@ run 200ms
 1: MGET a b c d e f
 ---
 3.a receives INCR a → 6
-3.f receives BLPOP q 0.01 → ["q", "job"]
 3.e receives EVAL return redis.call('INCR', 'f') 0 → 6
 3.b receives GET b → "5"
 3.d receives EVAL return redis.call('INCR', KEYS[1]) 1 e → 6
+3.f receives BLPOP q 0.01 → ["q", "job"]
 3.c receives DEL c d → 2
 1: MGET a b c d e f → ["6", "5", nothing, nothing, "6", "6"]
