@@ -19,8 +19,8 @@ run 2s
 3: WITH e linearizable DEADLINE 100 DO SET e 1 → OK
 3: WITH e linearizable DEADLINE 1500 DO MSET e 2 c 2 → OK
 3: WITH a linearizable DEADLINE 100 DO MSET a 3 c 3 → OK
-1 leads shard 13 in term 2
 5 leads shard 8 in term 2
+1 leads shard 13 in term 2
 5 leads shard 3 in term 2
 3.a receives WITH a linearizable DEADLINE 1500 DO INCR a → 1
 3: WITH a linearizable DEADLINE 100 DO MSET a 4 c 4 → OK
