@@ -152,10 +152,7 @@ fn less_common_commands_reply_as_in_redis() {
 fn a_client_that_pipelines_and_half_closes_gets_all_replies() {
     let cluster = TestCluster::start(1);
     let at = cluster.node(1).resp.clone();
-    let connect = || {
-        let stream = connect_tcp(&at);
-        stream
-    };
+    let connect = || connect_tcp(&at);
     let mut known = connect();
     known.write_all(b"PING\r\n").expect("writes");
     known.read_exact(&mut [0; 7]).expect("a pong");

@@ -212,7 +212,7 @@ impl Group {
         }
         let view = self.view();
         let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
-        let Some(at) = self.safe_reads.to_ask_for(now, timeout) else { return };
+        let Some(at) = self.safe_reads.time_to_ask_for(now, timeout) else { return };
         if view.serves {
             self.leader_state.want_time(ctx.clock.grant(at, ctx.now.wall_ms));
         } else if view.leader.0 != 0 && !view.leads {

@@ -121,7 +121,7 @@ impl SafeReads {
 
     /// The latest time for which a read waits, to ask the leader for it; `None` if the leader was
     /// asked less than a `timeout` ago.
-    pub(crate) fn to_ask_for(&mut self, now: Mono, timeout: impl Fn() -> Duration) -> Option<Timestamp> {
+    pub(crate) fn time_to_ask_for(&mut self, now: Mono, timeout: impl Fn() -> Duration) -> Option<Timestamp> {
         let wanted =
             |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
         let at = self.waiting.iter().map(wanted).max()?;
@@ -205,14 +205,14 @@ mod tests {
     #[test]
     fn time_request_repeats_after_an_interval_or_for_a_later_time() {
         let mut reads = SafeReads::default();
-        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), None);
+        assert_eq!(reads.time_to_ask_for(Mono(0), || Duration::from_millis(50)), None);
         reads.add(read(1), Timestamp(4), Timestamp(5), Timestamp::ZERO);
-        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), Some(Timestamp(5)));
-        assert_eq!(reads.to_ask_for(Mono(1), || Duration::from_millis(50)), None);
+        assert_eq!(reads.time_to_ask_for(Mono(0), || Duration::from_millis(50)), Some(Timestamp(5)));
+        assert_eq!(reads.time_to_ask_for(Mono(1), || Duration::from_millis(50)), None);
         reads.add(read(2), Timestamp(7), Timestamp(6), Timestamp::ZERO);
-        assert_eq!(reads.to_ask_for(Mono(2), || Duration::from_millis(50)), Some(Timestamp(7)));
-        assert_eq!(reads.to_ask_for(Mono(49 * MS), || Duration::from_millis(50)), None);
-        assert_eq!(reads.to_ask_for(Mono(51 * MS), || Duration::from_millis(50)), Some(Timestamp(7)));
+        assert_eq!(reads.time_to_ask_for(Mono(2), || Duration::from_millis(50)), Some(Timestamp(7)));
+        assert_eq!(reads.time_to_ask_for(Mono(49 * MS), || Duration::from_millis(50)), None);
+        assert_eq!(reads.time_to_ask_for(Mono(51 * MS), || Duration::from_millis(50)), Some(Timestamp(7)));
     }
 
     #[test]
@@ -236,7 +236,7 @@ mod tests {
         let mut reads = SafeReads::default();
         for at in [Timestamp(5), Timestamp(9)] {
             assert!(reads.add(read(1), at, at, Timestamp::ZERO));
-            assert_eq!(reads.to_ask_for(Mono(0), || EXPIRY_TIMEOUT), Some(at));
+            assert_eq!(reads.time_to_ask_for(Mono(0), || EXPIRY_TIMEOUT), Some(at));
         }
     }
 }

@@ -276,7 +276,7 @@ impl KeyView {
     }
 
     /// The number of unresolved writes that it has.
-    pub fn len(&self) -> usize {
+    pub fn write_count(&self) -> usize {
         self.len
     }
 

@@ -203,7 +203,7 @@ impl World {
         let read = |read: &Read| {
             let slot = proto::slots::slot_of(keys_of_read(read)?.first()?);
             let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
-            Some(query::read(&machine.as_shard()?.state(), at.wall_ms(), read).reply)
+            Some(query::read(machine.as_shard()?.state(), at.wall_ms(), read).reply)
         };
         if !self.backups.has_lost_shard
             && let Err(why) = State(&read).check_invariants()

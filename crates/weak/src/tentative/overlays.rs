@@ -160,23 +160,23 @@ impl Overlays {
 
     /// Caches a view from `take`, if that is worth its memory.
     pub(super) fn put_back(&mut self, viewer: Viewer, mut view: Box<KeyView>) {
-        if view.len() >= CACHED_WRITES {
+        if view.write_count() >= CACHED_WRITES {
             view.tidy();
             self.bytes += view.bytes();
-            self.following += usize::from(view.len() > FOLLOWING_WRITES);
+            self.following += usize::from(view.write_count() > FOLLOWING_WRITES);
             self.views.insert((view.key().clone(), viewer), view);
         }
     }
 
     /// The number of writes in a key's cached view.
     pub(super) fn cached_writes(&self, key: &Bytes, viewer: Viewer) -> usize {
-        self.views.get(&(key.clone(), viewer)).map_or(0, |view| view.len())
+        self.views.get(&(key.clone(), viewer)).map_or(0, |view| view.write_count())
     }
 
     fn remove(&mut self, place: &(Bytes, Viewer)) -> Option<Box<KeyView>> {
         let view = self.views.remove(place)?;
         self.bytes -= view.bytes();
-        self.following -= usize::from(view.len() > FOLLOWING_WRITES);
+        self.following -= usize::from(view.write_count() > FOLLOWING_WRITES);
         Some(view)
     }
 
@@ -195,14 +195,14 @@ impl Overlays {
             return self.clear();
         }
         if self.views.len() > self.following {
-            self.views.retain(|_, view| view.len() > FOLLOWING_WRITES);
+            self.views.retain(|_, view| view.write_count() > FOLLOWING_WRITES);
             self.bytes = self.views.values().map(|view| view.bytes()).sum();
         }
         for (key, change) in &followed.changes {
             for viewer in [Viewer::Reader, Viewer::Writer] {
                 if let Some(mut view) = self.remove(&(key.clone(), viewer))
                     && view.follow(machine.into(), change)
-                    && view.len() > FOLLOWING_WRITES
+                    && view.write_count() > FOLLOWING_WRITES
                 {
                     self.put_back(viewer, view);
                 }
@@ -227,7 +227,7 @@ impl Overlays {
     pub(super) fn check_invariants(&self) {
         let bytes: u64 = self.views.values().map(|view| view.bytes()).sum();
         assert_eq!(self.bytes, bytes, "the views have miscounted their bytes");
-        let following = self.views.values().filter(|view| view.len() > FOLLOWING_WRITES).count();
+        let following = self.views.values().filter(|view| view.write_count() > FOLLOWING_WRITES).count();
         assert_eq!(self.following, following, "a view would not follow the log");
     }
 }
