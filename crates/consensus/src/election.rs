@@ -10,7 +10,8 @@
 //! election on, only its timeouts apply. So a replica that cannot reach a majority cannot delay one
 //! that can.
 //!
-//! `group::balancing::leadership` chooses the preferred replica, and `timeouts` the length of the timeout.
+//! `group::balancing::leadership` chooses the preferred replica, and `timeouts` the length of the
+//! timeout.
 
 use super::Replica;
 use instruments::marks::{Mark, reached};

@@ -8,7 +8,7 @@
 pub enum FastPath {
     /// Appends and acknowledgements bypass the Raft library (`consensus::replication`).
     SteadyReplication,
-    /// Plain requests need no plan (`coordinator::short_path`).
+    /// Plain requests need no plan (`coordinator::life_cycle::short_path`).
     ShortPath,
     /// Reads that need not wait bypass the coordinator and the queues (`node::direct_reads`).
     DirectReads,

@@ -1,5 +1,6 @@
-//! Exchanges the figures on which memory budgets depend: among nodes (`worker::memory::node_limits`),
-//! and among the workers of a node (`worker::memory::worker_usage`).
+//! Exchanges the figures on which memory budgets depend: among nodes
+//! (`worker::memory::node_limits`), and among the workers of a node
+//! (`worker::memory::worker_usage`).
 //!
 //! Every report of a node goes through the receiver's first worker, even on the sender's own node.
 //! So all workers see the same order, and a repetition wakes only the first.

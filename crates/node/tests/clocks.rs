@@ -1,8 +1,8 @@
 //! Wrong wall clocks: no key expires early, expiry continues, every node stays ready, and the wrong
 //! clock is reported.
 //!
-//! Several cores run in one thread, each with its own clock. `worker::time::cluster_time` tests how the
-//! time is chosen, and the simulator (`crates/sim`) adds faults.
+//! Several cores run in one thread, each with its own clock. `worker::time::cluster_time` tests how
+//! the time is chosen, and the simulator (`crates/sim`) adds faults.
 
 use crate::cluster::{Cluster, text};
 use node::Core;

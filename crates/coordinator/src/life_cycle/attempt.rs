@@ -266,7 +266,7 @@ impl Coordinator {
         }
     }
 
-    /// Sends an open part of a linearizable read anew, because its reply is or may be too old.
+    /// Sends an open part of a linearizable read again, because its reply is or may be too old.
     pub(crate) fn resend_read(&mut self, waiter: PartId) {
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
         let part = record.attempt.parts.get_mut(waiter.part).filter(|part| part.outcome.is_none());

@@ -1,8 +1,8 @@
 //! The deadline of a request, and how the steps of its ladder divide the time until then.
 //!
 //! The time counts from the request's arrival, or from the last success of its connection before
-//! its first step. A default deadline waits for slow commands (`worker::time::deadline`), but a step that
-//! ends before the deadline does not.
+//! its first step. A default deadline waits for slow commands (`worker::time::deadline`), but a
+//! step that ends before the deadline does not.
 
 use crate::write_channel::WriteChannel;
 use proto::command::{Command, Request};
@@ -146,7 +146,7 @@ impl Schedule {
         self.is_overdue = false;
     }
 
-    /// Lets the request begin its ladder anew, unless it `was_returned` and has several steps.
+    /// Lets the request begin its ladder again, unless it `was_returned` and has several steps.
     pub(super) fn rewind(&mut self, was_returned: bool) {
         if !was_returned || self.steps.len() == 1 {
             (self.begun, self.step_end) = (0, None);

@@ -41,6 +41,7 @@ impl Record {
 }
 
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "the short form saves the allocation")]
 enum Form {
     Short(ShortRecord),
     Full(Box<Record>),

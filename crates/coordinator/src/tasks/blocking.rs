@@ -1,9 +1,9 @@
 //! Blocking commands: BLPOP, BLMOVE, BZPOPMIN, XREAD BLOCK and related commands.
 //!
 //! The client's node tracks the wait; nothing is logged. Leaders only keep a list of clients to
-//! wake (`group::leader::waiting_pops`), and clients register again after a failover. A woken client pops
-//! with an ordinary strong write, or reads. If another client was faster, it keeps its position in
-//! the queue.
+//! wake (`group::leader::waiting_pops`), and clients register again after a failover. A woken
+//! client pops with an ordinary strong write, or reads. If another client was faster, it keeps its
+//! position in the queue.
 //!
 //! A client that blocks on several shards has one pop in flight at a time, because a second popped
 //! element would be lost. A shard that loses quorum during a pop therefore stalls the client. XREAD
@@ -93,8 +93,9 @@ pub(crate) struct Registrations {
     unconfirmed: BTreeMap<(GroupId, RecordId), ResendTimer>,
     /// Registrations to cancel, with the leader that holds each.
     over: Vec<(GroupId, NodeId, RecordId)>,
-    /// Leaders that wait for a registration without keys: new ones (`group::leader::registration_round`),
-    /// and those that still hold registrations from an earlier incarnation of this node.
+    /// Leaders that wait for a registration without keys: new ones
+    /// (`group::leader::registration_round`), and those that still hold registrations from an
+    /// earlier incarnation of this node.
     asking: BTreeSet<(GroupId, NodeId)>,
     /// Whether the leader of some group may have changed.
     leaders_moved: bool,

@@ -227,8 +227,8 @@ impl Feed {
         }
     }
 
-    /// Lets the feed pull from a shard again. Returns whether it slept there. If the shared pull has
-    /// brought changes, they are all that the shard has up to their time.
+    /// Lets the feed pull from a shard again. Returns whether it slept there. If the shared pull
+    /// has brought changes, they are all that the shard has up to their time.
     pub(super) fn wake(
         &mut self,
         group: GroupId,

@@ -4,8 +4,8 @@
 //! sleepers, and a new leader needs none.
 //!
 //! Invariant: a feed that sleeps in a shard has no change there between its own position and the
-//! shared pull's. A feed falls asleep only at or after the shared pull's position, and is woken by a key of
-//! its scope before that position advances.
+//! shared pull's. A feed falls asleep only at or after the shared pull's position, and is woken by
+//! a key of its scope before that position advances.
 
 use super::WatchContext;
 use super::exchange::Exchange;

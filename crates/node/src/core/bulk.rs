@@ -1,4 +1,5 @@
-//! Shares the room in the send windows (`worker::network::send_window`) among the kinds of bulk data.
+//! Shares the room in the send windows (`worker::network::send_window`) among the kinds of bulk
+//! data.
 //!
 //! This runs at the end of each flush, after everything urgent is queued. Tentative writes, entries
 //! for lagging followers and snapshots take turns at going first, and so do the groups of one

@@ -2,9 +2,9 @@
 //!
 //! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
-//! not sent to that node again meanwhile, and the time is excused ([`worker::time::deadline`]). So is the
-//! time in which the sequencer transfers a large value. The weak writes of a busy worker's siblings
-//! stop waiting for it.
+//! not sent to that node again meanwhile, and the time is excused ([`worker::time::deadline`]). So
+//! is the time in which the sequencer transfers a large value. The weak writes of a busy worker's
+//! siblings stop waiting for it.
 //!
 //! A large frame on a slow link holds up heartbeats too. Both ends then count each other as alive,
 //! but excuse no time. The receiver learns of it from its driver. The sender sees that its peer

@@ -1,8 +1,8 @@
 //! Decides where each group should be led, and hands over the leaderships that belong elsewhere.
 //!
-//! Leaders avoid slow nodes (`worker::network::slowness`). The first worker finds those by their round
-//! trips, and exchanges reports with its peers. Nodes are compared only within their region, so
-//! distance alone is not slowness.
+//! Leaders avoid slow nodes (`worker::network::slowness`). The first worker finds those by their
+//! round trips, and exchanges reports with its peers. Nodes are compared only within their region,
+//! so distance alone is not slowness.
 
 use crate::env::Env;
 use crate::shutdown::Shutdown;

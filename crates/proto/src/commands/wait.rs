@@ -1,4 +1,4 @@
-//! Rows and parsers of WAIT and WAITAOF. `coordinator::wait_command` does the waiting.
+//! Rows and parsers of WAIT and WAITAOF. `coordinator::tasks` does the waiting.
 
 use super::arguments::{integer, not_between};
 use super::number::parse_i64;

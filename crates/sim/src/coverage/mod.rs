@@ -3,9 +3,9 @@
 //!
 //! A batch without a snapshot transfer proves nothing about snapshot transfers. So the simulator
 //! counts faults, partition shapes, frame outcomes, messages, events, replies, operations by level,
-//! verdicts on tentative writes, and protocol branches (`instruments::marks`). `kinds` generates the lists
-//! from exhaustive matches, so none can be missed. `expected` lists the kinds that a batch may
-//! miss, with reasons.
+//! verdicts on tentative writes, and protocol branches (`instruments::marks`). `kinds` generates
+//! the lists from exhaustive matches, so none can be missed. `expected` lists the kinds that a
+//! batch may miss, with reasons.
 //!
 //! Invariant: counting does not change the run.
 

@@ -1,7 +1,7 @@
 //! The simulated world: machines, the network, clients, and the event loop.
 //!
-//! Like the real driver (`worker::io`), the world batches a core's inputs, flushes once, and carries
-//! out the outputs in order. This file has the shared state and the loop.
+//! Like the real driver (`worker::io`), the world batches a core's inputs, flushes once, and
+//! carries out the outputs in order. This file has the shared state and the loop.
 //!
 //! * `schedule`, `random`: virtual time and the random generator. `timing`: drawn or exact delays.
 //! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts. `settings`: its `Config`.

@@ -1,8 +1,8 @@
 //! What this node has sent of the unresolved writes to each replica, and what it sends next.
 //!
 //! A *stream* has the writes of one origin in one shard, for one peer. All streams to a peer share
-//! its send window (`worker::network::send_window`). The writes of an origin enter it in the order of
-//! their numbers, across shards, so a link that breaks leaves the peer with a prefix of them.
+//! its send window (`worker::network::send_window`). The writes of an origin enter it in the order
+//! of their numbers, across shards, so a link that breaks leaves the peer with a prefix of them.
 //!
 //! A stream goes back only on evidence: its link broke, or the peer reports that it lacks a write
 //! that has already left the link. If the peer then reports the same gap again, it cannot take the
