@@ -106,7 +106,7 @@ const FIVE_NODES: Stored = Stored { archive: "cluster-c26d711.tar.gz", subnet: "
 /// Commands, and their replies at each of its nodes.
 const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
     // The unresolved writes. Those to `{b}` are hints, whose `SET` loses to a deletion in its slot.
-    ("MGET {a}offline {b}offline {a}sales {b}sales", "kept Nil 6 6"),
+    ("MGET {a}offline {b}offline {a}sales {b}sales", "kept nil 6 6"),
     ("MULTI\nHKEYS base:ordered\nHKEYS delta:ordered\nHKEYS log:ordered\nEXEC", "z a m z a m z a m"),
     ("SELECT 5\nDBSIZE", "2"),
     ("SELECT 6\nDBSIZE", "0"),

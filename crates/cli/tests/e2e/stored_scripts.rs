@@ -6,12 +6,12 @@ use crate::support::socket::{Socket, connect_tcp};
 use quartet_client::{Level, Reply};
 use std::io::{Read, Write};
 
-const INCREMENT: &str = "return redis.call_words('incr', KEYS[1])";
-const READ: &str = "return redis.call_words('strlen', KEYS[1])";
+const INCREMENT: &str = "return redis.call('incr', KEYS[1])";
+const READ: &str = "return redis.call('strlen', KEYS[1])";
 const LIBRARY: &str = "#!lua name=counters
-redis.register_function('increment', function(keys) return redis.call_words('incr', keys[1]) end)
+redis.register_function('increment', function(keys) return redis.call('incr', keys[1]) end)
 redis.register_function{function_name='read', flags={'no-writes'},
-  callback=function(keys) return redis.call_words('strlen', keys[1]) end}";
+  callback=function(keys) return redis.call('strlen', keys[1]) end}";
 const MISSING_SHA: &str = "0123456789012345678901234567890123456789";
 
 /// Sends a line in which `CMD` is the command and `SCRIPT` its first argument.
@@ -154,7 +154,8 @@ fn a_resent_call_of_a_stored_script_applies_once() {
         assert!(answer.achieved.is_some(), "the client sends it inside WITH");
     }
     // Across shards, the client falls back to a request without an ID.
-    let script = "for _, key in ipairs{'a', 'b', 'c'} do redis.call_words('incr', key) end return redis.call_words('incr', 'd')";
+    let script =
+        "for _, key in ipairs{'a', 'b', 'c'} do redis.call('incr', key) end return redis.call('incr', 'd')";
     for (declared, result) in [("1", 1), ("4", 2)] {
         let answer = client.ask(&["EVAL", script, declared, "a", "b", "c", "d"]).expect("a reply");
         assert_eq!(answer.reply, Reply::Int(result));

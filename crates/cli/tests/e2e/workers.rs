@@ -171,10 +171,10 @@ fn a_cross_shard_script_uses_a_large_value_of_other_workers() {
     let (_cluster, mut clients) = three_workers(&[]);
     let elements = 4 * proto::limits::VALUE_CHUNK_BYTES / 1_000_000 + 1;
     for _ in 0..elements {
-        clients[0].text("EVAL \"return redis.text('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
+        clients[0].text("EVAL \"return redis.call('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
     }
     let push =
-        "EVAL \"redis.text('incr', KEYS[2]) return redis.text('rpush', KEYS[1], 'job')\" 2 queue count";
+        "EVAL \"redis.call('incr', KEYS[2]) return redis.call('rpush', KEYS[1], 'job')\" 2 queue count";
     clients.iter_mut().for_each(|client| client.send(push));
     let mut lengths = clients.each_mut().map(Socket::next_text);
     lengths.sort_by_key(|length| length.parse::<usize>().ok());

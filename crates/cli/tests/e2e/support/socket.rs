@@ -63,9 +63,18 @@ impl Socket {
     /// The next reply, or `None` if the node has closed the connection.
     pub(crate) fn try_reply(&mut self) -> Option<Reply> {
         let mut buffer = [0; 16 * 1024];
+        let mut is_push = false;
         loop {
+            // The decoder rejects a push, which differs from an array only in its first byte.
+            if self.input.starts_with(b">") {
+                self.input[0] = b'*';
+                is_push = true;
+            }
             if let Some(reply) = self.decoder.decode(&mut self.input).expect("valid RESP") {
-                return Some(reply);
+                return Some(match reply {
+                    Reply::Array(items) if is_push => Reply::Push(items),
+                    reply => reply,
+                });
             }
             match self.stream.read(&mut buffer).expect("a reply in time") {
                 0 => return None,
