@@ -3,7 +3,7 @@
 //!
 //! Equal logs produce equal states, unless memory is corrupted or a machine computes something
 //! differently. Raft cannot detect that, because it agrees on entries and not on their effects. So
-//! each replica hashes its state at every [`EVERY_ENTRIES`]th entry and whenever the log is idle,
+//! each replica hashes its state at every `EVERY_ENTRIES`th entry and whenever the log is idle,
 //! and sends the digests to the others.
 //!
 //! Each difference is reported as an event. A replica that differs from an agreeing majority drops
@@ -12,7 +12,7 @@
 //! nothing else happens.
 //!
 //! Invariants: a replica quarantines only itself. Only digests at the same index are compared. At
-//! most [`MAX_DIGESTS`] digests are kept for each replica of a group.
+//! most `MAX_DIGESTS` digests are kept for each replica of a group.
 //!
 //! This does not detect corruption of values that no write touches. A slot's digest is updated
 //! incrementally, and never recomputed from its values.

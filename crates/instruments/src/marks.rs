@@ -9,7 +9,7 @@
 //! To add a mark, add a line to the list below and a call in its branch. The simulator's coverage
 //! check fails a batch that never reaches a mark in the list. Received peer messages are counted
 //! here too. The coverage check itself counts externally visible results
-//! ([`worker::event::Event`]s, replies, verdicts).
+//! (`worker::event::Event`s, replies, verdicts).
 
 #[cfg(feature = "marks")]
 use crate::kinds::MessageKind;

@@ -14,6 +14,7 @@ const LOGIN: &str = "Login and TLS";
 
 /// How to connect to the cluster. The parent module interprets these options.
 #[derive(Clone, Debug, Args)]
+#[allow(rustdoc::broken_intra_doc_links, reason = "the comments are the text of --help")]
 pub struct Access {
     /// RESP addresses of one or more nodes, separated by commas; rediss://[USER@]HOST:PORT uses TLS
     /// [default: $QUARTET_AT, or 127.0.0.1:7001]
