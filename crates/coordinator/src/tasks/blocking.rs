@@ -12,10 +12,12 @@
 //! Invariant: a client receives at most one element. If its connection closes while a pop is in
 //! flight, the element is lost with the reply, as in Redis.
 
+#[cfg(debug_assertions)]
+use crate::life_cycle::Wakeup;
 use crate::life_cycle::attempt::PartOperation;
 use crate::life_cycle::schedule::Schedule;
 use crate::life_cycle::table::Requests;
-use crate::life_cycle::{Reason, Record, RecordId, Task, Wakeup};
+use crate::life_cycle::{Reason, Record, RecordId, Task};
 use crate::tasks::stop_waiting;
 use crate::{ClientReply, Coordinator, stream_reads};
 use bytes::Bytes;

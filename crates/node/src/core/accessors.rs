@@ -13,6 +13,7 @@ use consensus::View;
 use group::AppliedEntry;
 use group::snapshots::{CapturedState, PointInTimeSnapshot, StoredFile};
 use instruments::Planted;
+#[cfg(feature = "marks")]
 use instruments::fast_paths::FastPath;
 use metadata::bootstrap::BootstrapSet;
 use metadata::moves::{Planned, Situation};
