@@ -72,15 +72,16 @@ impl ManualCluster {
     }
 }
 
-/// Whether each shard has a leader, `wanted` voters and no move in progress.
+/// Whether each shard has a leader, `wanted` voters and no move in progress. If that lets them
+/// survive the loss of a node, so must the metadata group.
 pub(crate) fn has_voters(status: &Value, wanted: usize) -> bool {
     let count = |shard: &Value, field: &str| shard[field].as_array().map_or(0, Vec::len);
+    let voters = |group: &Value| count(group, "replicas") - count(group, "followers");
     status["shards"].as_array().is_some_and(|shards| {
         !shards.is_empty()
+            && (wanted < 3 || voters(&status["directory_placement"]) >= 3)
             && shards.iter().all(|shard| {
-                shard["next"].is_null()
-                    && shard["leader"].is_number()
-                    && count(shard, "replicas") - count(shard, "followers") == wanted
+                shard["next"].is_null() && shard["leader"].is_number() && voters(shard) == wanted
             })
     })
 }
