@@ -92,6 +92,14 @@ impl SequencedActivity {
         }
     }
 
+    /// A batch has not ended within a deadline. Requests that joined the next ones would keep the
+    /// sequencer busy and time out too, so they return to the direct path.
+    pub(crate) fn stop_joining(&mut self) {
+        if !self.is_empty() {
+            self.optional = MAX_OPTIONALLY_SEQUENCED;
+        }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.counts.iter().sum()
     }

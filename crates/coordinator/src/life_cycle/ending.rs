@@ -275,6 +275,12 @@ impl Coordinator {
         let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
         match &mut outcome {
             Outcome::Failed(failure) => {
+                if is_batched
+                    && failure.kind == ErrorKind::Unknown
+                    && let Some(connection) = self.connections.get_mut(&record.connection)
+                {
+                    connection.sequenced.stop_joining();
+                }
                 // A read has no effect, even if it has travelled in a write channel.
                 if record.plan.is_read && failure.kind == ErrorKind::Unknown {
                     *failure = no_quorum();
