@@ -40,6 +40,7 @@ stories! {
         a_locked_key_is_not_read_together_with_a_later_write
         a_new_leader_keeps_a_part_until_it_serves
         a_read_behind_a_transaction_has_no_unknown_outcome
+        a_read_does_not_join_batches_that_time_out
         a_new_leader_takes_over_the_locks_of_a_batch
         a_script_on_a_large_remote_value_moves_few_bytes
         a_step_that_ends_behind_a_returned_write_leaves_the_node_idle
