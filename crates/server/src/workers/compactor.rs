@@ -46,8 +46,8 @@ pub(crate) fn passes() -> u64 {
 struct Trigger {
     /// The most data since the last pass began.
     most_data_bytes: u64,
-    /// The least unused memory since then.
-    least_unused_bytes: u64,
+    /// The least unused memory since then, or since the first check. It includes the program.
+    least_unused_bytes: Option<u64>,
     /// The data when it began, and at the last check.
     first_data_bytes: u64,
     last_data_bytes: u64,
@@ -59,10 +59,12 @@ impl Trigger {
     fn check(&mut self, now: Mono, resident_bytes: u64, data_bytes: u64) -> bool {
         let unused_bytes = resident_bytes.saturating_sub(data_bytes);
         self.most_data_bytes = self.most_data_bytes.max(data_bytes);
-        self.least_unused_bytes = self.least_unused_bytes.min(unused_bytes);
+        // Loading data leaves gaps too, so only part of a first reading counts as the program.
+        let least_unused_bytes = self.least_unused_bytes.unwrap_or(OVERHEAD_BYTES).min(unused_bytes);
+        self.least_unused_bytes = Some(least_unused_bytes);
         let has_rested = |rest: Duration| self.last_pass_ended.is_none_or(|ended| now - ended >= rest);
         let has_shrunk = self.most_data_bytes - data_bytes >= (data_bytes / 16).max(4 * MIB);
-        let has_spread = unused_bytes - self.least_unused_bytes >= (data_bytes / 8).max(OVERHEAD_BYTES);
+        let has_spread = unused_bytes - least_unused_bytes >= (data_bytes / 8).max(OVERHEAD_BYTES);
         // Values that grow leave their smaller blocks behind.
         let is_steady = std::mem::replace(&mut self.last_data_bytes, data_bytes) == data_bytes;
         let has_grown =
@@ -71,7 +73,7 @@ impl Trigger {
         let is_due = unused_bytes > data_bytes / 10 + OVERHEAD_BYTES
             && (has_changed && has_rested(REST_AFTER_CHANGES) || has_spread && has_rested(REST));
         if is_due {
-            (self.most_data_bytes, self.least_unused_bytes) = (data_bytes, unused_bytes);
+            (self.most_data_bytes, self.least_unused_bytes) = (data_bytes, Some(unused_bytes));
             self.first_data_bytes = data_bytes;
         }
         is_due
@@ -153,6 +155,12 @@ mod tests {
     }
 
     #[test]
+    fn the_program_and_its_buffers_cause_no_pass() {
+        let (empty, loaded) = ([(24, 0); 3], [(65, 15); 100]);
+        assert_eq!(passes_during(empty.into_iter().chain(loaded)), [0; 0]);
+    }
+
+    #[test]
     fn a_pass_follows_the_last_deletions() {
         let data = [1_000, 700, 400, 100].into_iter().chain([100; 100]);
         assert_eq!(passes_during(data.map(|data| (1_050, data))), [1, 4]);
@@ -171,6 +179,6 @@ mod tests {
 
     #[test]
     fn buffers_that_come_and_go_cause_few_passes() {
-        assert_eq!(passes_during((0..150).map(|second| (150 + second % 2 * 100, 100))), [0, 61, 121]);
+        assert_eq!(passes_during((0..150).map(|second| (150 + second % 2 * 100, 100))), [1, 61, 121]);
     }
 }
