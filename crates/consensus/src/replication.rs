@@ -14,7 +14,8 @@
 //!
 //! Invariant: for a follower that does not lag, the library would have reached the same state and
 //! sent the same messages, which `differential` tests. The exception is that a follower sends only
-//! the newest acknowledgement of one work. The others say less, and Raft tolerates their loss.
+//! the newest acknowledgement of one work, and none for a commit notice. The others say nothing new
+//! about its log, and Raft tolerates their loss.
 
 use super::tail::Tail;
 use super::work::Backlog;
@@ -58,6 +59,13 @@ impl Append {
         let index = LogIndex(self.entries.start - 1);
         let message = ConsensusMessage::new(ConsensusKind::Append, self.term, index, self.commit);
         ConsensusMessage { log_term: self.log_term, ..message }
+    }
+
+    /// Like `message`, but an empty append becomes a *commit notice*. Unlike the library's probes,
+    /// it needs a response only if the follower's log does not match. Its mark is `reject`, which
+    /// the library and earlier releases ignore in an append.
+    pub fn message_or_notice(&self) -> ConsensusMessage {
+        ConsensusMessage { reject: self.entries.is_empty(), ..self.message() }
     }
 }
 
@@ -206,12 +214,15 @@ fn append(
     }
     reached(Mark::SteadyAppend);
     raft.election_elapsed = 0;
+    let is_notice = message.reject && message.entries.is_empty();
     message.entries.drain(..).for_each(|entry| backlog.push(raft, entry));
     let (index, log) = (LogIndex(raft.store().last()), &mut raft.raft_log);
     log.committed = log.committed.max(message.commit.min(index).0);
-    // It replaces an earlier one, which says less.
-    let commit = LogIndex(log.committed);
-    backlog.acknowledgement = Some(Acknowledgement { to: from, term: message.term, index, commit });
+    if !is_notice {
+        // It replaces an earlier one, which says less.
+        let commit = LogIndex(log.committed);
+        backlog.acknowledgement = Some(Acknowledgement { to: from, term: message.term, index, commit });
+    }
     true
 }
 

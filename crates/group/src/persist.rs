@@ -47,7 +47,7 @@ impl Group {
                 ctx.outbox.send_consensus(
                     self.id,
                     (self.replica.id(), append.to),
-                    &append.message(),
+                    &append.message_or_notice(),
                     entries,
                 );
             }

@@ -11,6 +11,7 @@ mod catch_up;
 mod changed_keys;
 mod clocks;
 mod collections;
+mod commit_notices;
 mod coordinator;
 mod cross_shard_commands;
 mod cross_shard_scripts;
