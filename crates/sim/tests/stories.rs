@@ -242,6 +242,7 @@ stories! {
         a_blocking_pop_waits_for_its_session_beyond_its_step
         a_command_of_several_shards_steps_down_behind_weak_writes
         a_hint_loses_only_to_a_later_strong_write
+        a_learner_notices_a_silent_partition_within_a_second
         a_node_notices_a_silent_partition_within_a_second
         a_prompt_write_follows_the_commits_of_other_nodes
         a_range_removal_spares_a_member_that_a_strong_write_has_moved

@@ -194,7 +194,7 @@ impl Core {
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);
             let silent = self.env.peers.tick(now, self.env.config.silence, &mut self.env.events);
-            self.env.outbox.fell_silent(silent);
+            self.env.outbox.fell_silent(silent, self.env.peers.overdue(now, self.env.config.silence));
             self.leaders.find_slow_nodes(&mut self.env, |node| self.busy.has(node, now));
             self.siblings.outdate_view();
         }

@@ -291,8 +291,7 @@ impl Tentative {
         let heard = (!protocol_14::is_used(ctx)).then(|| Heard {
             time: ctx.heard.of(id).max(machine.last()),
             // A stamp that is far ahead would stay prompt throughout a partition.
-            is_live: ctx.outbox.is_available(id, ctx.routing)
-                && !has_lost_leader(ctx, id)
+            is_live: ctx.outbox.is_in_contact(id, ctx.routing)
                 && ctx.clock.operation_lead_ms(ctx.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
         });
         let mut last = None;
@@ -375,12 +374,4 @@ fn can_lose(draft: &Draft) -> bool {
         !write.is_effect() && !matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_)))
     };
     hides(&draft.write) || draft.details.later_writes.iter().any(hides)
-}
-
-/// Whether the replica has given up on the leader that the node still routes to. That takes an
-/// election timeout, while a peer counts as silent only after more than a second. During a
-/// leadership transfer the replica has no leader either, but a higher term.
-fn has_lost_leader(ctx: &TentativeContext<'_>, id: GroupId) -> bool {
-    let leaderless = ctx.groups.view(id).filter(|view| view.leader.0 == 0);
-    leaderless.is_some_and(|view| ctx.routing.group_leader(id).is_some_and(|(term, _)| term == view.term))
 }

@@ -73,6 +73,13 @@ impl Peers {
         fallen_silent
     }
 
+    /// The peers that do not count as silent yet, although most of that time has passed. The rest
+    /// of it covers the interval of this check, and its way to the other workers.
+    pub fn overdue(&self, now: Mono, silence: Duration) -> BTreeSet<NodeId> {
+        let is_overdue = |peer: &Peer| !peer.silent && now - peer.heard > silence * 3 / 4;
+        self.peers.iter().filter(|(_, peer)| is_overdue(peer)).map(|(node, _)| *node).collect()
+    }
+
     /// The peers that are not silent, are not stopping, and announce that they are fit to lead.
     pub fn eligible(&self) -> BTreeSet<NodeId> {
         self.peers

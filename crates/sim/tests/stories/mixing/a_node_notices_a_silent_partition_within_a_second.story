@@ -1,5 +1,5 @@
 # No link reports an error, and the peers do not count as silent yet. The write reaches the log
-# within a second, but its replica had already lost its leader.
+# within a second, but the frames of its peers were already overdue.
 nodes 3
 run 1s quietly
 hold from 3

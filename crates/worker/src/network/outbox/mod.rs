@@ -44,6 +44,8 @@ pub struct Routes {
     /// The first hop to each node that can be reached.
     hops: SmallMap<NodeId, NodeId>,
     silent: BTreeSet<NodeId>,
+    /// The peers that will soon count as silent, unless a frame arrives.
+    overdue: BTreeSet<NodeId>,
     /// The peers whose last announcement said that they are stopping.
     stopping: BTreeSet<NodeId>,
     /// The last worker of each node that has several. If this is stale, that node forwards the

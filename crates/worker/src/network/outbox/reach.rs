@@ -4,6 +4,7 @@ use super::Outbox;
 use metadata::routing::Routing;
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
 use proto::time::Mono;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 impl Outbox {
@@ -35,9 +36,10 @@ impl Outbox {
         self.routes.stopping.contains(&node)
     }
 
-    /// These peers have fallen silent.
-    pub fn fell_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+    /// These peers have fallen silent, and those that are `overdue` soon will.
+    pub fn fell_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>, overdue: BTreeSet<NodeId>) {
         self.routes.silent.extend(nodes);
+        self.routes.overdue = overdue;
     }
 
     /// Whether the coordinator may forward a client's request to this node. It may not if the peer
@@ -54,10 +56,17 @@ impl Outbox {
             && self.reaches_quorum(group, routing)
     }
 
+    /// Like `is_available`, but overdue peers do not count. So it is false before a partition has
+    /// lasted for `Config::silence`, whatever the role and the election timeout of the replica.
+    pub fn is_in_contact(&self, group: GroupId, routing: &Routing) -> bool {
+        let responds = |node: NodeId| self.may_hand_to(node) && !self.routes.overdue.contains(&node);
+        routing.group_leader(group).is_some_and(|(_, leader)| responds(leader))
+            && is_quorum(group, routing, responds)
+    }
+
     /// Whether requests may be handed to a majority of a shard's voters.
     pub fn reaches_quorum(&self, group: GroupId, routing: &Routing) -> bool {
-        let voters = if group.shard().is_some() { routing.voters(group) } else { &[] };
-        2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
+        is_quorum(group, routing, |node| self.may_hand_to(node))
     }
 
     /// Notes which of these members are unreachable. Called once per tick.
@@ -98,6 +107,12 @@ impl Outbox {
         let nodes = self.reachable().map(last_of).chain([(self.me, self.layout.last)]);
         nodes.flat_map(|(node, last)| (0..=last.0).map(move |core| CoordinatorId::of(node, CoreId(core))))
     }
+}
+
+/// Whether a majority of a shard's voters counts.
+fn is_quorum(group: GroupId, routing: &Routing, counts: impl Fn(NodeId) -> bool) -> bool {
+    let voters = if group.shard().is_some() { routing.voters(group) } else { &[] };
+    2 * voters.iter().filter(|voter| counts(**voter)).count() > voters.len()
 }
 
 impl consensus::Delays for Outbox {
