@@ -10,6 +10,8 @@ pub const MAX_SPLIT_WRITE_BYTES: usize = 2 * MAX_COPIED_BYTES;
 pub const MAX_UNCONFIRMED_UNITS: u64 = 2_000_000;
 /// The unknown replies past which a script continues, in addition to one for each known reply.
 pub(crate) const MAX_PLACEHOLDERS: u64 = 16;
+/// The keys that a leader's sandbox copies one by one. For more, a view of the shard is cheaper.
+pub const MAX_LOADED_KEYS: usize = 256;
 
 /// The same at the memory limit, for scripts that have `allow-oom` or whose first write adds
 /// nothing.

@@ -87,6 +87,7 @@ marks! {
     WriteAwaitsLock: "a write waited for a locked key",
     StuckLockRejects: "a write was rejected because the outcome of a batch was overdue",
     ShardUnavailable: "the sequencer returned a request for a shard that was unavailable",
+    SandboxWidened: "a leader's sandbox needed a view of its whole shard",
     ScriptReturned: "a leader returned a script that needs the sequencer",
     LockedWriteReturned: "a leader returned a write because its key had been locked for long",
     BusyRequestReturned: "a request was returned because it had waited long in a queue",

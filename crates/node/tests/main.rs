@@ -54,6 +54,7 @@ mod revocations;
 mod rules;
 mod scans;
 mod script_rights;
+mod script_sandbox;
 mod sleep;
 mod snapshot_turns;
 mod state_machine;

@@ -25,7 +25,7 @@ use crate::shipping::Target;
 use crate::watches::WatchedKeys;
 use bytes::Bytes;
 use datatypes::keys::too_large;
-use group::scripts::{Ran, Sandbox};
+use group::scripts::{Ran, Sandbox, Source};
 use instruments::marks::{Mark, reached};
 use proto::ops::keys_of_step;
 use proto::returned::ReturnReason;
@@ -154,7 +154,7 @@ impl Batch {
             if queued.is_watch_broken || self.run.watched.are_written(&program.watches, ctx.config.planted) {
                 continue;
             }
-            let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Some(&mut loader));
+            let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Source::Sequencer(&mut loader));
             if ran.uses_unnamed_keys && !self.needs_all_shards {
                 return (loader.remote, Some(Interruption::NeedsAllShards(index)));
             }

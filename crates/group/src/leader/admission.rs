@@ -11,7 +11,7 @@ use super::proposal::Proposal;
 use super::work_limit::{self, Verdict};
 use super::writers_turn::WritersTurn;
 use crate::batch::{HeldLocks, ProposedLocks, vote_message};
-use crate::scripts::{Ran, Sandbox};
+use crate::scripts::{Ran, Sandbox, Source};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::batch::{BatchId, BatchPart, PartRejection};
@@ -141,7 +141,7 @@ impl Admitter<'_> {
             self.closed.close(&forward.position, forward.series);
         }
         let action = EntryAction::Return(Return { reason, series: forward.series });
-        self.sandbox.iter_mut().for_each(|sandbox| sandbox.follow(&action));
+        self.sandbox.iter_mut().for_each(|sandbox| sandbox.follow(self.shard.state(), &action));
         Admission::Replace(Box::new(action))
     }
 
@@ -194,7 +194,7 @@ impl Admitter<'_> {
             self.shard.renew_watches(&mut forward.action);
         }
         let is_first = entries == 0 && self.is_quiet;
-        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
+        let fresh = || Sandbox::for_keys_of(self.shard.state(), self.at, self.protocol);
         let mut may_pass_limit = false;
         let (replacement, mut copy) = match &forward.action {
             EntryAction::Run(program) => {
@@ -249,7 +249,7 @@ impl Admitter<'_> {
             Room::Exhausted => return Admission::OutOfMemory,
         }
         if let (None, Some(copy)) = (&replacement, &mut copy) {
-            copy.follow(&forward.action);
+            copy.follow(self.shard.state(), &forward.action);
         }
         // A duplicate changes nothing, and neither does a write whose watched key has changed. If
         // either is possible, no later script runs until the write is applied.
@@ -269,7 +269,7 @@ impl Admitter<'_> {
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
     fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
-        let ran = sandbox.run(program, self.scripts, self.subscribers, None);
+        let ran = sandbox.run(program, self.scripts, self.subscribers, Source::Shard(self.shard.state()));
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
         let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
@@ -311,7 +311,7 @@ impl Admitter<'_> {
             None if self.turn.is_running(self.now) => return Admission::Defer,
             None => KeyLocks::default(),
         };
-        let fresh = || Sandbox::new(self.shard.state(), self.at, self.protocol);
+        let fresh = || Sandbox::for_keys_of(self.shard.state(), self.at, self.protocol);
         match work_limit::check_steps(self.shard.state(), &part.steps, entries == 0 && self.is_quiet, fresh) {
             Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,

@@ -4,11 +4,11 @@
 //! can change. If that could carry a write over the limit, it waits for the entries before it, and
 //! a transaction is first run on a copy of the state.
 
-use crate::scripts::Sandbox;
+use crate::scripts::{Access, Sandbox};
 use datatypes::work;
 use proto::limits::MAX_COMMAND_WORK;
 use proto::log_entry::EntryAction;
-use proto::ops::Step;
+use proto::ops::{Step, keys_of_step};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -55,7 +55,9 @@ pub(crate) fn check_steps(
 ) -> Verdict {
     let work = work::of_steps(state, steps);
     let potential = steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add);
-    verdict(work, potential, is_first, || if steps.len() > 1 { work_in_trial(copy(), steps) } else { work })
+    verdict(work, potential, is_first, || {
+        if steps.len() > 1 { work_in_trial(state, copy(), steps) } else { work }
+    })
 }
 
 /// `potential` is the work with the largest possible values, and `exact` computes the real work.
@@ -70,9 +72,10 @@ fn verdict(work: u64, potential: u64, is_first: bool, exact: impl FnOnce() -> u6
 
 /// The work of a transaction, with each step estimated on the state that the earlier ones leave.
 /// It stops before the step that would exceed the limit.
-fn work_in_trial(mut copy: Sandbox, steps: &[Step]) -> u64 {
+fn work_in_trial(state: &ShardState, mut copy: Sandbox, steps: &[Step]) -> u64 {
     let mut work = 0_u64;
     for (index, step) in steps.iter().enumerate() {
+        copy.load(state, keys_of_step(step).as_deref(), Access::of(step));
         work = work.saturating_add(work::of_step(copy.state(), step));
         if work > MAX_COMMAND_WORK || index + 1 == steps.len() {
             break;

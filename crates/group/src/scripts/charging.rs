@@ -76,7 +76,7 @@ impl Run<'_> {
     /// Inputs that were never true together can make a script loop. So from the first unconfirmed
     /// one on, the programs get only a part of their budgets.
     pub(super) fn limit_unconfirmed_work(&mut self) {
-        if self.originals.as_ref().is_some_and(|originals| originals.is_unconfirmed()) {
+        if self.source.originals().is_some_and(|originals| originals.is_unconfirmed()) {
             let used = self.sandbox.units.saturating_add(self.budget.used);
             let allowance = *self
                 .sandbox

@@ -4,9 +4,10 @@
 //! run in order, each seeing the writes of those before it, and enter the log as one batch. The log
 //! contains their writes and replies, so no replica runs a script.
 //!
-//! A script that accesses a key of another shard has no effect here. The sequencer then runs it in
-//! a sandbox of its own, on copies of the keys (`originals`). Its commands on large values of other
-//! nodes are `remote`, and run there (`shipped`).
+//! Scripts run in a sandbox, which copies each key at its first use (`loaded_keys`). A script that
+//! accesses a key of another shard has no effect here. The sequencer then runs it, and supplies the
+//! keys of all shards (`originals`). Its commands on large values of other nodes are `remote`, and
+//! run there (`shipped`).
 //!
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect.
@@ -17,6 +18,7 @@
 mod by_keys;
 mod calls;
 mod charging;
+mod loaded_keys;
 mod originals;
 mod remote;
 mod server_commands;
@@ -24,17 +26,19 @@ mod shipped;
 mod steps;
 mod unnamed_keys;
 
-pub use originals::Originals;
+pub(crate) use loaded_keys::Access;
+pub use originals::{Originals, Source};
 
 use crate::limits::MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES;
 use bytes::Bytes;
 use calls::ScriptData;
 use datatypes::keys::too_large;
 use datatypes::work;
+use loaded_keys::LoadedKeys;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::log_entry::EntryAction;
-use proto::ops::{ScriptResult, Step, Transaction, Write};
+use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::script_calls::Recorder;
@@ -102,12 +106,14 @@ impl Ran {
     }
 }
 
-/// A copy of the shard, on which the scripts of one batch run.
+/// A copy of the data, on which the scripts of one batch run.
 #[derive(Debug)]
 pub struct Sandbox {
     /// The protocol version that the cluster uses.
     protocol: u8,
     state: ShardState,
+    /// Present while `state` has only a part of one shard.
+    loaded: Option<LoadedKeys>,
     at: Timestamp,
     /// How many entries of the batch it contains.
     entries: usize,
@@ -122,8 +128,7 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// A sandbox on the applied state, with no entries in flight. `at` is the time of the next
-    /// entry.
+    /// Like [`Sandbox::for_keys_of`], with a view of all keys from the start.
     pub fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
         Sandbox { at: at.max(state.last().next()), ..Sandbox::on(state.overlay_at(at), protocol) }
     }
@@ -147,6 +152,7 @@ impl Sandbox {
             protocol,
             at: state.last(),
             state,
+            loaded: None,
             entries: 0,
             units: 0,
             bytes: 0,
@@ -187,18 +193,20 @@ impl Sandbox {
     }
 
     /// Applies a batch entry without a script, so that later scripts see its writes.
-    pub(super) fn follow(&mut self, action: &EntryAction) {
+    pub(super) fn follow(&mut self, shard: &ShardState, action: &EntryAction) {
         self.entries += 1;
+        let mut apply = |write: &Write| {
+            self.load(shard, keys_of_write(write).as_deref(), Access::Write);
+            self.write(write);
+        };
         match action {
-            EntryAction::Apply(write) => drop(self.write(write)),
-            EntryAction::Atomic(transaction) => {
-                transaction.writes().for_each(|write| drop(self.write(write)))
-            }
+            EntryAction::Apply(write) => apply(write),
+            EntryAction::Atomic(transaction) => transaction.writes().for_each(apply),
             _ => {}
         }
     }
 
-    /// Applies a write to the copy.
+    /// Applies a write whose keys are loaded.
     pub(super) fn write(&mut self, write: &Write) -> Reply {
         if write.flushed_database().is_some() {
             datatypes::flush_copy(&mut self.state, self.at, write);
@@ -207,18 +215,18 @@ impl Sandbox {
         datatypes::apply(&mut self.state, self.at, write).reply
     }
 
-    /// Runs a program. With `originals`, each write of the result stays within one shard.
+    /// Runs a program.
     pub fn run<'a>(
         &'a mut self,
         program: &Program,
         interpreter: &mut Option<Box<dyn Interpreter>>,
         subscribers: &SubscriberCounts,
-        originals: Option<&'a mut dyn Originals>,
+        source: Source<'a>,
     ) -> Ran {
         self.entries += 1;
         let mut run = Run {
             sandbox: self,
-            originals,
+            source,
             is_elsewhere: false,
             flushes: Vec::new(),
             uses_unnamed_keys: false,
@@ -323,7 +331,7 @@ impl Sandbox {
 /// A running program.
 struct Run<'a> {
     sandbox: &'a mut Sandbox,
-    originals: Option<&'a mut dyn Originals>,
+    source: Source<'a>,
     /// Whether it has accessed a key of another shard.
     is_elsewhere: bool,
     flushes: Vec<Flush>,
@@ -391,8 +399,14 @@ mod tests {
         };
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
-        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);
-        sandbox.run(&program, &mut Some(Box::new(interpreter)), &SubscriberCounts::default(), None);
+        let shard = ShardState::new(proto::ids::Slot(0), 1);
+        let mut sandbox = Sandbox::for_keys_of(&shard, Timestamp::from_wall_ms(1), Versions::OURS.newest);
+        sandbox.run(
+            &program,
+            &mut Some(Box::new(interpreter)),
+            &SubscriberCounts::default(),
+            Source::Shard(&shard),
+        );
         sandbox.is_after(1)
     }
 

@@ -1,9 +1,33 @@
-//! The interface between a sandbox that spans shards and the sequencer, which supplies its keys.
+//! Where a sandbox gets its keys: from one shard, or from the sequencer.
 
 use bytes::Bytes;
 use proto::ops::{Read, Step};
 use proto::shipped::{Call, CallResult};
-use storage::state::Item;
+use storage::state::{Item, ShardState};
+
+/// The source of a program's keys.
+pub enum Source<'a> {
+    /// The shard for which the sandbox was made (`loaded_keys`).
+    Shard(&'a ShardState),
+    /// The sequencer. Each write of the result then stays within one shard.
+    Sequencer(&'a mut dyn Originals),
+}
+
+impl std::fmt::Debug for Source<'_> {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(if self.originals().is_some() { "Sequencer" } else { "Shard" })
+    }
+}
+
+impl Source<'_> {
+    pub(super) fn originals(&self) -> Option<&dyn Originals> {
+        if let Source::Sequencer(originals) = self { Some(&**originals) } else { None }
+    }
+
+    pub(super) fn originals_mut(&mut self) -> Option<&mut dyn Originals> {
+        if let Source::Sequencer(originals) = self { Some(&mut **originals) } else { None }
+    }
+}
 
 /// Supplies the keys of a sandbox that spans shards.
 ///

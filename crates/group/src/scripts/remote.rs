@@ -26,11 +26,11 @@ use storage::state::{Item, Value, encode_item};
 
 impl Run<'_> {
     fn originals(&mut self) -> &mut dyn Originals {
-        &mut **self.originals.as_mut().expect("only the sequencer has remote keys")
+        self.source.originals_mut().expect("only the sequencer has remote keys")
     }
 
     pub(super) fn is_remote(&self, key: &Bytes) -> bool {
-        self.originals.as_ref().is_some_and(|originals| originals.is_remote(key))
+        self.source.originals().is_some_and(|originals| originals.is_remote(key))
     }
 
     /// Executes a step with these keys, of which some are remote.

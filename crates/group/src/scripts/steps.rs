@@ -1,7 +1,7 @@
 //! Executes the commands of a running program: brings their keys into the sandbox, applies them
 //! there, and records their writes for the entry.
 
-use super::{Originals, Run};
+use super::{Access, Originals, Run, Source};
 use crate::limits::MAX_PLACEHOLDERS;
 use bytes::Bytes;
 use datatypes::work;
@@ -20,10 +20,10 @@ use storage::state::Item;
 impl Run<'_> {
     /// Whether the sandbox can have the keys of these slots. `None` stands for all slots.
     pub(super) fn has(&self, slots: Option<Vec<Slot>>) -> bool {
-        let state = &self.sandbox.state;
+        let Source::Shard(shard) = self.source else { return true };
         match slots {
-            Some(slots) => slots.iter().all(|slot| state.covers(*slot)),
-            None => state.slot_count() == SLOT_COUNT || self.originals.is_some(),
+            Some(slots) => slots.iter().all(|slot| shard.covers(*slot)),
+            None => shard.slot_count() == SLOT_COUNT,
         }
     }
 
@@ -36,7 +36,7 @@ impl Run<'_> {
             if self.flushes.iter().any(|flush| flush.deletes(key)) {
                 continue;
             }
-            if let Some(item) = self.originals.as_mut().and_then(|originals| originals.load(key)) {
+            if let Some(item) = self.source.originals_mut().and_then(|originals| originals.load(key)) {
                 self.sandbox.state.load(key, item);
             }
         }
@@ -48,7 +48,11 @@ impl Run<'_> {
 
     /// Brings the keys of a step into the sandbox.
     pub(super) fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
-        if let Some(keys) = keys_of_step(step) {
+        let keys = keys_of_step(step);
+        if let Source::Shard(shard) = self.source {
+            self.sandbox.load(shard, keys.as_deref(), Access::of(step));
+        }
+        if let Some(keys) = keys {
             self.look_at(keys);
             self.needs_stored_versions |= step.described_keys().is_some() && !self.has_stored_versions();
             return if self.needs_stored_versions { Err(self.stop()) } else { Ok(()) };
@@ -56,7 +60,7 @@ impl Run<'_> {
         if let Step::Write(write) = step {
             self.look_at_values(arbitration::keys_of(write));
         }
-        match (step.sort_with_lookups(), &self.originals) {
+        match (step.sort_with_lookups(), self.source.originals()) {
             (Some((key, query)), Some(_)) => return self.prepare_sort(key, query),
             (None, Some(originals)) if !originals.has_all_locks() => {
                 self.uses_unnamed_keys = true;
@@ -70,7 +74,7 @@ impl Run<'_> {
     /// Whether the keys that the program has not written have their stored versions. The writes of
     /// earlier entries in a sandbox get theirs only when they are applied.
     fn has_stored_versions(&self) -> bool {
-        self.originals.as_ref().map_or(self.sandbox.entries == 1, |it| it.has_stored_versions())
+        self.source.originals().map_or(self.sandbox.entries == 1, |it| it.has_stored_versions())
     }
 
     /// Executes a command that `prepare` has accepted.
@@ -83,8 +87,11 @@ impl Run<'_> {
             _ => {}
         }
         let described = step.described_keys().map(<[Bytes]>::to_vec);
-        let mut reply =
-            if self.originals.is_some() { self.execute_on_copies(step) } else { self.execute_here(step) };
+        let mut reply = if self.source.originals().is_some() {
+            self.execute_on_copies(step)
+        } else {
+            self.execute_here(step)
+        };
         if let Some(keys) = described {
             let written = self.steps.iter().filter_map(Step::as_write).flat_map(arbitration::keys_of);
             let written: BTreeSet<&Bytes> = written.collect();
@@ -111,7 +118,7 @@ impl Run<'_> {
 
     /// Executes a step wherever its keys are.
     pub(super) fn dispatch(&mut self, step: Step) -> Reply {
-        let has_remote_keys = self.originals.as_ref().is_some_and(|originals| originals.has_remote_keys());
+        let has_remote_keys = self.source.originals().is_some_and(|originals| originals.has_remote_keys());
         let keys = has_remote_keys.then(|| keys_of_step(&step)).flatten();
         match keys.filter(|keys| keys.iter().any(|key| self.is_remote(key))) {
             Some(keys) => {
@@ -144,7 +151,7 @@ impl Run<'_> {
         // The limits are otherwise checked afterwards, when the memory has been allocated.
         let fills_too_much =
             datatypes::growth::filled_bytes(&self.sandbox.state, &write) > MAX_SCRIPT_GROWTH_BYTES;
-        let reply = match self.originals.as_ref().filter(|originals| spans_shards(&write, &***originals)) {
+        let reply = match self.source.originals().filter(|originals| spans_shards(&write, *originals)) {
             Some(_) if fills_too_much => self.exceed(MAX_SCRIPT_GROWTH_BYTES as usize),
             Some(originals) => self.execute_split(&write, originals.chunk_bytes()),
             None if fills_too_much => {

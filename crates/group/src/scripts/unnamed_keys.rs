@@ -29,7 +29,7 @@ impl Run<'_> {
     /// Like `look_at`, for keys that cannot be remote.
     pub(super) fn look_at_values<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes> + Clone) {
         self.look_at(keys.clone());
-        let Some(originals) = self.originals.as_mut().filter(|it| it.has_remote_keys()) else { return };
+        let Some(originals) = self.source.originals_mut().filter(|it| it.has_remote_keys()) else { return };
         for key in keys {
             if originals.is_remote(key) {
                 originals.require_copy(key);
@@ -40,7 +40,7 @@ impl Run<'_> {
 
     /// Executes a listing or a flush. All shards are locked, and the batch has no other program.
     pub(super) fn execute_on_all_keys(&mut self, step: Step) -> Reply {
-        let Some(originals) = self.originals.as_mut() else { return self.execute_here(step) };
+        let Some(originals) = self.source.originals_mut() else { return self.execute_here(step) };
         let flushed = match &step {
             Step::Read(read) => {
                 let Some(result) = originals.list(&self.steps, read) else {

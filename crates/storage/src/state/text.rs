@@ -284,6 +284,11 @@ impl<'a> TextRef<'a> {
         }
     }
 
+    /// Whether it is a long string, whose digest is known without reading it.
+    pub fn is_long(self) -> bool {
+        matches!(self.0, View::Whole(text) if text.plain().is_none())
+    }
+
     /// The bytes, unless the string is chunked.
     #[inline]
     pub fn as_slice(self) -> Option<&'a [u8]> {
