@@ -4,6 +4,7 @@
 //! State that only one or two components need does not belong here.
 
 use crate::disk::jobs::{DiskJobs, Purpose};
+use crate::inspect::info_stats::WorkCounts;
 use crate::members::local_metadata::LocalMetadata;
 use group::rebuild::RebuildingReplicas;
 use group::{Group, Removals};
@@ -62,6 +63,7 @@ pub(crate) struct Env {
     pub(crate) jobs: DiskJobs,
     pub(crate) outbox: Outbox,
     pub(crate) batch_stats: BatchStats,
+    pub(crate) work: WorkCounts,
     pub(crate) events: Vec<Event>,
     pub(crate) out: Vec<Output>,
 }

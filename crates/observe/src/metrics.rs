@@ -111,6 +111,8 @@ pub struct Metrics {
     pub stale_statistics_rounds: Counter,
     /// Times that all workers were paused, such as for CLIENT KILL or CONFIG SET.
     pub worker_pauses: Counter,
+    /// Iterations of the event loops of all workers.
+    pub worker_turns: Counter,
     /// Commands relayed to this node that wait for its workers.
     pub relayed_commands: Gauge,
     /// RDB files that are being written or sent.
@@ -194,6 +196,7 @@ impl Metrics {
             statistics_rounds: Counter::default(),
             stale_statistics_rounds: Counter::default(),
             worker_pauses: Counter::default(),
+            worker_turns: Counter::default(),
             relayed_commands: Gauge::default(),
             rdb_transfers: Gauge::default(),
             state_bytes: Gauge::default(),
@@ -275,6 +278,7 @@ impl Metrics {
         r.register("stale_statistics_rounds", help, self.stale_statistics_rounds.clone());
         let help = "Times that all workers were paused, such as for CLIENT KILL or CONFIG SET";
         r.register("worker_pauses", help, self.worker_pauses.clone());
+        r.register("worker_turns", "Iterations of the event loops of all workers", self.worker_turns.clone());
         let help = "Commands relayed to this node that wait for its workers";
         r.register("relayed_commands", help, self.relayed_commands.clone());
         r.register(

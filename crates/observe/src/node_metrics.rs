@@ -15,7 +15,7 @@ use worker::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 35] = [
+const GAUGES: [Reading; 36] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -42,6 +42,9 @@ const GAUGES: [Reading; 35] = [
             led.filter_map(|shard| shard.local.as_ref()).map(|local| local.keys).sum()
         },
     ),
+    ("applied_entries", "Sum of the applied log indexes of this node's replicas of shards", |status, _| {
+        status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied.0).sum()
+    }),
     ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
         status.memory_limit_bytes.unwrap_or(0)
     }),
@@ -162,7 +165,22 @@ const GAUGES: [Reading; 35] = [
     ("watches_waiting", "Watches that wait for their turn to start", |_, stats| stats.watches.waiting),
 ];
 
-const COUNTERS: [Reading; 9] = [
+const COUNTERS: [Reading; 12] = [
+    (
+        "group_pumps",
+        "Times that a replica on this node processed its pending proposals, reads and Raft work",
+        |_, stats| stats.work.pumps,
+    ),
+    (
+        "forwarded_writes",
+        "Messages with strong writes that this node received from coordinators, including itself; merged writes count once",
+        |_, stats| stats.work.forwarded_writes,
+    ),
+    (
+        "peer_frames_received",
+        "Frames that other nodes sent to this one, each with any number of messages",
+        |_, stats| stats.work.frames,
+    ),
     (
         "passed_weak_writes",
         "Strong requests that went ahead of a weak write, because it was not resolved in time",

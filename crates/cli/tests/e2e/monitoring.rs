@@ -60,6 +60,35 @@ fn metrics_show_a_partition_and_its_end() {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn metrics_count_the_steps_of_writes_at_all_workers() {
+    const WRITES: u32 = 200;
+    let cluster =
+        TestCluster::start_with(3, |plan| plan.environment.push(("QUARTET_CORES".into(), "2".into())));
+    let sum = |name: &str| -> f64 {
+        (1..=3).map(|id| web::metric(&cluster.node(id).http, &format!("quartet_{name}"))).sum()
+    };
+    // Each write is alone, so it shares none of these steps with another.
+    let least_per_write = [
+        ("forwarded_writes_total", 1),
+        ("applied_entries", 1),
+        ("peer_frames_received_total", 2),
+        ("group_pumps_total", 3),
+        ("worker_turns_total", 3),
+        ("log_sync_duration_seconds_count", 2),
+    ];
+    let before = least_per_write.map(|(name, _)| sum(name));
+    let mut client = Socket::connect(&cluster.node(1).resp);
+    for key in 0..WRITES {
+        client.ok(&format!("SET key:{key} v"));
+    }
+    for ((name, least), before) in least_per_write.into_iter().zip(before) {
+        let counted = sum(name) - before;
+        assert!(counted >= f64::from(least * WRITES), "{name} grew by {counted}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn info_counts_the_commands_and_errors_of_all_workers() {
     let cluster =
         TestCluster::start_with(1, |plan| plan.environment.push(("QUARTET_CORES".into(), "3".into())));

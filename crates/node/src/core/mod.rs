@@ -389,6 +389,7 @@ impl Core {
         // The replica's own view has already changed when the message was stepped.
         let led = group.has_noticed_leadership();
         let Some(logged) = self.with_group(id, Group::pump) else { return };
+        self.env.work.pumps += 1;
         self.wal.note_logged(id, logged);
         self.env.dirty.extend(self.env.memory.next_turn());
         let group = self.env.groups.get_mut(&id).expect("just pumped");

@@ -54,6 +54,7 @@ impl Core {
             Ok(opened) => opened,
             Err(why) => return self.env.reject(from, why.to_string()),
         };
+        self.env.work.frames += 1;
         let source = frame.source;
         if source != from && (source == self.env.me || !self.env.metadata.members.contains_key(&source)) {
             let why = format!("a relayed frame from node {source}, which is not a member");

@@ -37,6 +37,7 @@ use worker::time::Deadline;
 impl Core {
     /// Handles a write that a coordinator has forwarded to the group's leader.
     pub(super) fn forwarded_write(&mut self, id: GroupId, forward: ForwardedWrite) {
+        self.env.work.forwarded_writes += 1;
         let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
         let group = channel_of(id, &forward.position);
         if let Err(why) = self.take_write(id, forward) {

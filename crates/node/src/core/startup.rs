@@ -107,6 +107,7 @@ impl Core {
             jobs: Default::default(),
             outbox,
             batch_stats: Default::default(),
+            work: Default::default(),
             events,
             out: Vec::new(),
             config,

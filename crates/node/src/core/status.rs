@@ -168,6 +168,7 @@ impl Core {
                 .unwrap_or(0),
             lookups: coordinator.stats().lookups,
             batches: self.batch_stats(),
+            work: env.work,
             watches: self.watch_stats(),
             expired_keys: env.removals.expired_keys,
             evicted_keys: env.removals.evicted_keys,

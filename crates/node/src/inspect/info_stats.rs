@@ -18,6 +18,8 @@ pub struct InfoStats {
     pub watches: WatchStats,
     /// Cross-shard requests.
     pub batches: BatchStats,
+    /// The steps that requests have cost.
+    pub work: WorkCounts,
     /// Keys that expired in shards while this node led them.
     pub expired_keys: u64,
     /// Keys that were evicted in shards while this node led them.
@@ -85,6 +87,7 @@ impl InfoStats {
             linked_nodes: self.linked_nodes,
             watches: self.watches.with(other.watches),
             batches: self.batches.with(other.batches),
+            work: self.work.with(other.work),
             expiring_keys,
             mean_ttl_ms: mean(ttls_ms(&self) + ttls_ms(&other), expiring_keys),
             oldest_unresolved: self.oldest_unresolved.max(other.oldest_unresolved),
@@ -106,6 +109,28 @@ impl InfoStats {
             messages_sent: self.messages_sent + other.messages_sent,
             messages_received: self.messages_received + other.messages_received,
             snapshot_bytes_received: self.snapshot_bytes_received + other.snapshot_bytes_received,
+        }
+    }
+}
+
+/// Steps with a fixed cost. Their number per request shows how well requests are batched.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WorkCounts {
+    /// Times that a group was pumped.
+    pub pumps: u64,
+    /// Messages with strong writes from coordinators, including this node's own.
+    pub forwarded_writes: u64,
+    /// Frames that other nodes have sent to this one.
+    pub frames: u64,
+}
+
+impl WorkCounts {
+    /// The sum of both.
+    fn with(self, other: WorkCounts) -> WorkCounts {
+        WorkCounts {
+            pumps: self.pumps + other.pumps,
+            forwarded_writes: self.forwarded_writes + other.forwarded_writes,
+            frames: self.frames + other.frames,
         }
     }
 }

@@ -148,6 +148,7 @@ impl Driver {
         loop {
             self.runtime.wait(self.poll_timeout())?;
             self.worker.watched.begin_turn();
+            self.runtime.metrics.worker_turns.inc();
             let now = self.runtime.clock.now();
             let signals = self.take_events();
             if signals > 0 && !self.begin_stop(now, signals) {

@@ -85,12 +85,13 @@ impl WorkerThreads {
                 (worker(&poll)?, sync_channel(1), sync_channel(1));
             loans.push(Loan { give: give_back, take: lent });
             let loan = Loan { give: lend, take: given_back };
+            let metrics = runtime.metrics.clone();
             std::thread::Builder::new()
                 .name(format!("quartet-core-{}", loans.len()))
                 .stack_size(STACK_BYTES)
                 .spawn(move || {
                     // The other workers depend on this one's messages, so the whole process exits.
-                    if catch_unwind(AssertUnwindSafe(|| serve(worker, poll, &loan))).is_err() {
+                    if catch_unwind(AssertUnwindSafe(|| serve(worker, poll, &loan, &metrics))).is_err() {
                         std::process::exit(PANICKED);
                     }
                 })?;
@@ -147,7 +148,7 @@ impl WorkerThreads {
     }
 }
 
-fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
+fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan, metrics: &Metrics) -> Option<()> {
     let (mut events, mut poller) = (Events::with_capacity(EVENTS_PER_POLL), Poller::default());
     let mut scratch = vec![0; SCRATCH_BYTES];
     worker.watched.attach();
@@ -159,6 +160,7 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
         };
         poller.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
         worker.watched.begin_turn();
+        metrics.worker_turns.inc();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
             worker.sockets.ready(event, &mut worker.resp);
         }
