@@ -14,6 +14,7 @@ use tls::{ClientTls, Socket};
 
 /// The size of one read. A shorter read has drained the socket, so no second read follows.
 const READ_BYTES: usize = 16 * 1024;
+const INTEREST: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
 /// A request in flight.
 struct InFlightRequest {
@@ -62,7 +63,7 @@ impl Connection {
     ) -> std::io::Result<Connection> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        poll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
+        poll.registry().register(&mut stream, token, INTEREST)?;
         let mut stream = Socket::plain(stream);
         if let Some((tls, name)) = tls {
             stream.start_tls(tls.connection(name)?, &[]);
@@ -79,6 +80,17 @@ impl Connection {
             received: 0,
             requests: VecDeque::new(),
         })
+    }
+
+    /// Whether its TLS handshake is incomplete. [`Connection::receive`] advances it.
+    pub(crate) fn is_handshaking(&self) -> bool {
+        self.stream.tls().is_some_and(|tls| tls.is_handshaking())
+    }
+
+    /// Makes the poll report the socket's readiness again, as for a new connection.
+    pub(crate) fn rearm(&mut self, poll: &Poll, token: Token) -> Result<(), String> {
+        let result = poll.registry().reregister(self.stream.tcp_mut(), token, INTEREST);
+        result.map_err(|error| format!("{}: {error}", self.address))
     }
 
     /// The address of the server.

@@ -8,7 +8,7 @@ use crate::support::{TIMEOUT, web};
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{ClientTls, Connector, ErrorKind, Options, Reply, SetOptions, nonblocking};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use tls::blocking::Stream;
@@ -68,7 +68,7 @@ fn clients_and_commands_use_tls_and_plain_ones_are_told_so() {
     let (ca, backups) = (dir.join("ca.crt"), cluster.dir.path().join("backups"));
     let quartet = |words: &[&str]| cluster.quartet(&[words, &["--cacert", ca.to_str().unwrap()]].concat());
     assert_eq!(stdout(&quartet(&["get", "k"])).trim_end(), "v");
-    let bench = ["bench", "-c", "2", "--for", "200ms", "--keys", "10"];
+    let bench = ["bench", "-c", "10", "--for", "200ms", "--keys", "10"];
     for words in
         [&["status"][..], &["wait"], &["keys"], &["export"], &["backup", backups.to_str().unwrap()], &bench]
     {
@@ -388,4 +388,22 @@ fn an_expired_ca_logs_no_client_in_and_a_file_without_a_ca_is_not_reloaded() {
             .and_then(|mut it| it.call(&[b"QUARTET", b"DOCTOR"], TIMEOUT));
         format!("{doctor:?}").contains("it has no CA certificate")
     });
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn bench_opens_further_connections_only_after_its_first_handshakes() {
+    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    certs(dir.path(), &["--host", "127.0.0.1"]);
+    let at = listener.local_addr().unwrap().to_string();
+    let server = std::thread::spawn(move || {
+        drop(listener.accept().unwrap());
+        listener
+    });
+    let words = ["bench", "--store", "redis", "-c", "64", "--at", &at, "--cacert"];
+    expect_exit(&run(Command::new(QUARTET).args(words).arg(dir.path().join("ca.crt")), b""), 5);
+    let listener = server.join().unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let others = listener.incoming().map_while(Result::ok).count();
+    assert!(others < 8, "{others} further connections");
 }

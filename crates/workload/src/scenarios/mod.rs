@@ -22,10 +22,13 @@ use mio::{Events, Poll, Token};
 use proto::level::Level;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A scenario fails if a request gets no reply for this long.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The TLS handshakes in progress. Servers limit the time of each, and this thread works on one at
+/// a time, so the last of a large burst would time out.
+const MAX_HANDSHAKES: usize = 8;
 
 /// The servers under test. This is not `Debug`, because it can hold a password.
 #[derive(Clone)]
@@ -88,9 +91,20 @@ impl Target {
             .map_err(|error| format!("cannot connect to {address}: {error}"))
     }
 
-    /// Opens `count` connections. The token of each is its index.
-    fn connect_all(&self, poll: &Poll, count: usize) -> Result<Vec<Connection>, String> {
-        (0..count).map(|index| self.connect(poll, Token(index), index)).collect()
+    /// Opens `count` connections, and completes their TLS handshakes. The token of each is its
+    /// index. `poll` must have no other sockets, because their events would be lost.
+    fn connect_all(&self, poll: &mut Poll, count: usize) -> Result<Vec<Connection>, String> {
+        let mut connections = Vec::with_capacity(count);
+        for first in (0..count).step_by(MAX_HANDSHAKES) {
+            for index in first..count.min(first + MAX_HANDSHAKES) {
+                connections.push(self.connect(poll, Token(index), index)?);
+            }
+            complete_handshakes(poll, &mut connections[first..])?;
+        }
+        for (index, connection) in connections.iter_mut().enumerate() {
+            connection.rearm(poll, Token(index))?;
+        }
+        Ok(connections)
     }
 }
 
@@ -146,6 +160,22 @@ fn poll_events(poll: &mut Poll, events: &mut Events, timeout: Duration) -> Resul
         Err(error) if error.kind() != ErrorKind::Interrupted => Err(format!("cannot poll sockets: {error}")),
         _ => Ok(()),
     }
+}
+
+/// Waits for the TLS handshakes of new connections, and sends their logins.
+fn complete_handshakes(poll: &mut Poll, connections: &mut [Connection]) -> Result<(), String> {
+    let (start, mut events) = (Instant::now(), Events::with_capacity(MAX_HANDSHAKES));
+    while let Some(waiting) = connections.iter().find(|connection| connection.is_handshaking()) {
+        let Some(timeout) = REPLY_TIMEOUT.checked_sub(start.elapsed()) else {
+            return Err(format!("{}: no TLS handshake for {} s", waiting.address(), REPLY_TIMEOUT.as_secs()));
+        };
+        poll_events(poll, &mut events, timeout)?;
+        for connection in connections.iter_mut().filter(|connection| connection.is_handshaking()) {
+            connection.receive(&mut Vec::new())?;
+            connection.flush()?;
+        }
+    }
+    Ok(())
 }
 
 /// Fails if a request on this connection has been in flight for `REPLY_TIMEOUT`.

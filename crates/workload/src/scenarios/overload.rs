@@ -153,8 +153,8 @@ struct Pool<'a> {
 
 impl<'a> Pool<'a> {
     fn connect(target: &Target, options: &'a Options) -> Result<Pool<'a>, String> {
-        let poll = new_poll()?;
-        let connections = target.connect_all(&poll, options.connections)?;
+        let mut poll = new_poll()?;
+        let connections = target.connect_all(&mut poll, options.connections)?;
         let events = Events::with_capacity(1024);
         Ok(Pool { options, poll, events, connections, rng: Random::new(0), replies: Vec::new() })
     }

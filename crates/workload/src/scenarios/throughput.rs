@@ -208,8 +208,8 @@ struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     fn connect(target: &Target, options: &'a Options) -> Result<Generator<'a>, String> {
-        let poll = new_poll()?;
-        let connections = target.connect_all(&poll, options.connections)?;
+        let mut poll = new_poll()?;
+        let connections = target.connect_all(&mut poll, options.connections)?;
         let mut keys_by_leader = vec![Vec::new(); target.addresses.len()];
         for number in (0..options.keys).take_while(|_| !options.leaders.is_empty()) {
             keys_by_leader[options.leaders[usize::from(slot_of(&key(&[], number)).0)]].push(number);
