@@ -10,25 +10,33 @@
 //!
 //! If the keys keep changing, the read goes to the sequencer, which locks them.
 //!
+//! The first round of a plain linearizable read is bundled by leader (`bundled_reads`).
+//!
 //! Invariant: such a read stays in its connection's read queues until it is complete, so no later
 //! request overtakes a repetition.
 
-use crate::Coordinator;
-use crate::connections::OrderingClass;
-use crate::life_cycle::RecordId;
+use crate::bundled_reads::{BundledRead, Split, Started, keys_of, replies_in};
+use crate::connections::{OrderingClass, ReplyOrder};
 use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::{RecordId, State};
 use crate::plan::{Gather, Operation};
 use crate::transactions::cross_shard;
+use crate::{ClientReply, Coordinator};
+use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use maps::GroupMap;
-use proto::command::Command;
+use metadata::routing::Routing;
+use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
-use proto::ids::GroupId;
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, NodeId, RequestId};
 use proto::level::Level;
-use proto::peer::ReadRequirement;
+use proto::outcome::Achieved;
+use proto::peer::{BundleKind, BundleReply, ReadBundle, ReadRequirement};
 use proto::tentative::Dots;
+use proto::versions::Versions;
 use std::collections::BTreeSet;
+use worker::network::Outbox;
 
 /// The rounds after which a read goes to the sequencer.
 const MAX_ROUNDS: u32 = 3;
@@ -38,6 +46,10 @@ const MAX_ROUNDS: u32 = 3;
 pub(crate) struct KnownTimes(GroupMap<Timestamp>);
 
 impl KnownTimes {
+    pub(crate) fn of(&self, group: GroupId) -> Timestamp {
+        self.0.get(&group).copied().unwrap_or_default()
+    }
+
     pub(crate) fn note(&mut self, group: GroupId, at: Timestamp) {
         let known = self.0.get_or_insert_with(group, Timestamp::default);
         *known = at.max(*known);
@@ -69,12 +81,14 @@ impl AtomicRead {
             && matches!(command, Command::MGet { .. } | Command::Exists { .. } | Command::Across(_))
             && parts.iter().all(Part::is_read)
             && has_distinct_groups();
-        let time = |part: &Part| (known.0.get(&part.group).copied().unwrap_or_default(), Timestamp::ZERO);
-        is_such.then(|| {
-            let times: Vec<_> = parts.iter().map(time).collect();
-            let newest_before = times.iter().map(|(before, _)| *before).max().unwrap_or_default();
-            Box::new(AtomicRead { times, newest_before, rounds: 1, is_sequenced: false })
-        })
+        is_such.then(|| AtomicRead::after(parts.iter().map(|part| known.of(part.group))))
+    }
+
+    /// The state in the first round, given the known time of each part's shard.
+    pub(crate) fn after(known: impl Iterator<Item = Timestamp>) -> Box<AtomicRead> {
+        let times: Vec<_> = known.map(|before| (before, Timestamp::ZERO)).collect();
+        let newest_before = times.iter().map(|(before, _)| *before).max().unwrap_or_default();
+        Box::new(AtomicRead { times, newest_before, rounds: 1, is_sequenced: false })
     }
 
     /// Records the newest version in the reply to a part.
@@ -176,6 +190,9 @@ impl Coordinator {
         }
         let parts = if is_sequenced { &attempt.later } else { &attempt.parts };
         let places: Vec<_> = parts.iter().map(|part| (part.group, part.as_of())).collect();
+        if is_sequenced {
+            self.unbundle_all(|read| read.started().connection == connection);
+        }
         for (part, (group, as_of)) in places.into_iter().enumerate() {
             // The replies to the connection's other reads may be older than the sequencer's.
             if is_sequenced && let Some(connection) = self.connections.get_mut(&connection) {
@@ -184,5 +201,120 @@ impl Coordinator {
             }
             self.advance_read_queue(connection, group, PartId { record: id, part }, as_of);
         }
+    }
+}
+
+/// The bundled first round.
+impl Coordinator {
+    /// Splits a request if it can be bundled, and need not wait for its connection or its session.
+    pub(crate) fn split_for_bundles(
+        &self,
+        of: ConnectionId,
+        body: &Request,
+        routing: &Routing,
+    ) -> Option<(BundleKind, Split)> {
+        let ((kind, keys), connection) = (keys_of(&body.command)?, self.connections.get(&of));
+        let is_plain = self.fast_paths.has(FastPath::DirectReads)
+            && routing.protocol() >= Versions::READ_BUNDLES
+            && self.plain_level(body, routing) == Some(Level::Linearizable)
+            && body.shards.is_none()
+            && connection.is_none_or(|it| it.is_plain() && it.sequenced.is_idle());
+        let split = is_plain.then(|| Split::new(keys, &self.known_times, routing))??;
+        let may_start = connection.is_none_or(|it| it.may_read_together(split.groups()))
+            && !split.keys().any(|(group, at)| self.precedence.may_delay(group, || Some(vec![&keys[at]])));
+        may_start.then_some((kind, split))
+    }
+
+    /// Starts such a request.
+    pub(crate) fn begin_bundled(
+        &mut self,
+        id: RecordId,
+        of: ConnectionId,
+        request: RequestId,
+        body: Request,
+        (kind, split): (BundleKind, Split),
+    ) {
+        let connection = self.connections.entry(of).or_default();
+        for (part, group) in split.groups().enumerate() {
+            connection.begin(group, OrderingClass::Read);
+            connection.enqueue_read(group, PartId { record: id, part });
+        }
+        let (session, first_id) = (connection.session.clone(), self.reads.reserve(split.groups().len()));
+        let started = Started { id, connection: of, request, body, session, clock: self.clock };
+        self.requests.bundled.insert(first_id, kind, split, started);
+    }
+
+    /// Whether a bundled read has started since the last call of `take_bundles`.
+    #[inline]
+    pub fn has_bundles(&self) -> bool {
+        self.requests.bundled.has_unsent()
+    }
+
+    /// Hands over the bundles of those reads, each with the worker that is to get it.
+    pub fn take_bundles(&mut self, routing: &Routing, outbox: &Outbox) -> Vec<(CoordinatorId, ReadBundle)> {
+        let (sender, mut bundles) = ((self.incarnation, self.clock), Vec::new());
+        for id in self.requests.bundled.bundle_unsent(sender, routing, outbox, &mut bundles) {
+            self.unbundle(id);
+        }
+        bundles
+    }
+
+    /// Handles a leader's reply to a bundle.
+    pub fn handle_bundle_reply(&mut self, from: NodeId, reply: BundleReply) {
+        let incarnation = self.incarnation;
+        let first = reply.parts.first().filter(|_| reply.incarnation == incarnation);
+        let Some(id) = first.map(|part| part.id) else { return };
+        let Some(read) = self.requests.bundled.get_mut(id) else {
+            return replies_in(reply, from)
+                .for_each(|(id, reply)| self.handle_read_reply(incarnation, id, reply));
+        };
+        if !read.collect(reply) {
+            return;
+        }
+        let is_in_order = self.connections.get(&read.started().connection).is_none_or(|connection| {
+            read.results().all(|(part, group, it, _)| {
+                connection.order_of_reply(group, part, it.as_of) == ReplyOrder::Now
+            })
+        });
+        let is_atomic = !read.shows_change() || self.planted.is(Planted::MgetLooksOnce);
+        if is_in_order && is_atomic { self.finish_bundled(id) } else { self.unbundle(id) }
+    }
+
+    fn finish_bundled(&mut self, id: u64) {
+        let Some(mut read) = self.requests.bundled.remove(id) else { return impossible() };
+        reached(Mark::BundledReadCompletes);
+        let Started { connection, request, .. } = *read.started();
+        for (part, group, result, certificate) in read.results() {
+            self.known_times.note(group, result.as_of);
+            self.hear(group, &certificate);
+            self.stats.lookups.join(result.lookups);
+            if let Some(connection) = self.connections.get_mut(&connection) {
+                connection.session.see(result.seen);
+                let update = connection.dequeue_read(group, part, Some(result.as_of));
+                connection.end(group, OrderingClass::Read);
+                self.update_read_queue(update);
+            }
+        }
+        let achieved = Achieved { level: Level::Linearizable, ..Achieved::default() };
+        self.replies.push(ClientReply { connection, request, outcome: read.take_outcome(), achieved });
+    }
+
+    /// Moves the bundled read that has a part with this ID to the general path, if there is one.
+    pub(crate) fn unbundle(&mut self, part_id: u64) {
+        let Some(read) = self.requests.bundled.remove(part_id) else { return };
+        reached(Mark::ReadUnbundled);
+        let id = read.started().id;
+        let (record, replies) = read.expand(&mut self.reads);
+        self.requests.insert(id, record);
+        self.requests.set_state(id, State::Sent);
+        self.set_timer(id);
+        replies
+            .into_iter()
+            .for_each(|(number, reply)| self.handle_read_reply(self.incarnation, number, reply));
+    }
+
+    /// The same for all such reads. None of them completes, because each lacks a result.
+    pub(crate) fn unbundle_all(&mut self, is_such: impl Fn(&BundledRead) -> bool) {
+        self.requests.bundled.select(is_such).into_iter().for_each(|id| self.unbundle(id));
     }
 }

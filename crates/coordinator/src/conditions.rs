@@ -135,6 +135,7 @@ impl Coordinator {
     /// Resends the requests that were in flight to a node, because their frames may be lost.
     pub fn link_broke(&mut self, node: NodeId) {
         self.channels.all_mut().for_each(|channel| channel.link_broke(node));
+        self.unbundle_all(|read| read.was_sent_to(node));
         self.reads.link_broke(node);
         self.leader_changed();
     }

@@ -253,11 +253,17 @@ impl Connection {
 
     /// Whether these operations may run concurrently with those in flight.
     pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], ordering: OrderingClass) -> bool {
-        let awaits_writes = ordering == OrderingClass::Read && operations.len() > 1;
-        let is_writing = |group: GroupId| self.busy.iter().any(|busy| busy.group == group && busy.writes > 0);
-        operations
-            .iter()
-            .all(|(group, _)| self.allows(*group, ordering) && !(awaits_writes && is_writing(*group)))
+        let mut groups = operations.iter().map(|(group, _)| *group);
+        match ordering {
+            OrderingClass::Read if operations.len() > 1 => self.may_read_together(groups),
+            _ => groups.all(|group| self.allows(group, ordering)),
+        }
+    }
+
+    /// The same for a linearizable read of several groups.
+    pub(crate) fn may_read_together(&self, mut groups: impl Iterator<Item = GroupId>) -> bool {
+        let allows = |busy: &GroupActivity| busy.allows(OrderingClass::Read) && busy.writes == 0;
+        groups.all(|group| self.busy.iter().find(|busy| busy.group == group).is_none_or(allows))
     }
 
     /// The same for an operation at one group.

@@ -38,6 +38,9 @@ impl Coordinator {
                 _ => queued += 1,
             }
         });
+        self.requests.bundled.check_invariants(|connection, group| {
+            recounts.entry(connection).or_default().begin(group, OrderingClass::Read);
+        });
         let waiters = self.reads.check_invariants(&self.requests) + self.tentative.check_invariants();
         assert_eq!(waiters + self.channels.check_invariants(), awaited, "a part has outlived its request");
         assert_eq!(self.watches.check_invariants(), watchers, "the watchers are not those of the requests");

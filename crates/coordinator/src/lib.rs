@@ -8,11 +8,12 @@
 //! * *Order.* `connections`, `placed_reads`, `pipelining` and `script_order` order the requests of
 //!   a connection. `precedence` and `stepped_down` order them after this node's weak writes.
 //! * *Transports.* Strong writes go through a `write_channel`, weak writes through `tentative`, and
-//!   reads through `reads`. `replies` handles what comes back.
+//!   reads through `reads` or `bundled_reads`. `replies` handles what comes back.
 //! * `tasks` has the commands that wait, and `watch` finds the changes for a change stream.
 //! * `conditions` has what the core reports about the node and the cluster.
 //!
-//! The core sets the time before each input. After a batch of inputs it repeats
+//! The core sets the time before each input. After a batch of inputs it calls
+//! [`take_bundles`](Coordinator::take_bundles) once, and then repeats
 //! [`send`](Coordinator::send), [`resume`](Coordinator::resume) and
 //! [`take_replies`](Coordinator::take_replies) until nothing changes.
 //!
@@ -20,6 +21,7 @@
 //! session joins what a request has observed only when the request completes.
 
 mod atomic_reads;
+mod bundled_reads;
 mod conditions;
 mod connections;
 #[cfg(debug_assertions)]
@@ -298,7 +300,7 @@ impl Coordinator {
 
     /// The number of requests, without the commands that wait for as long as their clients ask.
     pub fn in_progress(&self) -> usize {
-        self.requests.ids().len() - self.requests.parked(Reason::TASKS).count()
+        self.requests.len() - self.requests.parked(Reason::TASKS).count()
     }
 
     /// Its counters.

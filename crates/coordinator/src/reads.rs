@@ -75,12 +75,37 @@ impl PendingReads {
         demand: ReadRequirement,
         deadline: Deadline,
     ) -> u64 {
-        let (only, target, timer, rejections) = Default::default();
-        self.newest += 1;
-        self.unsent.push(self.newest);
-        let pending = PendingRead { part, group, read, demand, deadline, only, target, timer, rejections };
-        self.reads.insert(self.newest, pending);
-        self.newest
+        let id = self.reserve(1);
+        self.adopt((id, None), part, group, read, demand, deadline);
+        id
+    }
+
+    /// Reserves consecutive numbers for reads. Returns the first.
+    pub(crate) fn reserve(&mut self, count: usize) -> u64 {
+        let first = self.newest + 1;
+        self.newest += count as u64;
+        first
+    }
+
+    /// Adds a read with such a number. If a bundle has carried it, `sent` has its target and the
+    /// end of its timeout.
+    #[inline]
+    pub(crate) fn adopt(
+        &mut self,
+        (id, sent): (u64, Option<(NodeId, Mono)>),
+        part: PartId,
+        group: GroupId,
+        read: Read,
+        demand: ReadRequirement,
+        deadline: Deadline,
+    ) {
+        let (only, mut target, mut timer, rejections) = Default::default();
+        match sent {
+            Some((node, due)) => (target, timer) = (Some(node), ResendTimer::started(due, Duration::ZERO)),
+            None => self.unsent.push(id),
+        }
+        self.reads
+            .insert(id, PendingRead { part, group, read, demand, deadline, only, target, timer, rejections });
     }
 
     /// Lets only `node` serve a read that was just queued.

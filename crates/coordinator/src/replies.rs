@@ -128,7 +128,11 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let Some(part) = self.reads.forget(id) else { return };
+        let part = self.reads.forget(id).or_else(|| {
+            self.unbundle(id);
+            self.reads.forget(id)
+        });
+        let Some(part) = part else { return };
         if part == PROBE {
             self.end_probe(id, Some(&answered.outcome));
         } else if let Some(answered) = self.finish_short_read(part, answered)
@@ -330,6 +334,7 @@ impl Coordinator {
         let is_behind = matches!(why, RejectReason::Behind);
         match what {
             RejectedRequest::Read(id) => {
+                self.unbundle(id);
                 if is_behind
                     && let Some(part) = self.reads.refused(from, id, routing, outbox)
                     && self.requests.peek(part.record).is_some_and(|it| self.is_causal(it.connection))

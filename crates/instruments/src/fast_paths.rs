@@ -10,7 +10,8 @@ pub enum FastPath {
     SteadyReplication,
     /// Plain requests need no plan (`coordinator::life_cycle::short_path`).
     ShortPath,
-    /// Reads that need not wait bypass the coordinator and the queues (`node::direct_reads`).
+    /// Reads that need not wait bypass the coordinator and the queues (`node::direct_reads`), and
+    /// those of several shards travel in bundles (`coordinator::bundled_reads`).
     DirectReads,
     /// SETs on the short path share a log entry (`coordinator::write_channel`).
     MergedSets,

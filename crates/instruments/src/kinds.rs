@@ -160,5 +160,7 @@ kinds! {
         Summaries "summaries" = Message::Summaries { .. },
         Heard "heard" = Message::Heard { .. },
         Memory "memory" = Message::Memory(_),
+        ReadBundle "read-bundle" = Message::ReadBundle(_),
+        BundleReply "bundle-reply" = Message::BundleReply(_),
     }
 }

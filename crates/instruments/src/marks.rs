@@ -95,6 +95,9 @@ marks! {
     ReadTakenBack: "a read was queued again with the write before it",
     ProposalDeferred: "a part or a tentative write waited beside a leader's queue",
     RequestJoinsBatch: "a request within one shard went through the sequencer to keep its pipeline's order",
+    BundledReadCompletes: "a read of several shards completed with one bundle for each leader",
+    ReadUnbundled: "a bundled read got a full record",
+    BundlePartWaits: "a part of a bundle could not be served at once",
     ReadLooksAgain: "a read of several shards was repeated",
     ReadThroughSequencer: "a read of several shards went through the sequencer",
     // direct reads, and watermarks

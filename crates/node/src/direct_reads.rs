@@ -5,7 +5,8 @@
 //! their arrival, and nothing is applied before they are served. So if a lease holds at that
 //! reading, the replies are correct at that moment, however long the process is paused afterwards.
 //!
-//! Linearizable reads that other workers and nodes have forwarded take the same path.
+//! Linearizable reads that other workers and nodes have forwarded take the same path, and so do the
+//! parts of `read_bundles`.
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
@@ -26,6 +27,7 @@
 
 use crate::env::Env;
 use crate::prefetch::prefetch_queued;
+use crate::read_bundles::ReadBundles;
 use bytes::Bytes;
 use coordinator::{Coordinator, clear_timeout};
 use datatypes::effort::effort;
@@ -40,7 +42,7 @@ use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, Incarnation, Node
 use proto::level::Level;
 use proto::ops::{KeyRead, Read, ReadScope, scope_of};
 use proto::outcome::{Achieved, Certificate, Outcome, State};
-use proto::peer::{Message, RejectReason, RejectedRequest};
+use proto::peer::{Message, ReadBundle, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::Dots;
 use shard::{ShardMachine, query};
@@ -88,6 +90,7 @@ pub(crate) struct DirectReads {
     arrived: Vec<(ConnectionId, RequestId, Request)>,
     /// The linearizable reads that other coordinators have sent since the last flush.
     forwarded_reads: Vec<(GroupId, PendingRead)>,
+    bundles: ReadBundles,
     /// The reads at siblings, indexed by worker.
     queue: Vec<SiblingQueue>,
     connections: BTreeMap<ConnectionId, ConnectionReads>,
@@ -119,12 +122,16 @@ impl DirectReads {
         self.forwarded_reads.push((id, read));
     }
 
+    pub(crate) fn queue_bundle(&mut self, from: CoordinatorId, bundle: ReadBundle) {
+        self.bundles.queue(from, bundle);
+    }
+
     pub(crate) fn queue_from_sibling(&mut self, from: CoreId, reads: Vec<(DirectRead, Read)>) {
         self.from_siblings.push((from, reads));
     }
 
     pub(crate) fn has_forwarded(&self) -> bool {
-        !self.forwarded_reads.is_empty()
+        !self.forwarded_reads.is_empty() || !self.bundles.is_empty()
     }
 
     /// Whether no read is at a sibling.
@@ -172,6 +179,7 @@ impl DirectReads {
         }
         self.arrived = arrived;
         self.exchange_reads(ctx);
+        self.bundles.exchange(ctx);
     }
 
     /// Serves the forwarded reads that qualify, and passes the rest to their groups.
@@ -183,12 +191,7 @@ impl DirectReads {
                 continue;
             };
             reached(Mark::ForwardedReadAnsweredDirectly);
-            let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
-            let (incarnation, id, outcome) =
-                (read.incarnation, read.id, Outcome::Done { reply, certificate });
-            let (dots, state) = (Dots::NONE, State::Committed);
-            let reply = Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups };
-            ctx.env.outbox.answer(read.coordinator, reply);
+            ctx.env.outbox.answer(read.coordinator, read_reply(read.incarnation, read.id, found));
         }
         self.forwarded_reads = forwarded;
     }
@@ -329,9 +332,14 @@ impl ReadContext<'_> {
             && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
             && (read.after_write == 0
                 || shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write);
+        is_plain.then(|| self.read_as_leader(group, &read.read))?
+    }
+
+    /// Serves a linearizable read outside any session, if that requires no waiting.
+    pub(crate) fn read_as_leader(&self, group: GroupId, read: &Read) -> Option<DirectReadResult> {
         let direct =
             DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
-        is_plain.then(|| self.read_directly(direct, &read.read))?
+        self.read_directly(direct, read)
     }
 
     /// Reads from this worker's replica, if that requires no waiting.
@@ -408,6 +416,13 @@ impl ReadContext<'_> {
         let outcome = Outcome::Done { reply, certificate };
         self.env.out.push(Output::Answer { connection, request, outcome, achieved });
     }
+}
+
+/// The message with the result of `read_as_leader`.
+pub(crate) fn read_reply(incarnation: Incarnation, id: u64, found: DirectReadResult) -> Message {
+    let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
+    let (outcome, dots, state) = (Outcome::Done { reply, certificate }, Dots::NONE, State::Committed);
+    Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups }
 }
 
 /// A linearizable read, for the leader of a group.

@@ -21,6 +21,10 @@ use std::slice::from_ref;
 pub(crate) fn owns_keys(env: &Env, message: &Message) -> bool {
     match message {
         Message::ForwardRead { group, read, .. } => passes(env, group, |it| it.owns_read(read)),
+        Message::ReadBundle(bundle) => bundle
+            .parts
+            .iter()
+            .all(|part| passes(env, &part.group, |it| part.keys.iter().all(|key| it.owns_key(key)))),
         Message::ForwardWrite { group, forward } => match &forward.action {
             EntryAction::Sequence { request, .. } => is_split_by_shard(env, request),
             action => passes(env, group, |it| it.owns_action(action)),

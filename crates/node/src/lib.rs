@@ -7,8 +7,8 @@
 //! state if it needs any. **A function's signature shows what it may touch**: its own component,
 //! the shared `env`, and the components that it takes as parameters.
 //!
-//! * Requests: `direct_reads`, `prefetch`, `key_ownership`, and `participant` for cross-shard
-//!   batches.
+//! * Requests: `direct_reads`, `read_bundles`, `prefetch`, `key_ownership`, and `participant` for
+//!   cross-shard batches.
 //! * Notifications: `pubsub`, `tracking`, `watches`.
 //! * Memory: `budgets`, `log_retention`, `compaction`.
 //! * Storage: `disk`, and `transfers` of snapshots.
@@ -34,6 +34,7 @@ mod mesh;
 mod participant;
 mod prefetch;
 mod pubsub;
+mod read_bundles;
 mod shutdown;
 mod siblings;
 mod sleep;

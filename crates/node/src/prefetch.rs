@@ -8,9 +8,10 @@ use group::Group;
 use group::reads::PendingRead;
 use proto::command::{Command, Request};
 use proto::entry_run;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, RequestId};
 use proto::level::Level;
 use proto::ops::{Read, StringRead};
+use proto::peer::ReadBundle;
 use storage::state::{ShardState, prefetch};
 
 /// More keys would evict the first ones from the cache before they are used.
@@ -36,6 +37,14 @@ pub(crate) fn prefetch_queued(
         .iter()
         .filter_map(|(id, pending)| Some((large_state(env.groups.get(id)?)?, key_of(&pending.read)?)));
     prefetch(keys.chain(forwarded).take(MAX_PREFETCH_KEYS));
+}
+
+/// Prefetches the keys of the bundles that this worker will serve.
+pub(crate) fn prefetch_bundles(env: &Env, bundles: &[(CoordinatorId, ReadBundle)]) {
+    let parts = bundles.iter().flat_map(|(_, bundle)| &bundle.parts);
+    let parts = parts.filter_map(|part| Some((large_state(env.groups.get(&part.group)?)?, &part.keys)));
+    let keys = parts.flat_map(|(state, keys)| keys.iter().map(move |key| (state, &key[..])));
+    prefetch(keys.take(MAX_PREFETCH_KEYS));
 }
 
 /// Prefetches the keys of the entries that the next pumps apply.

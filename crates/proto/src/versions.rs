@@ -30,6 +30,8 @@ impl Versions {
     pub const REVISED_FLUSH: u8 = 15;
     /// Nodes send `Message::Memory`, so that memory limits hold for followers too.
     pub const MEMORY_REPORTS: u8 = 15;
+    /// Coordinators send `Message::ReadBundle`.
+    pub const READ_BUNDLES: u8 = 15;
     /// Weak writes carry what their node has heard of, strong requests follow their node's weak
     /// writes, conflicts are as fine as writes, and tokens tell whether a session is causal.
     pub const MIXED_LEVELS: u8 = 15;

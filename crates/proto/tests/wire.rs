@@ -11,7 +11,8 @@ use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{Read, Write};
 use proto::outcome::{Certificate, Lookups, Outcome, State};
 use proto::peer::{
-    ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, ForwardedWrite, Message, ReadRequirement,
+    BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
+    ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
 };
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin};
@@ -104,6 +105,21 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
             deadline_ms: d,
             read,
         });
+    }
+    for kind in [BundleKind::MGet, BundleKind::Exists] {
+        let parts = vec![BundlePart { id: e, group, keys: vec!["k".into(), Bytes::new()] }; 2];
+        messages.push(Message::ReadBundle(ReadBundle {
+            incarnation,
+            kind,
+            at: proposed,
+            deadline_ms: d,
+            parts,
+        }));
+        let lookups = Lookups { hits: d, misses: e };
+        let parts =
+            vec![PartResult { id: e, count: a as u32, seen: proposed, as_of: Timestamp(b), lookups }; 2];
+        let values = vec![Some("v".into()), None, Some(Bytes::new())];
+        messages.push(Message::BundleReply(BundleReply { incarnation, kind, parts, values }));
     }
     let certificate = Certificate { version: Timestamp(a), as_of: Timestamp(b), served_by: NodeId(c) };
     let value = Reply::bulk(vec![7; (e % 300) as usize]);

@@ -4,6 +4,7 @@ use instruments::fast_paths::FastPaths;
 use instruments::marks::Mark;
 use sim::coverage::Family;
 use sim::params::Params;
+use sim::params::aims::Aim;
 use sim::params::overrides::Overrides;
 use sim::runner::{Options, run_with};
 use sim::world::schedule::SECOND;
@@ -39,4 +40,19 @@ fn a_world_takes_every_fast_path() {
 #[test]
 fn a_world_passes_without_the_fast_paths() {
     assert_eq!(counts("--no steady-replication,short-path,direct-reads"), [0; 5], "{MARKS:?}");
+}
+
+#[test]
+fn transactors_read_in_bundles() {
+    let marks = [Mark::BundledReadCompletes, Mark::ReadUnbundled, Mark::BundlePartWaits];
+    let mut counts = [0; 3];
+    for seed in 0..3 {
+        let mut params = Params::aimed(seed, Aim::Sequencers);
+        (params.fast_paths, params.lease) = (FastPaths::default(), true);
+        let result = run_with(params, Options::default());
+        assert_eq!(result.failure, None);
+        let branches = result.coverage.of(Family::Branches);
+        counts.iter_mut().zip(marks).for_each(|(count, mark)| *count += branches[mark as usize].1);
+    }
+    assert!(counts.iter().all(|count| *count > 0), "{marks:?}: {counts:?}");
 }

@@ -10,6 +10,9 @@ pub const MAX_BATCH_REQUESTS: usize = 1_024;
 
 /// A reply that one node sends to another. A larger one is replaced by an error.
 pub const MAX_FORWARDED_REPLY_BYTES: usize = MAX_FRAME_BYTES - 8 * 1024 * 1024;
+/// The keys of a bundled read, and the values in the reply to one bundle. Beyond this, each part
+/// has its own message.
+pub const MAX_BUNDLE_BYTES: usize = 1024 * 1024;
 /// The smallest send window of one worker towards one peer. Bulk data waits while more bytes than
 /// the window are in flight; nothing is rejected.
 pub(crate) const MIN_SEND_WINDOW_BYTES: usize = 128 * 1024;

@@ -101,6 +101,8 @@ impl Coordinator {
     /// Checks for reads and writes to resend, and for requests whose time has come.
     pub fn timers(&mut self, routing: &Routing) {
         self.channels.check_all();
+        let now = self.clock.now;
+        self.unbundle_all(|read| read.is_overdue(now, routing));
         self.reads.mark_for_resend();
         let open = self.channels.waiters().chain(self.reads.waiters()).chain(self.tentative.waiters());
         self.requests.sweep(open.map(|part| part.record), self.clock.now);

@@ -36,6 +36,10 @@ impl Coordinator {
         if let Some(sent) = self.send_short(id, connection, &body, routing) {
             return self.requests.insert_short(id, ShortRecord::new(connection, request, body, sent));
         }
+        if let Some(split) = self.split_for_bundles(connection, &body, routing) {
+            self.next_seed();
+            return self.begin_bundled(id, connection, request, body, split);
+        }
         self.requests.insert(id, Record::new(connection, request, body, self.clock));
         self.connections.entry(connection).or_default().queue.push_back(id);
         self.advance(connection, routing);

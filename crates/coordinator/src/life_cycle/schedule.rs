@@ -113,7 +113,7 @@ impl Schedule {
 
     /// Takes the steps of a ladder whose levels the command supports, and returns them. For a
     /// write, linearizable and sequential are one step.
-    pub(super) fn set_steps(&mut self, ladder: &Ladder, command: &Command, is_read: bool) -> &[LadderStep] {
+    pub(crate) fn set_steps(&mut self, ladder: &Ladder, command: &Command, is_read: bool) -> &[LadderStep] {
         self.steps.clear();
         for step in ladder.steps().iter().filter(|step| command.has(step.level)) {
             match self.steps.last_mut() {
@@ -132,7 +132,7 @@ impl Schedule {
     }
 
     /// Begins the first step, unless one has begun.
-    pub(super) fn begin(&mut self, clock: Clock) {
+    pub(crate) fn begin(&mut self, clock: Clock) {
         if self.begun == 0 {
             self.begin_next_step(clock);
         }

@@ -121,6 +121,19 @@ impl ShortRecord {
 }
 
 impl Coordinator {
+    /// The only level of a request, if neither its options nor the protocol need a full record.
+    #[inline]
+    pub(crate) fn plain_level(&self, body: &Request, routing: &Routing) -> Option<Level> {
+        let &[LadderStep { level, patience_ms: None }] = body.ladder.steps() else { return None };
+        let is_plain = body.session == InSession::Connection
+            && body.deadline_ms.is_none_or(|ms| (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&ms))
+            && body.client.is_none()
+            && !body.wants_token
+            && body.command.protocol() <= routing.protocol()
+            && !self.conditions.awaits_protocol();
+        is_plain.then_some(level)
+    }
+
     /// Sends a request on the short path if it qualifies.
     pub(super) fn send_short(
         &mut self,
@@ -130,19 +143,10 @@ impl Coordinator {
         routing: &Routing,
     ) -> Option<ShortAttempt> {
         let (Command::Write { slot, .. } | Command::Read { slot, .. }) = body.command else { return None };
-        let &[LadderStep { level, patience_ms: None }] = body.ladder.steps() else { return None };
+        let level = self.plain_level(body, routing).filter(|_| self.fast_paths.has(FastPath::ShortPath))?;
         let timeout_ms = body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS);
         let connection = self.connections.entry(of).or_default();
-        let is_plain = self.fast_paths.has(FastPath::ShortPath)
-            && body.session == InSession::Connection
-            && (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&timeout_ms)
-            && body.client.is_none()
-            && !body.wants_token
-            && body.command.protocol() <= routing.protocol()
-            && !self.conditions.awaits_protocol()
-            && connection.is_plain()
-            && connection.sequenced.is_idle();
-        if !is_plain {
+        if !(connection.is_plain() && connection.sequenced.is_idle()) {
             return None;
         }
         let (group, part) = (routing.shard_of(slot).group(), PartId { record: id, part: 0 });

@@ -4,10 +4,12 @@
 //! early. Its handler derives from the record what is due, and sets it again.
 //!
 //! The record of a request on the `short_path` has a compact form. It is expanded as soon as any
-//! other code accesses it, or once it is old.
+//! other code accesses it, or once it is old. Those of `bundled_reads` are found by their read IDs
+//! instead, so code that needs one must unbundle it first.
 //!
 //! Invariant: only this file changes a request's state, so the indexes agree with the records.
 
+use crate::bundled_reads::BundledReads;
 use crate::life_cycle::short_path::ShortRecord;
 use crate::life_cycle::{Reason, Record, RecordId, State};
 use instruments::impossible;
@@ -51,6 +53,7 @@ enum Form {
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     records: IdMap<RecordId, Form>,
+    pub(crate) bundled: BundledReads,
     newest: RecordId,
     parked: BTreeMap<(Reason, u64), RecordId>,
     turns: u64,
@@ -69,7 +72,7 @@ impl Requests {
     }
 
     /// Adds a queued request.
-    pub(super) fn insert(&mut self, id: RecordId, record: Box<Record>) {
+    pub(crate) fn insert(&mut self, id: RecordId, record: Box<Record>) {
         self.waiting += 1;
         self.records.insert(id, Form::Full(record));
     }
@@ -207,13 +210,18 @@ impl Requests {
         Some((*reason, self.peek(*id)?))
     }
 
-    pub(crate) fn ids(&self) -> impl ExactSizeIterator<Item = RecordId> {
+    pub(crate) fn len(&self) -> usize {
+        self.records.len() + self.bundled.len()
+    }
+
+    /// All requests but the bundled reads.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = RecordId> {
         self.records.keys().copied()
     }
 
     /// Whether no request is in flight.
     pub(crate) fn is_idle(&self) -> bool {
-        self.records.len() == self.waiting
+        self.len() == self.waiting
     }
 
     /// Also passes each record to `check`, in its expanded form.

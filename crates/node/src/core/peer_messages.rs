@@ -144,6 +144,8 @@ impl Core {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
+            Message::ReadBundle(bundle) => self.reads.queue_bundle(sender, bundle),
+            Message::BundleReply(reply) => self.coordinator.handle_bundle_reply(from, reply),
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
                 self.readiness.target_received(env, &reply)
             }

@@ -6,6 +6,7 @@
 
 mod batches;
 mod blocked_clients;
+mod bundles;
 mod fields;
 mod large_values;
 mod late_renewals;

@@ -9,6 +9,7 @@
 //! the node that needs a reply resends its request.
 
 mod announce;
+mod bundle;
 mod consensus;
 mod forward;
 mod group_bits;
@@ -17,6 +18,7 @@ mod region;
 mod snapshot;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
+pub use bundle::{BundleKind, BundlePart, BundleReply, PartResult, ReadBundle};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use group_bits::GroupBits;
@@ -604,4 +606,8 @@ pub enum Message {
     },
     /// For the memory limits of followers.
     Memory(MemoryReport),
+    /// The parts of a linearizable read of several shards that one worker leads.
+    ReadBundle(ReadBundle),
+    /// The reply to `ReadBundle`.
+    BundleReply(BundleReply),
 }

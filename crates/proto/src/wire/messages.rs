@@ -1,10 +1,11 @@
 //! The hand-written encodings of the most frequent peer messages.
 
-use super::{Reader, Wire, put_derived};
+use super::{Reader, Wire, put_derived, wire_struct};
 use crate::ids::{GroupId, LogIndex, ReplicaId, Term};
 use crate::outcome::State;
 use crate::peer::{
-    ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, ForwardedWrite, Message, ReadRequirement,
+    BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
+    ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
 };
 use crate::returned::Series;
 use bytes::Bytes;
@@ -17,6 +18,8 @@ const FORWARD_READ: u8 = 7;
 const READ_REPLY: u8 = 8;
 const REPLICATE_TENTATIVE: u8 = 12;
 const PROPOSE_TENTATIVE: u8 = 15;
+const READ_BUNDLE: u8 = 67;
+const BUNDLE_REPLY: u8 = 68;
 
 /// The fields of a Raft message from `commit_term` to `context`. Only elections, rejections and
 /// read rounds use them.
@@ -67,6 +70,14 @@ macro_rules! wire_message {
                         out.push($number);
                         $($field.put(out);)*
                     })*
+                    Message::ReadBundle(bundle) => {
+                        out.push(READ_BUNDLE);
+                        bundle.put(out);
+                    }
+                    Message::BundleReply(reply) => {
+                        out.push(BUNDLE_REPLY);
+                        reply.put(out);
+                    }
                     _ => put_derived(self, out),
                 }
             }
@@ -80,7 +91,7 @@ macro_rules! wire_message {
                 $(if input.skip([$number]) {
                     return Some(Message::$variant { $($field: input.take()?),* });
                 })*
-                input.derived()
+                take_other(input)
             }
         }
     };
@@ -93,6 +104,35 @@ wire_message! {
     READ_REPLY => ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups },
     REPLICATE_TENTATIVE => ReplicateTentative { group, origin, after, operations, covered },
     PROPOSE_TENTATIVE => ProposeTentative { group, operations },
+}
+
+/// Out of line, so that it does not lengthen the code that every write passes through.
+#[inline(never)]
+fn take_other(input: &mut Reader<'_>) -> Option<Message> {
+    if input.skip([READ_BUNDLE]) {
+        input.take().map(Message::ReadBundle)
+    } else if input.skip([BUNDLE_REPLY]) {
+        input.take().map(Message::BundleReply)
+    } else {
+        input.derived()
+    }
+}
+
+wire_struct!(ReadBundle { incarnation, kind, at, deadline_ms, parts });
+wire_struct!(BundlePart { id, group, keys });
+wire_struct!(BundleReply { incarnation, kind, parts, values });
+wire_struct!(PartResult { id, count, seen, as_of, lookups });
+
+impl Wire for BundleKind {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<BundleKind> {
+        if input.skip([0]) { Some(BundleKind::MGet) } else { input.derived() }
+    }
 }
 
 /// Appends a `Message::Consensus` that has these entries in place of the message's own.

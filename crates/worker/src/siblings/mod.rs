@@ -92,6 +92,7 @@ impl Layout {
             | Message::NotTaken { .. }
             | Message::Unlocked { .. }
             | Message::ReadReply { .. }
+            | Message::BundleReply(_)
             | Message::TentativeReply { .. }
             | Message::Resolved { .. }
             | Message::Pulled { .. }
@@ -117,6 +118,9 @@ impl Layout {
             | Message::MetadataWanted { .. }
             | Message::MetadataCopy { .. }
             | Message::Subscribers { .. } => Some(CoreId::FIRST),
+            Message::ReadBundle(bundle) => {
+                Some(bundle.parts.first().map_or(CoreId::FIRST, |part| self.core_of(part.group)))
+            }
             Message::Consensus { group, .. }
             | Message::ForwardWrite { group, .. }
             | Message::ForwardRead { group, .. }

@@ -294,6 +294,15 @@ impl Outbox {
         CoordinatorId::of(node, core.unwrap_or_default())
     }
 
+    /// The same for a node that may be this one.
+    #[inline]
+    pub fn any_worker_at(&self, node: NodeId, group: GroupId) -> CoordinatorId {
+        match node == self.me {
+            true => CoordinatorId::of(node, self.layout.core_of(group)),
+            false => self.worker_at(node, group),
+        }
+    }
+
     /// Queues a reply.
     #[inline]
     pub fn answer(&mut self, to: CoordinatorId, mut message: Message) {

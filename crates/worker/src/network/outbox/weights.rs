@@ -40,6 +40,10 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 operations.iter().map(|operation| operation.weight_bytes()).sum()
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
+            Message::ReadBundle(bundle) => {
+                bundle.parts.iter().flat_map(|part| &part.keys).map(|key| key.len() + 1).sum()
+            }
+            Message::BundleReply(reply) => reply.values.iter().flatten().map(|value| value.len() + 2).sum(),
             Message::Evict { victims, .. } => victims.weight_bytes(),
             Message::Pull { pull, .. } => pull.scope.bytes().len(),
             Message::Pulled { pulled, .. } => pulled.weight_bytes(),

@@ -1,0 +1,118 @@
+//! Serves the bundles of MGET and EXISTS at a leader (`docs/internals/decisions/0085`).
+//!
+//! Each part is a direct read, under the rules of `direct_reads`. A part that must wait joins its
+//! group's reads as if it had come alone, so a bundle never costs a further round trip.
+//!
+//! Invariant: a bundle is served at the start of a flush, whose clock reading is later than the
+//! start of its request.
+
+use crate::direct_reads::{ReadContext, forwarded_read, read_reply};
+use crate::prefetch::prefetch_bundles;
+use group::reads::PendingRead;
+use instruments::fast_paths::FastPath;
+use instruments::marks::{Mark, reached};
+use proto::ids::CoordinatorId;
+use proto::limits::MAX_DEADLINE_MS;
+use proto::peer::{BundlePart, BundleReply, Message, PartResult, ReadBundle, ReadRequirement};
+use proto::reply::Reply;
+use proto::tentative::Dots;
+use std::time::Duration;
+use worker::limits::MAX_BUNDLE_BYTES;
+use worker::siblings::{DirectReadResult, WorkerMessage};
+
+/// The bundles that have arrived since the last flush, with their senders.
+#[derive(Default)]
+pub(crate) struct ReadBundles(Vec<(CoordinatorId, ReadBundle)>);
+
+impl ReadBundles {
+    pub(crate) fn queue(&mut self, from: CoordinatorId, bundle: ReadBundle) {
+        self.0.push((from, bundle));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Sends the coordinator's new bundles, and serves all that are for this worker.
+    #[inline]
+    pub(crate) fn exchange(&mut self, ctx: &mut ReadContext<'_>) {
+        if !self.is_empty() || ctx.coordinator.has_bundles() {
+            self.send_and_serve(ctx);
+        }
+    }
+
+    #[inline(never)]
+    fn send_and_serve(&mut self, ctx: &mut ReadContext<'_>) {
+        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.env.routing, &ctx.env.outbox) {
+            match to == ctx.env.outbox.coordinator() {
+                true => self.queue(to, bundle),
+                false => ctx.env.outbox.send(to.node(), Message::ReadBundle(bundle)),
+            }
+        }
+        prefetch_bundles(ctx.env, &self.0);
+        self.0.drain(..).for_each(|(from, bundle)| serve(ctx, from, bundle));
+    }
+}
+
+fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
+    let ReadBundle { incarnation, kind, at, deadline_ms, parts } = bundle;
+    let (now, min_expiry_time_ms) = (ctx.env.now, at.wall_ms());
+    // A direct read evaluates expiry by the clock, which rejects a time that is too far ahead.
+    let may_be_direct =
+        ctx.env.clock.merge_session(at, now.wall_ms) && ctx.env.config.fast_paths.has(FastPath::DirectReads);
+    let mut reply =
+        BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
+    let mut room_bytes = MAX_BUNDLE_BYTES;
+    for BundlePart { id, group, keys } in parts {
+        let read = kind.read(keys);
+        if may_be_direct && let Some(found) = ctx.read_as_leader(group, &read) {
+            if let Some(found) = add(&mut reply, &mut room_bytes, id, found) {
+                ctx.env.outbox.answer(from, read_reply(incarnation, id, found));
+            }
+        } else if ctx.env.layout.has(group) {
+            reached(Mark::BundlePartWaits);
+            let deadline = now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS));
+            let read = PendingRead::new(from, incarnation, id, deadline, read);
+            forwarded_read(ctx.env, group, PendingRead { min_expiry_time_ms, ..read });
+        } else {
+            // The sender did not know how many workers this node has.
+            let demand = ReadRequirement::EverythingAt { after_write: 0, dots: Dots::NONE, at };
+            let message = Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read };
+            ctx.env.outbox.post(ctx.env.layout.core_of(group), WorkerMessage::Message(from, message));
+        }
+    }
+    if !reply.parts.is_empty() {
+        ctx.env.outbox.answer(from, Message::BundleReply(reply));
+    }
+}
+
+/// Adds the result of a part. Returns it instead if it is an error or does not fit.
+fn add(
+    to: &mut BundleReply,
+    room_bytes: &mut usize,
+    id: u64,
+    found: DirectReadResult,
+) -> Option<DirectReadResult> {
+    let take_room = |room: usize, value: &Reply| match value {
+        Reply::Bulk(bytes) => room.checked_sub(bytes.len()),
+        Reply::Nil => Some(room),
+        _ => None,
+    };
+    let fits = match &found.reply {
+        Reply::Int(count) => u32::try_from(*count).ok().zip(Some(*room_bytes)),
+        Reply::Array(values) => {
+            u32::try_from(values.len()).ok().zip(values.iter().try_fold(*room_bytes, take_room))
+        }
+        _ => None,
+    };
+    let Some((count, left_bytes)) = fits else { return Some(found) };
+    *room_bytes = left_bytes;
+    let DirectReadResult { reply, certificate, session: seen, lookups, .. } = found;
+    to.parts.push(PartResult { id, count, seen, as_of: certificate.as_of, lookups });
+    if let Reply::Array(values) = reply {
+        to.values.extend(
+            values.into_iter().map(|it| if let Reply::Bulk(bytes) = it { Some(bytes) } else { None }),
+        );
+    }
+    None
+}
