@@ -29,12 +29,14 @@ from .applications import applications
 from .bigset import bigset
 from .cache import cache
 from .costs import background, idle, size
+from .counts import counts, shards
 from .cpu import cpu
 from .disk import disk
 from .encryption import encryption
 from .failover import failover
 from .levels import levels
 from .limit import limit
+from .loads import LOADS
 from .measuring import bench, sync_us, table
 from .memory import memory
 from .overload import overload
@@ -45,21 +47,6 @@ from .regions import regions
 from .shapes import add_shape_arguments
 from .transactions import add_arguments, transactions
 from .watches import watches
-
-# The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
-LOADS = [
-    ("SET, 1", "put -c 1", None),
-    ("SET, 64", "put", None),
-    ("SET, 256", "put -c 256", None),
-    ("SET, 64, pipeline 16", "put --pipeline 16", None),
-    ("GET, 64", "get", None),
-    ("GET, 64, follows slots", "get --follow-slots", "GET, 64"),
-    ("GET, 64, eventual", "get --consistency eventual", "GET, 64"),
-    ("GET, 64, pipeline 16", "get --pipeline 16", None),
-    ("GET, 64, pipeline 16, follows slots", "get --pipeline 16 --follow-slots", "GET, 64, pipeline 16"),
-    ("SET, 64, eventual", "put --consistency eventual", "SET, 64"),
-    ("SET, 64, 4 KiB", "put --value-size 4096 --keys 10000", None),
-]
 
 
 def speed(options):
@@ -123,17 +110,17 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` and `regions` (need root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `counts`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `encryption`, `cache` and `cores` counts")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `counts`, `shards`, `encryption`, `cache` and `cores` runs")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     add_arguments(parser)
@@ -143,7 +130,7 @@ def main():
         options.runs, options.keys, options.span = 1, 1000, "200ms"
     unwind_on_sigterm()
     options.before = {"before" if len(options.before) == 1 else os.path.relpath(binary): binary for binary in options.before}
-    for program in (options.quartet, "redis-server", "redis-cli", "curl"):
+    for program in (options.quartet, "redis-server", "redis-cli", "redis-benchmark", "curl"):
         if not shutil.which(program):
             parser.error(f"{program} is missing: see docs/reference/benchmarks.md")
     raise_file_limit()

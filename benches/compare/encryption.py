@@ -9,7 +9,7 @@ from pathlib import Path
 from statistics import median
 
 from . import stores
-from .measuring import bench, table
+from .measuring import bench, median_and_range, table
 
 LOADS = [
     ("SET, 1", "put -c 1"),
@@ -60,7 +60,6 @@ def encryption(options: argparse.Namespace) -> None:
             ]
             row: list[object] = [name, median(run["plain"]["rate"] for run in runs)]
             for who, base in RATIOS:
-                ratios = [run[who]["rate"] / run[base]["rate"] for run in runs]
-                row.append(f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+                row.append(median_and_range([run[who]["rate"] / run[base]["rate"] for run in runs]))
             rows.append(row)
     table(["load, connections", "plain ops/s", *(f"{who}, × {base}" for who, base in RATIOS)], rows)

@@ -19,6 +19,10 @@ def table(head, rows):
     print(flush=True)
 
 
+def median_and_range(ratios):
+    return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+
+
 def pick(options, full, quick):
     return quick if options.quick else full
 

@@ -21,7 +21,7 @@ Row = TypeVar("Row", bound=Named)
 
 def add_shape_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--scale", default=1.0, type=float, help="multiplies the amount of data of `memory` and `limit`")
-    parser.add_argument("--only", default="", type=re.compile, help="a regular expression that selects rows of `memory`, `cpu` and `limit`")
+    parser.add_argument("--only", default="", type=re.compile, help="a regular expression that selects rows of `counts`, `shards`, `memory`, `cpu` and `limit`")
 
 
 def scale(options: argparse.Namespace) -> float:

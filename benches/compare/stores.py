@@ -61,6 +61,7 @@ class Store:
     def __init__(self, kind, ports, processes, data_dir):
         self.kind, self.ports, self.processes, self.data_dir = kind, ports, processes, data_dir
         self.flags = []
+        self.cluster: Cluster | None = None
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
     def cpu_s(self):
@@ -115,7 +116,7 @@ def quartet(binary, shards=32, count=3, flags="", first_node=0, standalone=False
         return leaders and all(leaders) and (count != 3 or all(leaders.count(node) >= shards // 3 for node in (1, 2, 3)))
 
     with ExitStack() as stack, running("quartet", ports, []) as store:
-        cluster = Cluster(stack, DATA_ROOT, limit_s=120)
+        store.cluster = cluster = Cluster(stack, DATA_ROOT, limit_s=120)
         for port in ports:
             options = f"--shards {shards} {flags}" + f" --standalone-port {standalone_port(port)}" * standalone
             cluster.define(*shlex.split(options), binary=binary, ports=range(port, port + 3), environment=CORES, wrapper=wrapper)

@@ -62,6 +62,9 @@ class Cluster:
         """A new cluster can be ready before it has switched to its peer protocol."""
         self.wait_for_all(f"protocol {version}", lambda status: status["ready"] and status["protocol"] == version, *nodes)
 
+    def wait_for_newest_protocol(self) -> None:
+        self.wait_for_all("the newest protocol", lambda status: all(it["newest_protocol"] == status["protocol"] for it in status["nodes"]))
+
     def wait_for_replicas(self) -> None:
         """Waits until all replicas have applied what any has now."""
         goals = dict(sorted(pair for node in self.nodes for pair in node.applied().items()))
@@ -106,5 +109,5 @@ def start_cluster(options: Sequence[str], on_disk: bool = False, **settings: Any
         for line in options:
             cluster.define("--allow-faults", *shlex.split(line), **settings)
         cluster.bootstrap()
-        cluster.wait_for_all("the newest protocol", lambda status: all(it["newest_protocol"] == status["protocol"] for it in status["nodes"]))
+        cluster.wait_for_newest_protocol()
         yield cluster
