@@ -22,7 +22,8 @@ use std::rc::Rc;
 use worker::io::Input;
 use worker::limits::MAX_BUNDLE_BYTES;
 
-const KEYS: &str = "a b c d e f g h i j k l m n o p a";
+/// They cover all of twelve shards.
+const KEYS: &str = "a b c d e f g k d0 d3 c0 b9 b8 c1 d2 d1 a";
 
 fn parse(line: &str) -> Request {
     proto::commands::parse_request(&words(line)).expect(line).request
@@ -79,7 +80,7 @@ fn send_delayed(cluster: &mut Cluster, line: &str) -> (u64, (usize, Input)) {
 fn filled(mut cluster: Cluster) -> Cluster {
     (0..3).for_each(|at| cluster.start(at));
     let mut cluster = cluster.upgraded();
-    for line in ["MSET a 1 c 3 d 4 g 7 h 8 p 16", "RPUSH e x", "DEL d", "SET k 11"] {
+    for line in ["MSET a 1 c 3 d 4 g 7 d0 8 d3 9 c0 10", "RPUSH e x", "DEL d", "SET k 11"] {
         cluster.call(CLIENT, line);
     }
     cluster.pass(1_000);
@@ -121,7 +122,7 @@ fn a_part_without_a_lease_waits_at_its_leader_and_is_not_sent_again() {
     let mut cluster = filled(Cluster::stopped(3, 12));
     for line in ["MGET", "EXISTS"].map(|name| format!("{name} {KEYS}")) {
         cluster.pass(1_000);
-        cluster.call(B, "MGET a c g p");
+        cluster.call(B, "MGET a c d0 c0");
         let resent = counter(&mut cluster, is_single_read);
         marks::take();
         let unbundled = effects(&mut cluster, &line, false);
