@@ -48,7 +48,8 @@ type W = Word;
 type Fifteen<Rest> = (W, W, W, W, W, W, W, W, W, W, W, W, W, W, W, Rest);
 pub(crate) type Arguments = Fifteen<Fifteen<MultiValue>>;
 
-fn split<Rest>(words: Fifteen<Rest>) -> ([Word; 15], Rest) {
+/// Borrows the words, because moving them all would copy a kilobyte for each call.
+fn split<Rest>(words: &mut Fifteen<Rest>) -> ([&mut Word; 15], &mut Rest) {
     let (a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, rest) = words;
     ([a, b, c, d, e, f, g, h, i, j, k, l, m, n, o], rest)
 }
@@ -104,11 +105,12 @@ impl SpareStack {
 }
 
 /// Converts the arguments to a command line, or returns the error reply if they are invalid.
-pub(crate) fn of(arguments: Arguments, meter: &Meter) -> mlua::Result<Result<Vec<Bytes>, Reply>> {
+pub(crate) fn of(arguments: &mut Arguments, meter: &Meter) -> mlua::Result<Result<Vec<Bytes>, Reply>> {
     let (first, rest) = split(arguments);
     let (second, rest) = split(rest);
     let (mut words, mut total_bytes) = (Vec::new(), 0);
-    for word in first.into_iter().chain(second).chain(rest.into_iter().map(Word::Other)) {
+    let converted = first.into_iter().chain(second).map(|word| std::mem::replace(word, Word::Missing));
+    for word in converted.chain(rest.drain(..).map(Word::Other)) {
         let word = match word {
             Word::Missing => break,
             Word::Copied(bytes) => bytes,

@@ -13,7 +13,7 @@ use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Script};
 use proto::script_header::{CALL_OPTION, FLAGS, Header};
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The start of the error of a script that does not compile.
@@ -29,8 +29,9 @@ pub(crate) struct Machine {
     run: Function,
     /// `compile` of `metered.lua`.
     compile: Function,
-    /// Compiled scripts by their text. mlua has room for only 8,000 `Function` handles.
-    compiled: HashMap<Bytes, RegistryKey>,
+    /// Compiled scripts by their text, which is faster to compare than to hash. mlua has room for
+    /// only 8,000 `Function` handles.
+    compiled: BTreeMap<Bytes, RegistryKey>,
     compiled_bytes: usize,
     meter: Arc<Meter>,
     heap: Arc<Heap>,
@@ -66,7 +67,7 @@ impl Machine {
             lua,
             run,
             compile,
-            compiled: HashMap::new(),
+            compiled: BTreeMap::new(),
             compiled_bytes: 0,
             meter,
             heap,
@@ -131,9 +132,9 @@ impl Machine {
         let data = &RefCell::new(data);
         let (is_ok, result, line): (bool, Value, Option<usize>) = lua.scope(|scope| {
             let command = |is_protected: bool| {
-                scope.create_function(move |lua, arguments: arguments::Arguments| {
+                scope.create_function(move |lua, mut arguments: arguments::Arguments| {
                     session
-                        .call((lua, meter, spare), *data.borrow_mut(), arguments, is_protected)
+                        .call((lua, meter, spare), *data.borrow_mut(), &mut arguments, is_protected)
                         .map_err(|error| errors::raised(lua, meter, error))
                 })
             };

@@ -69,7 +69,7 @@ impl Session {
         &self,
         (lua, meter, spare): (&Lua, &Meter, &SpareStack),
         data: &mut dyn Data,
-        arguments: arguments::Arguments,
+        arguments: &mut arguments::Arguments,
         is_protected: bool,
     ) -> mlua::Result<Value> {
         if self.is_loading.load(Relaxed) {
@@ -77,7 +77,7 @@ impl Session {
             return Err(Error::runtime(format!("redis.{name} can only be called inside a function")));
         }
         meter.spend(COMMAND_UNITS)?;
-        let fills_stack = arguments::fill_stack(&arguments);
+        let fills_stack = arguments::fill_stack(arguments);
         let reply = match arguments::of(arguments, meter)? {
             Ok(words) => {
                 *data.budget() = meter.get();
