@@ -101,10 +101,10 @@ class Contestant:
         else:
             requests, rate = self._redis_benchmark(load, port)
         after = self._kernel_counters() | self._metrics()
-        if not requests:
+        if not requests and not self._options.quick:
             raise SystemExit(f"no request of '{load.name}' completed; raise --span")
         self._cluster.converge()
-        return Burst(rate, {name: (after[name] - before[name]) / requests for name in before})
+        return Burst(rate, {name: (after[name] - before[name]) / max(requests, 1) for name in before})
 
     def _bench(self, words: str) -> tuple[int, float]:
         keys = "" if "--keys" in words else f"--keys {self._keys}"
