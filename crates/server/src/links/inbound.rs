@@ -85,7 +85,9 @@ impl Links {
     }
 
     pub(super) fn turn_accepted(&mut self, at: usize, now: Mono, scratch: &mut [u8]) {
-        let Some(mut link) = self.accepted[at].take() else { return };
+        // In most turns, a link has no input and stays open.
+        let needs_turn = |link: &mut Accepted| link.is_readable || link.tick(now).is_err();
+        let Some(mut link) = self.accepted[at].take_if(needs_turn) else { return };
         let mut joined = None;
         let mut from = link.peer.as_ref().map(|hello| hello.node);
         let mut speaks = link.peer.as_ref().map(|hello| hello.initial_version());

@@ -102,6 +102,8 @@ impl Links {
                     result = Err(LinkError::Broken(why.into()));
                 }
             }
+        } else {
+            return;
         }
         self.settle(at, result, now);
     }
