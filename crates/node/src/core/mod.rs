@@ -296,20 +296,9 @@ impl Core {
             if self.sequencer.is_active() {
                 moved |= self.with_sequencer(Sequencer::advance);
             }
-            prefetch_committed(&self.env);
-            self.timers.mark_active(&self.env.dirty);
-            for id in std::mem::take(&mut self.env.dirty) {
+            if !self.env.dirty.is_empty() {
                 moved = true;
-                self.pump(id);
-                if !self.watch_sources.is_empty() {
-                    serve_pulls(&mut self.env, &mut self.watch_sources, id);
-                }
-                if self.tentative.is_busy_with(id) {
-                    self.with_tentative(|tentative, ctx| {
-                        tentative.tentative_applied(ctx, id);
-                        tentative.serve_weak(ctx, id);
-                    });
-                }
+                self.pump_dirty();
             }
             self.begin_received_snapshots();
             moved |= self.coordinator.resume(&self.env.routing);
@@ -351,6 +340,24 @@ impl Core {
             && let Some(ops) = self.env.log.owned_mut().maintenance()
         {
             self.env.job(Lane::Bulk, ops, Purpose::LogMaintenance);
+        }
+    }
+
+    /// Pumps each dirty group once, and serves the watches and weak requests that wait at it.
+    fn pump_dirty(&mut self) {
+        prefetch_committed(&self.env);
+        self.timers.mark_active(&self.env.dirty);
+        for id in std::mem::take(&mut self.env.dirty) {
+            self.pump(id);
+            if !self.watch_sources.is_empty() {
+                serve_pulls(&mut self.env, &mut self.watch_sources, id);
+            }
+            if self.tentative.is_busy_with(id) {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.tentative_applied(ctx, id);
+                    tentative.serve_weak(ctx, id);
+                });
+            }
         }
     }
 
