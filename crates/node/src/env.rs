@@ -69,6 +69,14 @@ pub(crate) struct Env {
 }
 
 impl Env {
+    /// A frame of this peer has arrived, so it is neither silent nor overdue.
+    #[inline]
+    pub(crate) fn peer_responds(&mut self, node: NodeId) {
+        if self.peers.frame_received(node, self.now.mono, &mut self.events) || self.outbox.has_overdue() {
+            self.outbox.set_silent(node, false);
+        }
+    }
+
     /// The last announcement of a peer, unless it is silent.
     pub(crate) fn announcement_of(&self, node: NodeId) -> Option<&Announce> {
         self.peers.get(node, self.now.mono).filter(|(_, is_silent, _)| !is_silent).map(|(.., it)| it)

@@ -94,11 +94,8 @@ impl Core {
     /// At the first worker, counts a report as a frame from this peer.
     fn heard_from(&mut self, node: NodeId) {
         if self.env.layout.is_first() {
-            let now = self.env.now.mono;
-            self.mesh.frame_received(node, now);
-            if self.env.peers.frame_received(node, now, &mut self.env.events) {
-                self.env.outbox.set_silent(node, false);
-            }
+            self.mesh.frame_received(node, self.env.now.mono);
+            self.env.peer_responds(node);
         }
     }
 

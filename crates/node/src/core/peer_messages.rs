@@ -63,9 +63,7 @@ impl Core {
         if self.env.layout.is_first() {
             self.mesh.frame_received(from, self.env.now.mono);
             self.env.outbox.set_last_core(source, frame.cores.last);
-            if self.env.peers.frame_received(source, self.env.now.mono, &mut self.env.events) {
-                self.env.outbox.set_silent(source, false);
-            }
+            self.env.peer_responds(source);
         }
         let sender = CoordinatorId::of(source, frame.cores.source);
         loop {

@@ -19,7 +19,14 @@ impl Outbox {
             self.routes.silent.insert(node);
         } else {
             self.routes.silent.remove(&node);
+            self.routes.overdue.remove(&node);
         }
+    }
+
+    /// Whether any peer will soon count as silent.
+    #[inline]
+    pub fn has_overdue(&self) -> bool {
+        !self.routes.overdue.is_empty()
     }
 
     /// A peer has announced whether it is stopping.
