@@ -7,6 +7,12 @@ pub(crate) fn resident() -> Resident {
     parsed(&std::fs::read_to_string("/proc/self/status").unwrap_or_default())
 }
 
+/// The resident memory without the program's own pages, which grow as more of its code runs.
+pub(crate) fn anonymous_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    bytes_of("VmRSS:", &status).saturating_sub(bytes_of("RssFile:", &status))
+}
+
 /// Stops or resumes the creation of transparent huge pages. Returns whether that changed anything.
 #[cfg(target_os = "linux")]
 pub(crate) fn allow_huge_pages(allows: bool) -> bool {

@@ -1,6 +1,6 @@
 //! Returns freed memory to the operating system.
 //!
-//! Once a second, each worker compares the resident memory of the process with the size of the
+//! Once a second, each worker compares the anonymous memory of the process with the size of the
 //! node's data. If it is much larger, and something has changed since the last pass, the worker
 //! compacts its shards in short steps (`node::compaction`).
 //!
@@ -46,7 +46,7 @@ pub(crate) fn passes() -> u64 {
 struct Trigger {
     /// The most data since the last pass began.
     most_data_bytes: u64,
-    /// The least unused memory since then, or since the first check. It includes the program.
+    /// The least unused memory since then, or since the first check.
     least_unused_bytes: Option<u64>,
     /// The data when it began, and at the last check.
     first_data_bytes: u64,
@@ -59,7 +59,7 @@ impl Trigger {
     fn check(&mut self, now: Mono, resident_bytes: u64, data_bytes: u64) -> bool {
         let unused_bytes = resident_bytes.saturating_sub(data_bytes);
         self.most_data_bytes = self.most_data_bytes.max(data_bytes);
-        // Loading data leaves gaps too, so only part of a first reading counts as the program.
+        // Loading data leaves gaps too, so only part of a first reading counts as buffers.
         let least_unused_bytes = self.least_unused_bytes.unwrap_or(OVERHEAD_BYTES).min(unused_bytes);
         self.least_unused_bytes = Some(least_unused_bytes);
         let has_rested = |rest: Duration| self.last_pass_ended.is_none_or(|ended| now - ended >= rest);
@@ -122,7 +122,7 @@ impl Compactor {
         let change = own_bytes.wrapping_sub(std::mem::replace(&mut self.data_bytes, own_bytes));
         let data_bytes = DATA_BYTES.fetch_add(change, Relaxed).wrapping_add(change);
         let most_data_bytes = self.trigger.most_data_bytes.max(data_bytes);
-        let is_due = self.trigger.check(now, memory::resident().now_bytes, data_bytes);
+        let is_due = self.trigger.check(now, memory::anonymous_bytes(), data_bytes);
         if is_due && memory::allow_huge_pages(false) {
             HUGE_PAGES_FROM_BYTES.store(most_data_bytes + most_data_bytes / 8 + OVERHEAD_BYTES, Relaxed);
         } else if data_bytes >= HUGE_PAGES_FROM_BYTES.load(Relaxed) {
@@ -155,8 +155,8 @@ mod tests {
     }
 
     #[test]
-    fn the_program_and_its_buffers_cause_no_pass() {
-        let (empty, loaded) = ([(24, 0); 3], [(65, 15); 100]);
+    fn the_buffers_of_a_first_load_cause_no_pass() {
+        let (empty, loaded) = ([(17, 0); 3], [(49, 14); 100]);
         assert_eq!(passes_during(empty.into_iter().chain(loaded)), [0; 0]);
     }
 
