@@ -208,17 +208,15 @@ pub struct Group {
     led: Option<Term>,
 }
 
-/// The most urgent work that a pump has queued for the WAL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Logged {
-    /// Nothing.
-    Nothing,
-    /// Work for which no client or peer waits.
-    Deferred,
-    /// Work for which a client or a peer waits.
-    Awaited,
-    /// Work that already stands for many requests, and so does not wait for more.
-    Urgent,
+/// What a pump has queued for the WAL.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Logged {
+    /// Whether it has queued anything.
+    pub has_records: bool,
+    /// The writes, votes and other records for which a client or a peer waits.
+    pub waiters: usize,
+    /// Whether an entry already stands for many requests, and so does not wait for more.
+    pub is_urgent: bool,
 }
 
 impl Group {
@@ -388,10 +386,9 @@ impl Group {
         }
     }
 
-    /// Does everything that can be done now. Returns the most urgent work that was queued for the
-    /// WAL.
+    /// Does everything that can be done now. Returns what was queued for the WAL.
     pub fn pump(&mut self, ctx: &mut GroupContext<'_>) -> Logged {
-        let mut logged = Logged::Nothing;
+        let mut logged = Logged::default();
         loop {
             self.notice_leadership(ctx);
             self.answer_safe_reads(ctx);
@@ -410,7 +407,8 @@ impl Group {
                 };
                 worked = self.replica.take_work(may_stream, &mut work);
                 if worked {
-                    logged = logged.max(self.execute_work(&mut work, ctx));
+                    self.count_waiters(&work, &mut logged);
+                    self.execute_work(&mut work, ctx);
                 }
             }
             worked |= self.answer_reads(ctx);

@@ -10,9 +10,10 @@ use crate::{Group, GroupContext, Logged};
 use consensus::{Acknowledgement, LibraryWork, Work};
 use instruments::Planted;
 use proto::abridged::{abridge, may_abridge};
+use proto::entry_run::count_awaited;
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
-use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
+use proto::peer::{ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
 use storage::log::{HardState, Record};
 use worker::disk::SharedLog;
 
@@ -28,8 +29,8 @@ pub(super) struct Unpersisted {
 }
 
 impl Group {
-    pub(super) fn execute_work(&mut self, work: &mut Work, ctx: &mut GroupContext<'_>) -> Logged {
-        let (needs_log, logged) = (work.needs_log(), self.urgency(work));
+    pub(super) fn execute_work(&mut self, work: &mut Work, ctx: &mut GroupContext<'_>) {
+        let needs_log = work.needs_log();
         let reads = match &mut work.library {
             Some(library) => self.begin_library_work(library, needs_log, ctx),
             None => Vec::new(),
@@ -80,7 +81,6 @@ impl Group {
             let term = self.view().term;
             self.leader_state.reads.proven(round, index, term, ctx.lease);
         }
-        logged
     }
 
     /// Logs the applied index as committed, unless the WAL already says so. Usually the commit
@@ -126,23 +126,25 @@ impl Group {
         std::mem::take(&mut work.reads)
     }
 
-    /// How urgent it is to write this work to the log. Peers wait for votes, terms and snapshots,
-    /// and clients mostly for entries.
-    fn urgency(&self, work: &Work) -> Logged {
-        let Some(state) = work.hard_state else { return Logged::Nothing };
+    /// Adds what this work will queue for the WAL. Peers wait for votes, terms and snapshots, and
+    /// clients for most entries.
+    pub(super) fn count_waiters(&self, work: &Work, logged: &mut Logged) {
+        let Some(state) = work.hard_state else { return };
+        logged.has_records = true;
         if work.entries.is_empty() {
-            return Logged::Awaited;
+            logged.waiters += 1;
+            return;
         }
-        let of_entry = |entry: &ConsensusEntry| match entry.kind {
-            EntryKind::Normal if LogEntry::is_background(&entry.data) => Logged::Deferred,
-            EntryKind::Normal if LogEntry::is_urgent(&entry.data) => Logged::Urgent,
-            _ => Logged::Awaited,
-        };
+        let mut waiters = 0;
+        for entry in self.replica.entries(work.entries.clone()) {
+            let is_normal = entry.kind == EntryKind::Normal;
+            waiters += if is_normal { count_awaited(&entry.data) } else { 1 };
+            logged.is_urgent |= is_normal && LogEntry::is_urgent(&entry.data);
+        }
         let known = &self.durable_hard_state;
         let has_only_entries =
             (state.term, state.vote) == (known.term, known.vote) && work.restore().is_none();
-        let least = if has_only_entries { Logged::Deferred } else { Logged::Awaited };
-        self.replica.entries(work.entries.clone()).map(of_entry).fold(least, Logged::max)
+        logged.waiters += waiters.max(usize::from(!has_only_entries));
     }
 
     /// Whether a message may be sent before earlier work is durable. A heartbeat response promises

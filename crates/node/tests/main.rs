@@ -27,6 +27,7 @@ mod field_expiry;
 mod flushes;
 mod forced_recovery;
 mod four_levels;
+mod group_commit;
 mod hints;
 mod keyspace_notifications;
 mod lagging_replicas;

@@ -116,6 +116,12 @@ pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
     })
 }
 
+/// The number of entries in the data of a Raft entry that a client waits for.
+#[inline]
+pub fn count_awaited(data: &[u8]) -> usize {
+    parts(data).filter(|part| !LogEntry::is_background(part)).count()
+}
+
 /// The keys of the strong writes, found without decoding them. Nearly all writes begin with their
 /// key; for the others these are any bytes, so they serve only as a hint.
 pub fn likely_keys(data: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -69,11 +69,11 @@ impl Core {
                     self.shutdown.abort(env, last)
                 }
                 WorkerMessage::Output(output) => env.out.push(output),
-                WorkerMessage::Records { records, awaited, answers, is_urgent } => {
+                WorkerMessage::Records { records, waiters, is_urgent } => {
                     if is_urgent {
                         self.wal.hurry();
                     }
-                    self.wal.take_records(env, from, records, awaited, answers)
+                    self.wal.take_records(env, from, records, waiters)
                 }
                 WorkerMessage::Report(report) => {
                     if self.siblings.record_report(from, report) {

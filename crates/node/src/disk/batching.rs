@@ -2,7 +2,7 @@
 //! load, and later if nothing waits for it.
 //!
 //! An fsync costs about the same however much it covers, so a busy node gains if each one serves
-//! more writes. The *waiters* of a batch are the groups with entries for which a client or a peer
+//! more writes. The *waiters* of a batch are the logged writes for which a client or a peer
 //! waits, and the tentative writes that this node has accepted. The next batch is delayed a little
 //! for each waiter that the last one had, and is sealed as soon as it has as many. So concurrent
 //! clients come to share fsyncs, and a node with one client never waits.

@@ -52,8 +52,6 @@ struct Handovers {
     parts: VecDeque<Completion>,
     /// On the first worker: the number of queued record messages from each sibling.
     messages: SmallMap<CoreId, usize>,
-    /// The replies to tentative writes that wait for those records.
-    answers: usize,
 }
 
 /// Who waits for which WAL batch.
@@ -62,8 +60,8 @@ pub(crate) struct WalBatches {
     handovers: Handovers,
     /// The groups with records that are in no batch yet.
     unsealed: GroupSet,
-    /// Those of `unsealed` with entries that a client or a leader waits for.
-    awaited: GroupSet,
+    /// The waiters of those records, and of the siblings' queued records.
+    awaited: usize,
 }
 
 impl WalBatches {
@@ -75,15 +73,13 @@ impl WalBatches {
     /// Notes what a group has added to the next batch.
     #[inline]
     pub(crate) fn note_logged(&mut self, id: GroupId, logged: Logged) {
-        if logged != Logged::Nothing {
+        if logged.has_records {
             self.unsealed.insert(id);
         }
-        if logged == Logged::Urgent {
+        if logged.is_urgent {
             self.batching.hurry();
         }
-        if logged >= Logged::Awaited {
-            self.awaited.insert(id);
-        }
+        self.awaited += logged.waiters;
     }
 
     /// Lets the queued records be sealed without delay.
@@ -94,7 +90,6 @@ impl WalBatches {
     /// Forgets a group whose replica was removed.
     pub(crate) fn forget(&mut self, id: GroupId) {
         self.unsealed.remove(&id);
-        self.awaited.remove(&id);
     }
 
     /// When the queued records must be sealed, if they wait only for more writes.
@@ -104,10 +99,10 @@ impl WalBatches {
         waits.then(|| self.batching.deadline(self.waiters(tentative)))
     }
 
-    /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
-    /// tentative writes that this node has accepted.
+    /// The waiters of the next batch: records for which a client or a peer waits, and tentative
+    /// writes that this node has accepted.
     fn waiters(&self, tentative: &Tentative) -> usize {
-        self.awaited.len() + tentative.unsealed_replies() + self.handovers.answers
+        self.awaited + tentative.unsealed_replies()
     }
 
     /// Whether records are being written.
@@ -139,7 +134,7 @@ impl WalBatches {
         let before = log.statistics().bytes;
         let Some((number, ops)) = log.seal() else { return false };
         let bytes = log.statistics().bytes - before;
-        self.awaited = GroupSet::default();
+        self.awaited = 0;
         env.disk_health.sync_begins(env.now.mono);
         self.batching.sealed(env.now.mono, waiters);
         let (own, messages) =
@@ -149,29 +144,21 @@ impl WalBatches {
     }
 
     fn send_records(&mut self, env: &mut Env, tentative: &mut Tentative, snapshots: &mut Snapshots) {
-        let (awaited, answers) = (std::mem::take(&mut self.awaited), tentative.unsealed_replies());
+        let waiters = std::mem::take(&mut self.awaited) + tentative.unsealed_replies();
         let (records, is_urgent) = (env.log.take_records(), self.batching.take_urgency());
-        env.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, awaited, answers, is_urgent });
+        env.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, waiters, is_urgent });
         let part = self.close_part(env, tentative, snapshots);
         self.handovers.parts.push_back(part);
     }
 
     /// The first worker queues the records of a sibling.
-    pub(crate) fn take_records(
-        &mut self,
-        env: &mut Env,
-        from: CoreId,
-        records: Vec<Record>,
-        awaited: GroupSet,
-        answers: usize,
-    ) {
+    pub(crate) fn take_records(&mut self, env: &mut Env, from: CoreId, records: Vec<Record>, waiters: usize) {
         records.into_iter().for_each(|record| env.log.push_for(from, record));
         if env.config.planted.is(Planted::DurableWhenHandedOver) {
             return env.outbox.post(from, WorkerMessage::Durable(1));
         }
         *self.handovers.messages.entry(from).or_default() += 1;
-        self.handovers.answers += answers;
-        self.awaited.extend(awaited);
+        self.awaited += waiters;
     }
 
     fn close_part(

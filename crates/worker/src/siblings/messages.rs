@@ -17,7 +17,7 @@ use crate::siblings::ranks::Ranks;
 use crate::time::clock::Clock;
 use crate::time::cluster_time::ClusterTime;
 use bytes::Bytes;
-use maps::{GroupSet, SmallMap};
+use maps::SmallMap;
 use metadata::state::MetadataState;
 use proto::batch::BatchId;
 use proto::changed_keys::Change;
@@ -156,7 +156,7 @@ pub enum WorkerMessage {
     Output(Output),
     /// To the first worker: records for the next WAL batch, and their waiters
     /// (`node/disk/batching.rs`).
-    Records { records: Vec<Record>, awaited: GroupSet, answers: usize, is_urgent: bool },
+    Records { records: Vec<Record>, waiters: usize, is_urgent: bool },
     /// To the first worker: the sender's part of an announcement.
     Report(Report),
     /// To the next worker: a pending watermark that lacks its writes.
@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn a_frame_with_any_other_message_is_urgent() {
-        let some: GroupSet = [GroupId(900)].into_iter().collect();
+        let some: maps::GroupSet = [GroupId(900)].into_iter().collect();
         let (offers, ping) =
             (Message::Idle { leads: some.to_bits(), follows: some.to_bits() }, Message::Ping { sent_ns: 0 });
         let frames = [vec![offers.clone()], vec![offers, ping.clone()], vec![ping], vec![]].map(frame_of);
