@@ -4,6 +4,7 @@
 //! * `port`: the kinds of port. `accept`: admits or rejects clients. `rejected_client`: a client
 //!   that connects before the node has a frontend.
 //! * `queues`: the order in which connections are served. `parking`: commands that must wait.
+//! * `waves`: lets pipelined writes start together.
 //! * This file: the concurrency limit and load shedding. The limits of a single connection are in
 //!   `connection::pipeline`.
 //!
@@ -45,6 +46,7 @@ pub(super) mod parking;
 pub(super) mod port;
 pub(super) mod queues;
 pub(super) mod rejected_client;
+mod waves;
 
 use crate::limits::{MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_READ_AHEAD_BYTES};
 use proto::error::{ErrorKind, Failure};
@@ -53,6 +55,7 @@ use proto::level::Level;
 use proto::limits::{MAX_DEADLINE_MS, MAX_NODES};
 use proto::time::Mono;
 use std::time::Duration;
+use waves::Waves;
 use worker::limits::{DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS};
 
 /// Commands that one connection starts before the next is served.
@@ -63,6 +66,8 @@ pub(crate) const SKIPS_PER_COMMAND: usize = 32;
 pub(crate) const COMMANDS_PER_TURN: usize = 128;
 /// The same for connections that had nothing in flight.
 pub(crate) const IDLE_COMMANDS_PER_TURN: usize = 1_024;
+/// Further commands in a turn, for connections that add to a wave.
+pub(crate) const WAVE_COMMANDS_PER_TURN: usize = 128;
 
 /// The lowest limit. Below it, batches are so small that throughput drops for every client.
 const MIN_LIMIT: usize = 256;
@@ -102,6 +107,7 @@ fn add_kind(kinds: &mut Vec<KindLatency>, node: NodeId, took: Duration) {
 pub(crate) struct Admission {
     limit: usize,
     in_flight: usize,
+    waves: Waves,
     /// By row and level, one for each node that has served such a command.
     kinds: Vec<[Vec<KindLatency>; Level::ALL.len()]>,
     window_began: Mono,
@@ -121,6 +127,7 @@ impl Admission {
         Admission {
             limit: MIN_LIMIT,
             in_flight: 0,
+            waves: Waves::default(),
             kinds: vec![Default::default(); rows],
             window_began: Mono::default(),
             volume: Duration::ZERO,
@@ -130,20 +137,25 @@ impl Admission {
         }
     }
 
-    /// Whether the number of commands in flight is below the limit.
+    /// Whether a queued command may start.
     pub(crate) fn has_room(&self) -> bool {
-        self.in_flight < self.limit
+        self.in_flight < self.limit && self.waves.is_open(self.limit)
     }
 
     /// Whether a connection with `own` commands in flight, `counted` of them already accounted for,
     /// may start another.
     pub(crate) fn admits(&self, own: usize, counted: usize) -> bool {
-        own == 0 || self.in_flight + own - counted < self.limit
+        own == 0 || self.in_flight + own - counted < self.limit && self.waves.is_open(self.limit)
     }
 
     /// Updates a connection's commands in flight from `counted` to `own`.
     pub(crate) fn count(&mut self, own: usize, counted: usize) {
         self.in_flight = self.in_flight + own - counted;
+    }
+
+    /// The same for those that belong to a wave.
+    pub(crate) fn count_in_wave(&mut self, own: usize, counted: usize) {
+        self.waves.count(own, counted);
     }
 
     /// Records the latency of a command that `node` has served from its state.
@@ -167,8 +179,19 @@ impl Admission {
         self.batched = self.batched.saturating_add(1);
     }
 
-    /// Recomputes the limit if a window has passed. `has_queue`: commands wait for admission.
-    pub(crate) fn tick(&mut self, has_queue: bool, now: Mono) {
+    /// Precedes the commands of a turn. `has_queue`: commands wait for admission.
+    pub(crate) fn begin_turn(&mut self, has_queue: bool, now: Mono) {
+        self.tick(has_queue, now);
+        self.waves.begin_turn(self.limit, now);
+    }
+
+    /// Follows them.
+    pub(crate) fn end_turn(&mut self) {
+        self.waves.end_turn();
+    }
+
+    /// Recomputes the limit if a window has passed.
+    fn tick(&mut self, has_queue: bool, now: Mono) {
         let elapsed = now - self.window_began;
         if elapsed < WINDOW {
             return;
@@ -320,6 +343,16 @@ mod tests {
         assert!(!admission.has_room() && !admission.admits(3, 3) && !admission.admits(1, 0));
         admission.count(1, 3);
         assert!(admission.has_room() && admission.admits(1, 1) && !admission.admits(3, 1), "two more fit");
+    }
+
+    #[test]
+    fn only_pipelined_commands_wait_for_a_wave() {
+        let mut admission = Admission::new(1);
+        admission.count(MIN_LIMIT - 1, 0);
+        assert!(admission.has_room() && admission.admits(1, 1), "other commands delay no wave");
+        admission.count_in_wave(MIN_LIMIT - 2, 0);
+        assert!(!admission.has_room() && !admission.admits(1, 1));
+        assert!(admission.admits(0, 0));
     }
 
     #[test]

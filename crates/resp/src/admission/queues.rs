@@ -52,6 +52,10 @@ impl Queues {
         Some(connection)
     }
 
+    pub(crate) fn first(&self, lane: Lane) -> Option<ConnectionId> {
+        self.lanes[lane as usize].front().copied()
+    }
+
     pub(crate) fn len(&self, lane: Lane) -> usize {
         self.lanes[lane as usize].len()
     }

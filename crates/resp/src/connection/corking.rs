@@ -2,10 +2,11 @@
 //!
 //! Several shards complete the commands of a pipeline at different times. Writing each reply
 //! separately costs a system call and a packet on both sides, and makes a client that sends one
-//! command per reply send small packets too.
+//! command per reply send small packets too. Its writes then share fewer log entries.
 //!
 //! Invariant: a reply waits only for a command that arrived with its own, and for at most
-//! `MAX_CORK_DELAY`. A client that does not pipeline never waits here.
+//! `MAX_WAVE_CORK_DELAY`. Once a script, a blocking command or a read of a value is pending, it
+//! waits for at most `MAX_CORK_DELAY` more. A client that does not pipeline never waits here.
 //!
 //! `pipeline` keeps the replies in order.
 
@@ -18,6 +19,8 @@ use std::time::Duration;
 
 /// About the time of a durable write on a busy node.
 const MAX_CORK_DELAY: Duration = Duration::from_millis(2);
+/// About the time of a wave of pipelined writes on a saturated node.
+const MAX_WAVE_CORK_DELAY: Duration = Duration::from_millis(20);
 
 /// The corked connections, each with its deadline.
 #[derive(Debug, Default)]
@@ -26,17 +29,23 @@ pub(crate) struct Corks(Timers);
 impl Corks {
     /// Whether this connection's buffered replies should wait for more.
     pub(crate) fn holds(&mut self, connection: &mut Connection, now: Mono) -> bool {
-        let until = connection.corked_until.unwrap_or(now + MAX_CORK_DELAY);
+        let delay =
+            if connection.pipeline.has_only_small_replies() { MAX_WAVE_CORK_DELAY } else { MAX_CORK_DELAY };
+        let before = connection.corked_until;
+        let until = before.map_or(now + delay, |until| until.min(now + delay));
         let holds = (connection.pipeline.is_mid_batch()
             || connection.pipeline.is_empty() && connection.has_commands())
             && (1..MAX_CORKED_BYTES).contains(&connection.out.len_bytes())
             && now < until;
-        match (connection.corked_until.is_some(), holds) {
-            (false, true) => self.0.set(connection.id, until),
-            (true, false) => self.0.cancel(connection.id, until),
-            _ => {}
-        }
         connection.corked_until = holds.then_some(until);
+        if connection.corked_until != before {
+            if let Some(before) = before {
+                self.0.cancel(connection.id, before);
+            }
+            if holds {
+                self.0.set(connection.id, until);
+            }
+        }
         holds
     }
 
@@ -102,6 +111,21 @@ mod tests {
         complete(&mut connection, 2, Reply::OK);
         assert!(corks.holds(&mut connection, Mono(4) + MAX_CORK_DELAY));
         assert!(!corks.holds(&mut connection, Mono(5) + MAX_CORK_DELAY));
+    }
+
+    #[test]
+    fn replies_wait_longer_only_while_all_pending_replies_are_small() {
+        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1)]));
+        complete(&mut connection, 1, Reply::OK);
+        for (is_small, delay) in [(true, MAX_WAVE_CORK_DELAY), (false, MAX_CORK_DELAY)] {
+            let mut pending = Pending::new(Version::Resp2, Default::default(), 0, 0, Mono(1));
+            pending.has_small_reply = is_small;
+            connection.pipeline.push(pending);
+            assert!(corks.holds(&mut connection, Mono(5)));
+            assert_eq!(corks.next_deadline(), Some(Mono(5) + delay));
+        }
+        assert!(!corks.holds(&mut connection, Mono(5) + MAX_CORK_DELAY));
+        assert_eq!(corks.next_deadline(), None);
     }
 
     #[test]

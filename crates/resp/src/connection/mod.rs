@@ -111,6 +111,7 @@ pub(crate) struct Share {
     /// Without the messages that it shares with other connections.
     pub reply_bytes: usize,
     pub in_flight: usize,
+    pub in_wave: usize,
 }
 
 /// Whether one of a connection's own limits delayed its next command at the end of its last turn.
@@ -268,6 +269,7 @@ impl Connection {
             request_bytes: self.request_bytes(),
             reply_bytes: self.out.own_bytes() + self.pipeline.held_reply_bytes,
             in_flight: self.pipeline.in_flight,
+            in_wave: self.pipeline.in_wave(),
         };
         (share, std::mem::replace(&mut self.accounted, share))
     }

@@ -266,6 +266,17 @@ impl Pipeline {
         self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
     }
 
+    /// Whether all pending replies are small. That holds for most writes, but for no script,
+    /// blocking command or read of a value.
+    pub(crate) fn has_only_small_replies(&self) -> bool {
+        self.in_window == 0
+    }
+
+    /// If so, its commands in flight beyond the first. They delay the next wave of admission.
+    pub(crate) fn in_wave(&self) -> usize {
+        if self.has_only_small_replies() { self.in_flight.saturating_sub(1) } else { 0 }
+    }
+
     /// The command whose reply is sent next, with the protocol version of that reply.
     pub(crate) fn first(&self) -> Option<(RequestId, Version)> {
         self.waiting.front().map(|pending| (RequestId(self.first), pending.version))

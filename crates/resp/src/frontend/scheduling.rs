@@ -4,7 +4,8 @@
 
 use crate::admission::queues::Lane;
 use crate::admission::{
-    COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, read_ahead_bytes,
+    COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, WAVE_COMMANDS_PER_TURN,
+    read_ahead_bytes,
 };
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES, Share};
@@ -71,13 +72,15 @@ impl RespFrontend {
         if !self.setting_changes.is_empty() {
             self.poll_pending_settings(core, now);
         }
-        self.admission.tick(self.queues.len(Lane::Admission) > 0, now.mono);
+        self.admission.begin_turn(self.queues.len(Lane::Admission) > 0, now.mono);
         // These connections usually send one command each, and have their own quota.
         let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN };
         self.serve(Lane::Idle, &mut turn);
         turn.left = COMMANDS_PER_TURN;
         self.serve(Lane::Ready, &mut turn);
         self.serve(Lane::Admission, &mut turn);
+        self.fill_wave(&mut turn);
+        self.admission.end_turn();
         if !self.user_changes.is_empty() {
             for (caller, reply) in self.user_changes.poll(&self.shared.security, turn.core, now) {
                 self.reply_to(caller, reply, now.mono);
@@ -100,6 +103,24 @@ impl RespFrontend {
             if let Some(connection) = self.queues.pop(lane, &mut self.connections) {
                 self.visit(connection, turn);
             }
+        }
+    }
+
+    /// Serves the admission queue further, until a connection is next that would not add to the
+    /// wave. Its commands may run at once, and a longer turn would only delay other clients.
+    fn fill_wave(&mut self, turn: &mut Turn<'_>) {
+        turn.left += WAVE_COMMANDS_PER_TURN;
+        while turn.left > 0
+            && self.admission.has_room()
+            && let Some(next) = self.queues.first(Lane::Admission).and_then(|id| self.connections.get(id))
+            && next.pipeline().in_flight > 0
+            && next.pipeline().has_only_small_replies()
+            && let Some(connection) = self.queues.pop(Lane::Admission, &mut self.connections)
+        {
+            let left = turn.left;
+            self.visit(connection, turn);
+            // The loop must end even if the visits start nothing.
+            turn.left = turn.left.min(left - 1);
         }
     }
 
@@ -220,6 +241,7 @@ impl RespFrontend {
         self.shared.buffers.requests.count(now.request_bytes, before.request_bytes);
         self.shared.buffers.replies.count(now.reply_bytes, before.reply_bytes);
         self.admission.count(now.in_flight, before.in_flight);
+        self.admission.count_in_wave(now.in_wave, before.in_wave);
     }
 
     /// Lets the paused connections try their commands again, unless their clients have left.
