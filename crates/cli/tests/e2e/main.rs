@@ -78,6 +78,7 @@ mod transfer;
 mod transfer_formats;
 mod user_text;
 mod users;
+mod wal_writes;
 mod watch_faults;
 mod watches;
 mod weak_transactions;

@@ -3,6 +3,10 @@
 //! It is an advisory lock (`flock`) on a file named `lock`. The operating system releases it when
 //! the process exits, so a crash needs no cleanup. The file contains the holder's process id, which
 //! is only informational.
+//!
+//! A write through io_uring can outlive its process, and so this lock. The writer therefore also
+//! locks the WAL segment, which the kernel keeps open until the write ends. Taking the directory's
+//! lock waits for that, so that nothing reads or moves a segment that is still changing.
 
 use crate::disk::sync_dir;
 use crate::error::ServerError;
@@ -47,6 +51,9 @@ impl DataDirLock {
             Ok(()) => {
                 // Failing to write the process id, for example on a full disk, is not fatal.
                 let _untold = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
+                await_segments(dir).map_err(|error| {
+                    ServerError::new(format!("cannot lock the WAL in {}: {error}", dir.display()))
+                })?;
                 Ok(DataDirLock { _file: file })
             }
             Err(TryLockError::WouldBlock) => Err(ServerError::new(format!(
@@ -74,6 +81,26 @@ fn lock(file: &File) -> Result<(), TryLockError> {
         std::thread::sleep(RETRY_INTERVAL);
     }
     Err(TryLockError::WouldBlock)
+}
+
+/// Waits until no write of an earlier process is in flight.
+fn await_segments(dir: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.extension().is_none_or(|extension| extension != "seg") || !path.is_file() {
+            continue;
+        }
+        // Recovery reports an unreadable segment, and a rebuild must be able to set it aside.
+        let Ok(segment) = File::open(&path) else { continue };
+        match segment.try_lock_shared() {
+            Err(TryLockError::WouldBlock) => {
+                tracing::info!("waiting for the previous process's last write to {}", path.display());
+                segment.lock_shared()?;
+            }
+            result => result?,
+        }
+    }
+    Ok(())
 }
 
 /// Creates a directory with its parents, and fsyncs the parents. If a power failure lost the
@@ -146,6 +173,22 @@ mod tests {
         looking.join().expect("it ends");
         assert!(holder(dir.path()).is_some());
         drop(lock);
+    }
+
+    #[test]
+    fn a_start_waits_for_the_last_write_to_a_segment() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("log-0-00000000000000000001.seg");
+        let mut segment = File::create(&path).expect("created");
+        assert_eq!(storage::log::exists(&mut crate::disk::DataDirDisk::new(dir.path()), 0), Ok(true));
+        segment.lock().expect("locked");
+        let writer = std::thread::spawn(move || {
+            std::thread::sleep(Duration::from_millis(50));
+            segment.write_all(b"late").expect("written");
+        });
+        let _lock = DataDirLock::take(dir.path()).expect("no node uses the directory");
+        assert_eq!(std::fs::read(&path).expect("read"), b"late");
+        writer.join().expect("it ends");
     }
 
     #[test]

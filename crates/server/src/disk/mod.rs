@@ -19,13 +19,19 @@
 //! transfers leadership.
 
 pub(crate) mod lock;
+#[cfg(not(target_os = "linux"))]
+mod no_ring;
 pub mod private;
 pub mod rebuild;
 pub(crate) mod restore_target;
+#[cfg(target_os = "linux")]
+mod ring;
 pub(crate) mod threads;
 
 use crate::disk::lock::LOCK_FILE;
 use bytes::Bytes;
+#[cfg(not(target_os = "linux"))]
+use no_ring as ring;
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

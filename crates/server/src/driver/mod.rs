@@ -1,7 +1,7 @@
 //! The event loop of the first worker. Each turn reads all ready sockets, steps the core with the
 //! input, flushes the core once, submits its disk jobs, and writes all sockets.
 //!
-//! The loop never waits for the disk: it processes the next batch while an fsync is in flight. The
+//! The loop never waits for an fsync: it processes the next batch while one is in flight. The
 //! core makes all decisions; the driver only moves bytes and reads the clock. The other workers
 //! have their own threads (`workers`).
 //!
@@ -36,7 +36,7 @@ use not_ready::Unready;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use resp::FirstWorker;
-use runtime::{LINKS, RESP, Runtime, SIGNALS};
+use runtime::{LINKS, RESP, RING, Runtime, SIGNALS};
 use std::time::Duration;
 use worker::io::{Busy, Input, Output};
 
@@ -144,6 +144,7 @@ impl Driver {
         self.runtime.signals.end_at_once(false);
         self.worker.watched.attach();
         self.drain()?;
+        self.lanes.flush();
         self.first.await_users(&self.worker.core, self.runtime.clock.mono());
         loop {
             self.runtime.wait(self.poll_timeout())?;
@@ -177,6 +178,7 @@ impl Driver {
             if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
                 self.runtime.calls.log_unready();
             }
+            self.lanes.flush();
             self.worker.watched.end_turn();
             if self.is_over(now) {
                 break;
@@ -239,6 +241,8 @@ impl Driver {
                 self.runtime.links.ready(token, crate::os::readiness::of(event));
             } else if token == SIGNALS {
                 signals += self.runtime.signals.take();
+            } else if token == RING {
+                self.lanes.ring_ready();
             }
         }
         signals

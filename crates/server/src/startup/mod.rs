@@ -13,13 +13,14 @@ use crate::disk::threads::DiskThreads;
 use crate::disk::{DataDirDisk, rebuild};
 use crate::driver::Driver;
 use crate::driver::discovery::Discovery;
-use crate::driver::runtime::Runtime;
+use crate::driver::runtime::{RING, Runtime};
 use crate::error::ServerError;
 use crate::links::LocalIdentity;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
+use mio::Token;
 use node::Core;
 use proto::ids::{Incarnation, NodeId};
 use proto::level::Level;
@@ -101,7 +102,9 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata(), has_served);
-    let lanes = DiskThreads::start(runtime.conflicts.clone(), &runtime.waker).map_err(cannot_start)?;
+    let lanes =
+        DiskThreads::start(runtime.conflicts.clone(), &runtime.waker, runtime.poll.registry(), Token(RING))
+            .map_err(cannot_start)?;
     let cores =
         WorkerThreads::start(with_frontends(cores, &config, &runtime), &mut runtime).map_err(cannot_start)?;
     let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay)

@@ -87,12 +87,27 @@ impl LoopDisk {
         );
     }
 
+    /// Blocks all writes until the result is dropped.
+    pub(crate) fn freeze(&self) -> Frozen<'_> {
+        assert!(run("fsfreeze", &["-f".as_ref(), self.mount.as_os_str()]), "the file system freezes");
+        Frozen(self)
+    }
+
     /// Unmounts it. `false` if that fails.
     pub(crate) fn off(&self) -> bool {
         (0..200).any(|_| {
             std::thread::sleep(Duration::from_millis(50));
             run("umount", &[self.mount.as_os_str()])
         })
+    }
+}
+
+/// Thaws a file system when dropped.
+pub(crate) struct Frozen<'a>(&'a LoopDisk);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        run("fsfreeze", &["-u".as_ref(), self.0.mount.as_os_str()]);
     }
 }
 
