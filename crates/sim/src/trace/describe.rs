@@ -55,7 +55,7 @@ fn message(message: &Message) -> String {
             inner.index,
             inner.commit,
             inner.entries.len(),
-            if inner.reject && inner.kind != proto::peer::ConsensusKind::Append { " REJECT" } else { "" }
+            if inner.reject && inner.kind != ConsensusKind::Append { " REJECT" } else { "" }
         ),
         Message::ForwardWrite { group, forward } => format!("g{group} {name} {}", forward.position.number),
         Message::WriteReply { group, number, .. } => format!("g{group} {name} {number}"),

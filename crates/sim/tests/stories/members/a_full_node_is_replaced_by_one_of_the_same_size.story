@@ -9,6 +9,6 @@ await ready 4
 voters
 ---
 the memory of 1 is full
-the memory of 3 is full
 the memory of 2 is full
+the memory of 3 is full
 the metadata group is at 1 2 4; shards: 4 at 1, 4 at 2, 4 at 4

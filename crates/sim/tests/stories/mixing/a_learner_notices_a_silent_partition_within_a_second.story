@@ -15,3 +15,7 @@ forget to 4
 await resolved
 1: GET k
 ---
+learners: 1 at 4
+1: SET k strong → OK
+4: SET@eventual k weak → OK (tentative)
+1: GET k → "strong"
