@@ -67,7 +67,7 @@ pub(crate) const COMMANDS_PER_TURN: usize = 128;
 /// The same for connections that had nothing in flight.
 pub(crate) const IDLE_COMMANDS_PER_TURN: usize = 1_024;
 /// Further commands in a turn, for connections that add to a wave.
-pub(crate) const WAVE_COMMANDS_PER_TURN: usize = 128;
+pub(crate) const WAVE_COMMANDS_PER_TURN: usize = 256;
 
 /// The lowest limit. Below it, batches are so small that throughput drops for every client.
 const MIN_LIMIT: usize = 256;
@@ -139,13 +139,13 @@ impl Admission {
 
     /// Whether a queued command may start.
     pub(crate) fn has_room(&self) -> bool {
-        self.in_flight < self.limit && self.waves.is_open(self.limit)
+        self.waves.admits(self.in_flight, self.limit)
     }
 
     /// Whether a connection with `own` commands in flight, `counted` of them already accounted for,
     /// may start another.
     pub(crate) fn admits(&self, own: usize, counted: usize) -> bool {
-        own == 0 || self.in_flight + own - counted < self.limit && self.waves.is_open(self.limit)
+        own == 0 || self.waves.admits(self.in_flight + own - counted, self.limit)
     }
 
     /// Updates a connection's commands in flight from `counted` to `own`.

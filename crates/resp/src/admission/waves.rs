@@ -2,7 +2,8 @@
 //!
 //! If each reply made room for one more command, a busy worker would start a few commands per turn,
 //! each for another shard. So a turn starts pipelined commands only if a whole wave fits below the
-//! concurrency limit at its beginning. It may then fill the limit.
+//! concurrency limit at its beginning. It may then exceed the limit by up to half, because a wave
+//! drains before the next one starts: on average, no more commands are in flight.
 //!
 //! Only [`Pipeline::in_wave`](crate::connection::pipeline::Pipeline::in_wave) counts here. Blocked
 //! clients and those that do not pipeline therefore delay no wave, and wait for none.
@@ -13,7 +14,9 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// The room that a wave needs: several writes for each of the default 32 shards.
-const WAVE_COMMANDS: usize = 192;
+const WAVE_COMMANDS: usize = 172;
+/// The most commands by which a wave exceeds the limit.
+const MAX_EXCESS: usize = 128;
 /// The first turn after this time stops waiting for that room.
 const MAX_WAIT: Duration = Duration::from_millis(50);
 /// How often the wait is repeated. Otherwise a busy worker would never have that room again.
@@ -48,8 +51,14 @@ impl Waves {
         self.is_starting = false;
     }
 
+    /// Whether a pipelined command may start beside so many commands of all kinds.
+    pub(super) fn admits(&self, all_in_flight: usize, limit: usize) -> bool {
+        let excess = if self.is_starting { MAX_EXCESS.min(self.in_flight / 3) } else { 0 };
+        all_in_flight < limit + excess && self.is_open(limit)
+    }
+
     /// Whether pipelined commands may start in this turn, or between two turns in the next.
-    pub(super) fn is_open(&self, limit: usize) -> bool {
+    fn is_open(&self, limit: usize) -> bool {
         self.is_starting || self.is_overdue || self.fits(limit)
     }
 
@@ -80,6 +89,17 @@ mod tests {
         assert!(!waves.is_open(LIMIT));
         waves.count(50, 51);
         assert!(waves.is_open(LIMIT));
+    }
+
+    #[test]
+    fn only_a_starting_wave_exceeds_the_limit() {
+        let mut waves = Waves::default();
+        waves.begin_turn(256, Mono(0));
+        assert!(!waves.admits(256, 256), "these are reads");
+        waves.count(380, 0);
+        assert!(waves.admits(380, 256) && !waves.admits(384, 256));
+        waves.begin_turn(256, Mono(0) + MAX_WAIT);
+        assert!(!waves.admits(380, 256), "the writes are stalled");
     }
 
     #[test]
