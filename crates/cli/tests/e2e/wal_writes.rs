@@ -31,7 +31,11 @@ fn a_node_fsyncs_each_batch_where_seccomp_refuses_io_uring() {
 fn a_frozen_file_system_does_not_block_the_event_loop() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let disk = LoopDisk::make(dir.path());
-    let cluster = TestCluster::start_with(1, |plan| plan.data = disk.mount.join("cluster"));
+    // The node's log file stays outside, because writing a log line would block too.
+    let data = dir.path().join("cluster");
+    std::fs::create_dir(&data).expect("a directory");
+    std::os::unix::fs::symlink(&disk.mount, data.join("node-1")).expect("a link");
+    let cluster = TestCluster::start_with(1, |plan| plan.data = data);
     let mut writer = cluster.socket(1);
     writer.ok("SET key 1");
     let frozen = disk.freeze();
