@@ -24,6 +24,8 @@ const BUNDLE_REPLY: u8 = 68;
 /// The fields of a Raft message from `commit_term` to `context`. Only elections, rejections and
 /// read rounds use them.
 const UNUSED_FIELDS: [u8; 6] = [0; 6];
+/// The same fields of a commit notice, which sets only `reject`.
+const NOTICE_FIELDS: [u8; 6] = [0, 1, 0, 0, 0, 0];
 
 impl Wire for ForwardedWrite {
     #[inline]
@@ -156,6 +158,7 @@ pub(crate) fn put_consensus<'a>(
     message.commit.put(out);
     match (commit_term, reject, reject_hint, request_snapshot, priority, &context[..]) {
         (Term(0), false, LogIndex(0), LogIndex(0), 0, []) => out.extend_from_slice(&UNUSED_FIELDS),
+        (Term(0), true, LogIndex(0), LogIndex(0), 0, []) => out.extend_from_slice(&NOTICE_FIELDS),
         _ => put_derived(&(commit_term, reject, reject_hint, request_snapshot, priority, context), out),
     }
     (entries.len() as u64).put(out);
@@ -176,7 +179,11 @@ fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
     *input = ahead;
     let mut message = ConsensusMessage::new(kind, term, index, commit);
     message.log_term = log_term;
-    if !input.skip(UNUSED_FIELDS) {
+    if input.skip(UNUSED_FIELDS) {
+        // The new message already has them.
+    } else if input.skip(NOTICE_FIELDS) {
+        message.reject = true;
+    } else {
         let ConsensusMessage {
             commit_term, reject, reject_hint, request_snapshot, priority, context, ..
         } = &mut message;
