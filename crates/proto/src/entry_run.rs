@@ -151,12 +151,12 @@ pub(crate) fn parts(data: &[u8]) -> impl Iterator<Item = &[u8]> {
         if !is_run {
             return Some(bytes);
         }
-        let (entry, after) = bytes
-            .split_first_chunk::<LENGTH_BYTES>()
-            .and_then(|(length, bytes)| bytes.split_at_checked(u32::from_le_bytes(*length) as usize))
-            .unwrap_or_default();
-        rest = Some(after).filter(|after| !after.is_empty());
-        Some(entry)
+        let [a, b, c, d, bytes @ ..] = bytes else { return Some(&[]) };
+        let length = u32::from_le_bytes([*a, *b, *c, *d]) as usize;
+        if length < bytes.len() {
+            rest = Some(&bytes[length..]);
+        }
+        Some(bytes.get(..length).unwrap_or_default())
     })
 }
 
