@@ -34,6 +34,8 @@ use storage::disk::{DiskJob, DiskOp};
 const MAX_BATCH_BYTES: usize = 128 * 1024;
 /// The WAL's block size. A file system that needs more refuses the write.
 const ALIGNMENT_BYTES: usize = 4096;
+/// After this long, every turn looks for the result, so that a lost signal cannot stop the WAL.
+const OVERDUE: Duration = Duration::from_millis(10);
 /// In older kernels, a submission blocks while the file system is frozen.
 const MIN_KERNEL: [u32; 2] = [6, 12];
 
@@ -62,7 +64,10 @@ impl Ring {
         check_kernel(&rustix::system::uname().release().to_string_lossy())?;
         let event = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
         let mut builder = Proactor::builder();
-        builder.capacity(4).single_issuer(true).defer_taskrun(true).register_eventfd(event.as_raw_fd());
+        builder.capacity(4).single_issuer(true).register_eventfd(event.as_raw_fd());
+        // The kernel signals deferred work only if no other is waiting, and a finished write can
+        // leave some behind. With the flag, the next submission runs that first.
+        builder.defer_taskrun(true).taskrun_flag(true);
         // The check for the opcode hides the system's error, so the first attempt omits it.
         drop(builder.build()?);
         let mut proactor = builder.detect_opcode_support(OpCodeFlag::Write).build()?;
@@ -112,11 +117,11 @@ impl Ring {
         self.flight.is_some()
     }
 
-    /// The job whose write has ended. Makes no system call without an event.
+    /// The job whose write has ended. Without an event, it makes a system call only if the write is
+    /// overdue.
     pub(super) fn finished(&mut self) -> Option<(DiskJob, RingOutcome)> {
-        if !std::mem::take(&mut self.is_ready) || !self.is_busy() {
-            return None;
-        }
+        let is_ready = std::mem::take(&mut self.is_ready);
+        self.flight.as_ref().filter(|flight| is_ready || flight.begun.elapsed() > OVERDUE)?;
         // The write may still be running, so an error here cannot end it. If the error persists,
         // the core sees a stalled disk.
         if enter(&mut self.proactor).is_err() {

@@ -27,7 +27,11 @@ fn batch(file: &str, offset: usize, data: &[u8]) -> DiskJob {
 impl Wal {
     /// Has the segments `a` and `b`, and has written to `a`.
     fn new() -> Wal {
-        let (dir, poll) = (tempfile::tempdir().expect("a directory"), Poll::new().expect("a poll"));
+        Wal::within(tempfile::tempdir().expect("a directory"))
+    }
+
+    fn within(dir: tempfile::TempDir) -> Wal {
+        let poll = Poll::new().expect("a poll");
         for name in ["a", "b", "probe"] {
             std::fs::write(dir.path().join(name), vec![0; 2 * MAX_BATCH_BYTES]).expect("written");
         }
@@ -46,25 +50,35 @@ impl Wal {
         text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect("a metric")
     }
 
+    /// One turn of the event loop. Returns whether an event woke it, and whether a job has ended.
+    fn turn(&mut self, at_most: Duration) -> (bool, bool) {
+        let mut events = Events::with_capacity(4);
+        let is_woken = self.poll.poll(&mut events, Some(at_most)).is_err() || !events.is_empty();
+        if events.iter().any(|event| event.token() == RING) {
+            self.lanes.ring_ready();
+        }
+        let result = self.lanes.finished().map(|(_, result)| assert_eq!(result, Ok(Vec::new())));
+        (is_woken, result.is_some())
+    }
+
+    /// Runs a job to its end, and sleeps between events.
+    fn run(&mut self, job: DiskJob) {
+        self.lanes.submit(job);
+        self.lanes.flush();
+        loop {
+            let (is_woken, has_ended) = self.turn(Duration::from_secs(60));
+            assert!(is_woken, "nothing woke the loop");
+            if has_ended {
+                return;
+            }
+        }
+    }
+
     /// Writes a batch and reads it back. Returns whether it went through the ring.
     fn write(&mut self, file: &str, offset: usize, data: &[u8]) -> bool {
         let names = ["quartet_log_ring_batches_total", "quartet_log_written_bytes_total"];
         let before = names.map(|name| self.metric(name));
-        self.lanes.submit(batch(file, offset, data));
-        self.lanes.flush();
-        let mut events = Events::with_capacity(4);
-        let result = loop {
-            if self.poll.poll(&mut events, Some(Duration::from_secs(60))).is_ok() {
-                assert!(!events.is_empty(), "nothing woke the loop");
-            }
-            if events.iter().any(|event| event.token() == RING) {
-                self.lanes.ring_ready();
-            }
-            if let Some((_, result)) = self.lanes.finished() {
-                break result;
-            }
-        };
-        assert_eq!(result, Ok(Vec::new()));
+        self.run(batch(file, offset, data));
         assert!(std::fs::read(self.dir.path().join(file)).expect("read")[offset..].starts_with(data));
         assert_eq!(self.metric(names[1]), before[1] + data.len());
         self.metric(names[0]) > before[0]
@@ -88,6 +102,29 @@ fn only_small_batches_use_the_ring() {
     assert!(!wal.write("a", 4096, &[3; MAX_BATCH_BYTES + 4096]));
     assert_eq!(wal.write("a", 4096, &[4; 4096]), wal.has_ring);
     assert_eq!(wal.write("a", 8192, &[5; 4096]), wal.has_ring);
+}
+
+/// On tmpfs, a kernel thread does each write. It can leave work in the ring after the result.
+#[test]
+fn every_write_wakes_the_loop() {
+    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let mut wal = Wal::within(dir.expect("a directory"));
+    for _ in 0..20_000 {
+        wal.run(batch("a", 4096, &[2; 4096]));
+        (0..3).for_each(|_| assert!(!wal.turn(Duration::ZERO).1));
+    }
+}
+
+#[test]
+fn an_overdue_write_is_collected_without_an_event() {
+    let mut wal = Wal::new();
+    wal.lanes.submit(batch("a", 4096, &[2; 4096]));
+    wal.lanes.flush();
+    let begun = Instant::now();
+    while wal.lanes.finished().is_none() {
+        assert!(begun.elapsed() < Duration::from_secs(60), "the result was never collected");
+        std::thread::yield_now();
+    }
 }
 
 #[test]
