@@ -3,9 +3,12 @@
 /// The encoded copy of an expired value that a tentative write can bring into the log. A larger
 /// value is not restored, and its origin records it as a conflict.
 pub(crate) const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
-/// The encoded copy that an origin sends unasked. A larger value is restored only if a holder
-/// replies to the leader.
+/// The value that an origin sends unasked, as a spare copy. A larger one is restored only if a
+/// holder replies to the leader.
 pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
+/// What the encoding may add to that value, beside its key: the header, and the framing of a
+/// string's chunks.
+pub(crate) const SPARE_COPY_FRAMING_BYTES: usize = 256;
 /// Writes whose copies a leader requests at once.
 pub(crate) const MAX_COPIES_WANTED: usize = 1_024;
 /// An origin without a replica asks for about this much of keys and their summaries at once.

@@ -433,9 +433,17 @@ fn a_small_renewed_value_survives_if_its_origin_dies_while_it_returns() {
 }
 
 #[test]
+fn the_limit_of_a_spare_copy_does_not_count_its_key_and_header() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, &format!("HSET cart 0 {}", "v".repeat(MAX_SPARE_COPY_BYTES - 10)));
+    die_while_returning(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(6));
+}
+
+#[test]
 fn a_large_renewed_value_is_recorded_if_its_origin_dies_while_it_returns() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
-    cluster.call(HOME, &format!("HSET cart 0 {}", "v".repeat(MAX_SPARE_COPY_BYTES)));
+    cluster.call(HOME, &format!("HSET cart 0 {}", "v".repeat(MAX_SPARE_COPY_BYTES + 1_000)));
     die_while_returning(cluster);
     assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(5));
     cluster.start(AWAY);

@@ -26,8 +26,6 @@ use weak::limits::MAX_SPARE_COPY_BYTES;
 const INVARIANT: &str = "a key with one origin behaves as on one server";
 /// How far a hybrid clock can be ahead of all wall clocks, in milliseconds.
 const CLOCK_LEAD_MS: u64 = 2;
-/// A copy is up to this much larger than the reference's item, which has no time of birth.
-const METADATA_BYTES: usize = 16;
 
 /// A request with its reply.
 pub(crate) struct Exchange {
@@ -108,7 +106,7 @@ impl PrivateKey {
                 Some(resolved) => [resolved.time_ms; 2],
                 None => [*earliest_ms, latest_ms + CLOCK_LEAD_MS].map(|ms| ms.max(written_ms)),
             };
-            let is_large = |item: &Item| encode_item(key, item).len() + METADATA_BYTES > MAX_SPARE_COPY_BYTES;
+            let is_large = |item: &Item| encode_item(b"", item).len() > MAX_SPARE_COPY_BYTES;
             *lacked_large_copy |=
                 resolved.is_some_and(|it| it.copy == Supply::Lacking) && item.as_ref().is_some_and(is_large);
             let [(early, after), (late, _)] = times_ms.map(|ms| self.run(item.as_ref(), command, ms));

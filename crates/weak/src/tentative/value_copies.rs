@@ -16,7 +16,7 @@
 use super::kept_values::KeptValues;
 use super::unresolved::Unresolved;
 use super::{Shard, Tentative, TentativeContext};
-use crate::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES, MAX_SPARE_COPY_BYTES};
+use crate::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES, MAX_SPARE_COPY_BYTES, SPARE_COPY_FRAMING_BYTES};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
@@ -163,7 +163,9 @@ impl Shard {
         let machine = ctx.groups.shard(id).filter(needs_copy);
         let copy =
             machine.and_then(|machine| self.kept.copy_to_send(Some(machine), &self.holdings, &operation));
-        match encoded(&operation, copy, MAX_SPARE_COPY_BYTES, ctx.outbox.version()) {
+        let key_bytes = single_key(&operation.write).map_or(0, |key| key.len());
+        let max_bytes = MAX_SPARE_COPY_BYTES + key_bytes + SPARE_COPY_FRAMING_BYTES;
+        match encoded(&operation, copy, max_bytes, ctx.outbox.version()) {
             Supplied::Nothing => operation,
             copy => with_copy(operation, copy),
         }

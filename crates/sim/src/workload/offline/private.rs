@@ -22,7 +22,7 @@ use weak::limits::MAX_SPARE_COPY_BYTES;
 
 /// Large values begin with these sizes. The second one grows past the limit of a spare copy.
 const LARGE_BYTES: [usize; 3] =
-    [MAX_SPARE_COPY_BYTES - 2_000, MAX_SPARE_COPY_BYTES - 150, MAX_SPARE_COPY_BYTES + 100];
+    [MAX_SPARE_COPY_BYTES - 2_000, MAX_SPARE_COPY_BYTES - 150, MAX_SPARE_COPY_BYTES + 300];
 const LAST_TTL_MS: u64 = 24 * 3_600_000;
 /// One of this many newest writes is retried.
 const RETRIED_WRITES: usize = 3;
