@@ -97,7 +97,6 @@ impl Document {
         self.steps.push(Step {
             action,
             text: format!("{call} got {:.80}", format!("{reply:?}")),
-            declares_key: call.keys().next().is_some(),
             level: call.weakest(),
             node,
             session: client.session().filter(|_| is_certain),

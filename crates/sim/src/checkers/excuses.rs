@@ -97,7 +97,8 @@ excuses! {
     /// A weak write lost to an earlier strong write of another node, because a fault delayed it.
     LateWrite "late-write" = CONSISTENCY =>
         "A weak write that takes over a second to reach the log can be shown and then lose",
-    /// A strong request passed a weak write that a fault had delayed for half its deadline.
+    /// A strong request passed a weak write that a fault had delayed for half its deadline, or
+    /// another request of its node had waited that long.
     WaitEnded "wait-ended" = CONSISTENCY =>
         "After half of its time, the request passes those writes",
     /// A session without causal requests, or a reader of its writes, missed a weak cause.

@@ -295,12 +295,16 @@ impl Client {
 
     /// Sends a pipeline once, on a new connection if necessary.
     async fn attempt(&mut self, calls: &[Call]) -> Vec<CallResult> {
+        let sent = self.now();
         let mut results = self.exchange(calls).await;
         if results.is_none() {
             self.connect().await;
             results = self.exchange(calls).await;
         }
         let results = results.unwrap_or_else(|| vec![Err(CallError::Rejected); calls.len()]);
+        if calls.iter().zip(&results).any(|(call, result)| !call.weakest().is_weak() && result.is_ok()) {
+            self.handle.timeline.borrow_mut().note_strong_request(self.node, sent, self.now());
+        }
         if results.iter().any(Result::is_err) {
             self.errors += 1;
             let pause_ns = self.random.span(BACKOFF_NS);

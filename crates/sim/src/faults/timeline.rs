@@ -4,7 +4,8 @@
 //! The cluster is *healthy* while no fault affects a node, its links lose nothing, and all nodes
 //! have been ready for a while.
 //!
-//! Invariant: it contains nothing about any key or request.
+//! Invariant: it contains nothing about any key. Of requests, it has only how long the slow ones
+//! took, as their clients have measured it.
 
 use crate::world::World;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
@@ -18,6 +19,8 @@ const RECOVERY_NS: u64 = SECOND;
 const SPREAD_NS: u64 = 600 * MILLISECOND;
 /// Both grow by this many times the latency of a link.
 const HOPS: u64 = 10;
+/// Half of the default deadline, on a clock that may be fast.
+pub(crate) const WAIT_NS: u64 = 990 * MILLISECOND;
 const NEVER: Instant = Instant(u64::MAX);
 
 /// The periods in which a condition held.
@@ -42,6 +45,8 @@ impl Periods {
 struct Node {
     running: Periods,
     isolated: Periods,
+    /// The strong requests that succeeded only after half of the default deadline.
+    long_waits: Vec<Range<Instant>>,
 }
 
 /// The faults of a run so far.
@@ -87,6 +92,20 @@ impl Timeline {
     /// The period without any link of this node that includes all this time.
     pub(crate) fn isolation(&self, node: usize, from: Instant, to: Instant) -> Option<Range<Instant>> {
         self.nodes[node].isolated.around(from, to)
+    }
+
+    /// Records a strong request through this node that has succeeded.
+    pub(crate) fn note_strong_request(&mut self, node: usize, sent: Instant, ended: Instant) {
+        if let Some(node) = self.nodes.get_mut(node).filter(|_| sent.after(WAIT_NS) <= ended) {
+            node.long_waits.push(sent..ended);
+        }
+    }
+
+    /// Whether a request through this node had waited for half of its deadline by this time, and
+    /// the cluster has not been healthy since.
+    pub(crate) fn has_waited_in_vain(&self, node: usize, at: Instant) -> bool {
+        let mut waits = self.nodes[node].long_waits.iter();
+        waits.any(|wait| wait.start.after(WAIT_NS) <= at && !self.was_healthy_for(1, wait.end, at))
     }
 
     /// Whether all nodes used the newest protocol by this time.

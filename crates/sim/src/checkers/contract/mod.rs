@@ -201,7 +201,6 @@ mod tests {
         Step {
             action,
             text: String::new(),
-            declares_key: true,
             level,
             node,
             session: None,
@@ -240,6 +239,19 @@ mod tests {
         for (node, expected) in [(0, Some(ONE_NODE)), (1, None)] {
             let steps = [step(2_000, 0, Eventual, Set(5, None)), step(2_001, node, Linearizable, Increment)];
             assert_eq!([1, 6].map(|end| verdict(&steps, &[(0, end)], None)), [expected, None]);
+        }
+    }
+
+    #[test]
+    fn a_strong_write_passes_a_weak_one_at_once_only_after_a_failed_wait_of_its_node() {
+        let at = |ms| Instant(ms * MILLISECOND);
+        let cases = [(0, 7_000, None), (1, 7_000, Some(ONE_NODE)), (0, 6_500, Some(ONE_NODE))];
+        for (node, wait_ended_ms, expected) in cases {
+            let mut timeline = Timeline::with_partition(at(5_000)..at(10_000));
+            timeline.note_strong_request(node, at(6_000), at(wait_ended_ms));
+            let steps = [step(7_001, 0, Eventual, Increment), step(7_002, 0, Linearizable, Set(5, None))];
+            let end = Value { elements: [(0, 6)].into(), days: None };
+            assert_eq!(violation(&steps, &end, &timeline, false), expected);
         }
     }
 

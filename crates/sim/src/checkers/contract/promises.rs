@@ -2,7 +2,7 @@
 
 use super::steps::{Action, Scope, Step};
 use crate::checkers::excuses::Excuse;
-use crate::faults::timeline::Timeline;
+use crate::faults::timeline::{Timeline, WAIT_NS};
 use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use proto::level::Level;
@@ -11,8 +11,6 @@ use proto::level::Level;
 const PROMPT_NS: u64 = SECOND;
 /// An isolated node has noticed its isolation after this long.
 const NOTICE_NS: u64 = SECOND;
-/// Half of the default deadline, on a clock that may be fast.
-const WAIT_NS: u64 = 990 * MILLISECOND;
 /// The resolution of the times that remain after compaction.
 const COMPACTED_NS: u64 = SECOND;
 
@@ -47,9 +45,10 @@ impl Promises<'_> {
         }
         let is_stored_here = earlier.origin.is_some_and(|origin| origin.node == id_of(earlier.node));
         let has_one_origin = earlier.origin.is_some() && earlier.origin == later.origin;
-        // Another script without keys may have waited in vain for an earlier write of the shard.
-        let may_have_waited =
-            !later.is_weak() && (earlier.sent.after(WAIT_NS) <= later.ended || !later.declares_key);
+        // Once a wait has failed, the node's requests pass the writes behind the awaited one.
+        let may_have_waited = !later.is_weak()
+            && (earlier.sent.after(WAIT_NS) <= later.ended
+                || self.timeline.has_waited_in_vain(later.node, later.ended));
         let is_excused = self.allows(Excuse::WaitEnded) && may_have_waited
             || !is_stored_here && self.may_forget(later, earlier)
             || !is_stored_here && earlier.is_weak() && self.allows(Excuse::LastOriginLost);

@@ -106,8 +106,6 @@ pub(crate) struct Step {
     pub action: Action,
     /// The call, to explain a failure.
     pub text: String,
-    /// False for a script that declares no keys.
-    pub declares_key: bool,
     pub level: Level,
     pub node: usize,
     /// Its session, unless that is not known.
