@@ -71,9 +71,10 @@ impl Renewals {
         let mut merged: Option<(Dot, Span)> = None;
         while let Some(write) = latest(up_to) {
             let known = self.span_of(key, write.dot);
+            // A write can arrive with this lifetime, while earlier ones are here in their first form.
             let is_moved = |span: &Span| {
                 (!span.lifetime.is_over_at(renewal.time.wall_ms()) || span.born_ms == found.born_ms)
-                    && span.lifetime.renewed_by < lifetime.renewed_by
+                    && span.lifetime.renewed_by <= lifetime.renewed_by
             };
             let Some(span) = known.map(|(_, span)| span).or_else(|| Span::of(write)).filter(is_moved) else {
                 break;

@@ -3,7 +3,8 @@
 use super::*;
 use bytes::Bytes;
 use proto::ids::NodeId;
-use proto::ops::StringWrite;
+use proto::lifetime::{Details, Found};
+use proto::ops::{ExpireCondition, KeyWrite, StringWrite};
 
 fn origin(node: u64) -> Origin {
     Origin::first_of(NodeId(node))
@@ -118,4 +119,26 @@ fn the_check_finds_a_write_that_the_journal_lacks() {
     let mut holdings = Unresolved::default();
     holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
     holdings.check_invariants(proto::ids::GroupId(1), &crate::tentative::Journal::default());
+}
+
+/// An origin sends a write with the lifetime that it has then, which a later renewal may have set.
+#[test]
+fn a_renewal_passes_a_write_that_arrived_with_its_lifetime() {
+    let until = |until_ms: u64, renewed_by| Lifetime { until_ms: Some(until_ms), renewed_by };
+    let with = |operation: Operation, lifetime: Lifetime| {
+        let found = Some(Found { born_ms: 0, expires_at_ms: Some(1_000) });
+        Operation { details: Some(Box::new(Details { lifetime, found, ..Details::default() })), ..operation }
+    };
+    let (key, condition) = (Bytes::from_static(b"k"), ExpireCondition::default());
+    let expire = Write::Key(KeyWrite::ExpireAt { key, at_ms: 9_000, condition });
+    let renewal = with(Operation::new(dot(2, 3), 2, Timestamp(3), expire), until(9_000, None));
+    let renewed = until(9_000, Some(renewal.stamp()));
+    let first = with(operation(2, 1, 0), until(1_000, None));
+
+    let mut holdings = Unresolved::default();
+    for (at, write) in (1..).zip([first.clone(), with(operation(2, 2, 1), renewed), renewal]) {
+        holdings.insert(write.into(), LogIndex(at), Mono(0), true);
+    }
+    holdings.renew(dot(2, 3), Planted::default());
+    assert_eq!(holdings.lifetime_of(&first), Some(renewed));
 }
