@@ -4,6 +4,7 @@
 //! they all begin with `Rights::check`. Queued and scripted ones are recorded with the reply that
 //! contains them, so a transaction that does not commit leaves no trace of them.
 
+use crate::commands::flush_log;
 use crate::commands::monitor::{self, Monitors, Origin};
 use crate::commands::transactions::QueuedLine;
 use crate::connection::Connection;
@@ -36,7 +37,11 @@ impl InnerCalls {
         let report = self.scripted.as_deref().and_then(ScriptCalls::decode).unwrap_or_default();
         let (is_monitored, stats) = (monitors.is_active(), &mut shared.command_stats);
         for (name, ending, times) in &report.counts {
-            lookup(name.as_bytes()).into_iter().for_each(|row| stats.count(row_number(row), *ending, *times));
+            let Some(row) = lookup(name.as_bytes()) else { continue };
+            stats.count(row_number(row), *ending, *times);
+            if *ending == Ending::Succeeded {
+                flush_log::record(connection, row, None);
+            }
         }
         for (code, times) in &report.errors {
             stats.errors.count(code, *times);
@@ -48,6 +53,7 @@ impl InnerCalls {
         for (queued, reply) in self.queued.iter().filter_map(|it| Some((it, replies.get(it.position)?))) {
             if !queued.is_counted {
                 stats.count(row_number(queued.row), Ending::of(reply), 1);
+                flush_log::record(connection, queued.row, Some(queued.database));
             }
             if let Reply::Error(text) = reply {
                 stats.errors.count(text, 1);

@@ -4,7 +4,7 @@
 use crate::commands::migration::on_record;
 use crate::commands::scripts::ScriptStep;
 use crate::commands::transactions::Queued;
-use crate::commands::{node_scope, scripts, with_multi};
+use crate::commands::{flush_log, node_scope, scripts, with_multi};
 use crate::connection::dispatch::{CommandMeta, Dispatch, Planned};
 use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
@@ -73,6 +73,7 @@ impl RespFrontend {
         };
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];
+        flush_log::record(connection, row, Some(connection.session().database));
         let transform = match parsed.request.command {
             Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
             _ => connection.hiding_keys(row, node_scope::limit(&mut parsed.request, connection, core)),

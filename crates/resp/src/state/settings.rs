@@ -242,6 +242,12 @@ impl Settings {
                 return rejection(known, DUPLICATE);
             }
         }
+        for (name, value) in &changes {
+            tracing::info!(
+                "CONFIG SET has set `{name}` to `{}` on this node",
+                proto::printable::escape(value)
+            );
+        }
         if let Some(units) = changes.remove(SCRIPT_BUDGET).and_then(|units| units.parse().ok()) {
             self.script_budget.set(units);
         }

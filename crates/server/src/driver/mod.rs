@@ -21,6 +21,7 @@ mod faults;
 mod node_wide;
 pub(crate) mod not_ready;
 pub(crate) mod runtime;
+mod settings_log;
 pub(crate) mod watchdog;
 
 use crate::admin::Admin;
@@ -100,6 +101,7 @@ pub(crate) struct Driver {
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
+    settings_log: settings_log::SettingsLog,
 }
 
 impl Driver {
@@ -117,6 +119,7 @@ impl Driver {
         runtime.links.follow(worker.core.metadata(), now);
         Driver {
             first: FirstWorker::new(&worker.resp, now),
+            settings_log: settings_log::SettingsLog::new(&worker.core.metadata().settings),
             runtime,
             worker,
             others,
@@ -371,7 +374,10 @@ impl Driver {
                     self.runtime.metrics.observe(&event);
                     observe::event_text::log(&event);
                 }
-                Output::MembersChanged => self.runtime.links.follow(self.worker.core.metadata(), now.mono),
+                Output::MembersChanged => {
+                    self.runtime.links.follow(self.worker.core.metadata(), now.mono);
+                    self.settings_log.follow(&self.worker.core.metadata().settings);
+                }
                 Output::Stopped => self.begin_drain(clock.now()),
                 Output::Fatal { message } => return Err(ServerError::new(message)),
                 Output::Forgotten { message } => return Err(ServerError::until_emptied(message)),

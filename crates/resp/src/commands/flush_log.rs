@@ -1,0 +1,23 @@
+//! Logs who has flushed a database, because the missing keys show neither the cause nor its time.
+//!
+//! A direct command is logged before it runs. One within a transaction or a script is logged with
+//! its reply.
+
+use crate::connection::Connection;
+use proto::commands::Row;
+use proto::database::Database;
+use proto::printable::escape;
+
+/// Logs this command if it is a flush. `database` is `None` within a script, which may have
+/// selected another.
+#[inline]
+pub(crate) fn record(connection: &Connection, row: &Row, database: Option<Database>) {
+    let command = match (row.name, database) {
+        ("flushall", Some(_)) => "FLUSHALL".to_owned(),
+        ("flushdb", Some(database)) => format!("FLUSHDB for database {}", database.number()),
+        ("flushall" | "flushdb", None) => format!("a script that called {}", row.name.to_uppercase()),
+        _ => return,
+    };
+    let (client, user) = (connection.peer().remote, escape(connection.user()));
+    tracing::info!("client {client} (user `{user}`) has sent {command}");
+}

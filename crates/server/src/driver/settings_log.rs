@@ -1,0 +1,31 @@
+//! Logs each change of the cluster's settings, when this node learns of it.
+
+use proto::printable::escape;
+use std::collections::{BTreeMap, BTreeSet};
+
+type Settings = BTreeMap<String, String>;
+
+/// The settings as of the last change.
+#[derive(Debug)]
+pub(super) struct SettingsLog(Settings);
+
+impl SettingsLog {
+    pub(super) fn new(settings: &Settings) -> SettingsLog {
+        SettingsLog(settings.clone())
+    }
+
+    /// Logs how these settings differ from the last ones.
+    pub(super) fn follow(&mut self, settings: &Settings) {
+        let shown = |value: Option<&String>| {
+            value.map_or("its default".to_owned(), |value| format!("`{}`", escape(value)))
+        };
+        for name in self.0.keys().chain(settings.keys()).collect::<BTreeSet<_>>() {
+            let (old, new) = (self.0.get(name), settings.get(name));
+            if old != new {
+                let (name, old, new) = (escape(name), shown(old), shown(new));
+                tracing::info!("the cluster setting `{name}` has changed from {old} to {new}");
+            }
+        }
+        self.0.clone_from(settings);
+    }
+}
