@@ -444,7 +444,21 @@ tests:
       - {series: 'quartet_finding{job="quartet", kind="causal_unprotected"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="migrating"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="leaders_spread"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="workers_unused"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="writes_lost"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="memory_unlimited"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="upgrade_held"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="upgrade_not_held"}', values: 1x30}
     alert_rule_test:
       - {eval_time: 20m, alertname: QuartetHealthCheckFailing, exp_alerts: []}
+
+  - name: Lost writes fire once for the cluster, and routine records do not
+    interval: 1m
+    input_series:
+      - {series: 'quartet_conflict_records_written_total{job="quartet", instance="a", kind="lost"}', values: 0x4 3x30}
+      - {series: 'quartet_conflict_records_written_total{job="quartet", instance="b", kind="lost"}', values: 0x4 3x30}
+      - {series: 'quartet_conflict_records_written_total{job="quartet", instance="a", kind="routine"}', values: 0+9x35}
+    promql_expr_test:
+      - {eval_time: 3m, expr: &lost 'count(ALERTS{alertname="QuartetWritesLost"})', exp_samples: []}
+      - {eval_time: 6m, expr: *lost, exp_samples: [{labels: '{}', value: 1}]}
+      - {eval_time: 20m, expr: *lost, exp_samples: []}

@@ -43,6 +43,7 @@ interface Status {
   nodes: Member[];
   shards: Shard[];
   keys: number;
+  undecided: number;
   moves_paused: boolean;
   faults: {
     allowed: boolean;

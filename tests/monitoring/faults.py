@@ -42,7 +42,10 @@ def a_node_is_isolated(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Exp
     cluster.change("QUARTET", "FAULT", "ISOLATE", node.status()["node"])
     names = ["QuartetNodeUnavailable", "QuartetRequestsFailing", "QuartetWritesUnresolved"]
     yield Expected({(name, node.http_at) for name in names} | {UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
+    node.run(("SET@eventual", "contested", "minority"))
+    cluster.change("SET", "contested", "majority")
     cluster.change("QUARTET", "FAULT", "HEAL")
+    yield Expected({("QuartetWritesLost", "")})
 
 
 def resources_run_out_and_a_link_fails(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:

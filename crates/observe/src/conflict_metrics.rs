@@ -23,6 +23,8 @@ pub struct ConflictMetrics {
     pub dropped: [Counter; 2],
     /// The Unix time at which a record that is not routine was last dropped, or 0.
     pub last_drop_s: Gauge,
+    /// The records that are not routine, of writes that were resolved in the last hour.
+    pub recent_losses: Gauge,
     /// The size of the file.
     pub file_bytes: Gauge,
     /// The memory of the records that wait.
@@ -44,6 +46,8 @@ impl ConflictMetrics {
         self.dropped = by_kind("conflict_records_dropped", help);
         let help = "Unix time at which this process last dropped a conflict record of the kind lost; 0 if it never did";
         r.register("conflict_last_drop_timestamp_seconds", help, self.last_drop_s.clone());
+        let help = "Acknowledged writes that this process has recorded as lost in the last hour. Each replica records the same write";
+        r.register("conflict_recent_losses", help, self.recent_losses.clone());
         r.register("conflict_file_bytes", "Size of this node's conflict file", self.file_bytes.clone());
         let help = "Memory of the records that wait to be written to the conflict file";
         r.register("conflict_queue_bytes", help, self.queued_bytes.clone());

@@ -49,7 +49,7 @@ export function showActivity(panel, activity, intervalMs) {
     const isIdle = samples.length > 1 && !samples.some((sample) => sample.values?.requests.some(Boolean));
     panel.show(
       h('div.charts', CHARTS.map((chart) => lineChart(chart, samples, pointer, draw))),
-      isIdle && h('p.note', 'No requests in this period. ', h('code', 'quartet bench'), ' generates some.'),
+      isIdle && h('p.note', 'No requests since this page was opened.'),
       errorTotals(),
       missingNodes(missing));
   }

@@ -35,7 +35,7 @@ const survey = (path) => (lastSurvey = lastSurvey.catch(() => {}).then(() => req
 
 const healthPoll = new Poll(() => survey('admin/doctor'), (data) => {
   const at = Date.now();
-  showHealth = () => health.show(findings(data.findings, at));
+  showHealth = () => health.show(findings(data.findings, data.notes ?? [], at));
   showHealth();
 }, {
   fail(failure) {

@@ -1,4 +1,4 @@
-// The findings of the health checks, the most severe first.
+// The findings of the health checks, the most severe first, and then their notes.
 
 import { h } from './dom.js';
 import { time } from './format.js';
@@ -18,17 +18,26 @@ function hosts({ nodes, message, action }) {
     h('p.hosts', named.map((node) => h('span', `Node ${node.id}: `, h('code', addressOf(node)))));
 }
 
-/** @param {Finding[]} found @param {number} at the time of the check */
-export function findings(found, at) {
-  const sorted = found.toSorted((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
+/** A healthy cluster can still have lost writes. @param {Finding[]} sorted @param {Finding[]} notes
+ * @returns {[Tone, string]} */
+function heading(sorted, notes) {
   const tone = sorted.length ? (TONES[sorted[0].severity] ?? 'info') : 'good';
-  const title = { good: 'All health checks pass', bad: 'The cluster has a critical problem',
-    warn: 'The cluster needs attention', info: 'The cluster is healthy', plain: '' }[tone];
+  const isHealthy = tone === 'good' || tone === 'info';
+  if (isHealthy && notes.some(({ kind }) => kind === 'writes_lost')) return ['warn', 'Writes were lost to conflicts'];
+  return [tone, { good: 'All health checks pass', bad: 'The cluster has a critical problem',
+    warn: 'The cluster needs attention', info: 'The cluster is healthy', plain: '' }[tone]];
+}
+
+/** @param {Finding[]} found @param {Finding[]} notes @param {number} at the time of the check */
+export function findings(found, notes, at) {
+  const sorted = found.toSorted((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
+  const [tone, title] = heading(sorted, notes);
+  const all = [...sorted, ...notes];
   return h(`div.health.${tone}`,
     h('header', h('h2', title), h('p', `Checked at ${time(at)}`)),
-    sorted.length > 0 && scroller('Findings', h('ul', sorted.map((finding) =>
+    all.length > 0 && scroller('Findings', h('ul', all.map((finding) =>
       h('li',
-        badge(TONES[finding.severity] ?? 'info', finding.severity),
+        badge(TONES[finding.severity] ?? 'info', notes.includes(finding) ? 'note' : finding.severity),
         h('div', h('strong', sentence(finding.message)), h('p', sentence(finding.action)), hosts(finding)),
         h('code.kind', finding.kind))))));
 }

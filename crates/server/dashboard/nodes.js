@@ -51,7 +51,8 @@ export function nodeTable(status, resources) {
           h('small', [node.id === status.node && 'this node', ...place(node)].filter(Boolean).join(', ')),
           // A long host name wraps at its dots.
           h('code.below', addressOf(node).split(/(?<=\.)/).map((part) => h('span', part)))],
-        condition(node),
+        [condition(node),
+          node.id === status.node && status.undecided > 0 && badge('warn', `${integer(status.undecided)} unresolved`)],
         own ? [own.version, isMixed && h('small.below', `protocol ${node.newest_protocol ?? '–'}`)] : '–',
         ...usage(own),
         integer(status.shards.filter((shard) => shard.replicas.includes(node.id)).length),

@@ -8,7 +8,7 @@ use crate::error::ServerError;
 use crate::faults::{FaultCommand, FaultView, StatusWithFaults};
 use crate::os::clock::{self, Clock};
 use crate::os::{memory, process, random};
-use crate::process_status::ProcessStatus;
+use crate::process_status::{ProcessStatus, Surroundings};
 use crate::security::audit::AuditLog;
 use crate::security::locked;
 use crate::security::tls::Certificates;
@@ -32,6 +32,7 @@ pub(crate) struct ProcessHost {
     faults: Mutex<FaultView>,
     clock: Clock,
     metrics: Arc<Metrics>,
+    surroundings: Surroundings,
 }
 
 impl ProcessHost {
@@ -51,6 +52,7 @@ impl ProcessHost {
             faults: Mutex::default(),
             clock: Clock::start(),
             metrics: metrics.clone(),
+            surroundings: Surroundings::of(&config.data),
         });
         let (has_client_ca, is_audited) = (host.certificates.has_client_ca(), host.audit.is_on());
         let options = SecurityOptions { is_exposed, has_client_ca, is_audited };
@@ -73,7 +75,7 @@ impl ProcessHost {
             status,
             faults,
             conflict_file: ConflictFileStatus::of(&self.metrics),
-            process: ProcessStatus::of(&self.metrics, status.migration),
+            process: ProcessStatus::of(&self.metrics, status.migration, self.surroundings),
             security: self.security_status(security),
         }
     }

@@ -45,5 +45,6 @@ mod workers;
 pub use disk::lock::{Holder, holder};
 pub use disk::{DataDirDisk, private, rebuild};
 pub use error::ServerError;
+pub use os::cgroup::automatic_memory_limit_bytes;
 pub use startup::run;
 pub use startup::stored_settings::{Layout, stored_layout};

@@ -1,10 +1,28 @@
-//! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the same
-//! figures.
+//! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the figures
+//! that change.
 
-use crate::os::{clock, memory};
+use crate::disk::volume::Volume;
+use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
 use proto::migration::Stage;
 use serde::Serialize;
+use std::path::Path;
+
+/// What the process found of its surroundings when it started.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Surroundings {
+    /// The memory limit of its control group, if it has one.
+    container_memory_bytes: Option<u64>,
+    /// The free space that it keeps on the volume of its data directory.
+    disk_reserve_bytes: u64,
+}
+
+impl Surroundings {
+    pub(crate) fn of(data: &Path) -> Surroundings {
+        let disk_reserve_bytes = Volume::of(data).reserve_bytes();
+        Surroundings { container_memory_bytes: cgroup::memory_bytes(), disk_reserve_bytes }
+    }
+}
 
 /// Times are ages, so that a reader needs no synchronized clock.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -19,10 +37,12 @@ pub(crate) struct ProcessStatus {
     /// During a migration, how far the cluster is at most behind its source.
     #[serde(skip_serializing_if = "Option::is_none")]
     migration_lag_ms: Option<u64>,
+    #[serde(flatten)]
+    surroundings: Surroundings,
 }
 
 impl ProcessStatus {
-    pub(crate) fn of(metrics: &Metrics, migration: Stage) -> ProcessStatus {
+    pub(crate) fn of(metrics: &Metrics, migration: Stage, surroundings: Surroundings) -> ProcessStatus {
         let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
         ProcessStatus {
             uptime_s: age_s(metrics.node.started_at_s()),
@@ -30,6 +50,7 @@ impl ProcessStatus {
             clients: metrics.connected_clients.get().try_into().unwrap_or(0),
             backup_age_s: metrics.node.backed_up_at_s().map(age_s),
             migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
+            surroundings,
         }
     }
 }

@@ -118,9 +118,9 @@ pub(crate) struct Start {
     /// `quartet settings --voter-regions` chooses those that vote
     #[arg(long, value_name = "NAME")]
     pub(crate) region: Option<String>,
-    /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi [default:
-    /// no limit]
-    #[arg(long, value_name = "BYTES", value_parser = bytes)]
+    /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi; `auto` is
+    /// half of the container's memory, or of the machine's [default: no limit]
+    #[arg(long, value_name = "BYTES", value_parser = bytes_or_auto)]
     pub(crate) memory_limit: Option<u64>,
     /// Maximum number of connected clients; a low limit of open files reduces it
     #[arg(long, value_name = "N", default_value_t = proto::limits::DEFAULT_MAX_CLIENTS)]
@@ -182,7 +182,7 @@ pub(crate) struct Start {
     #[arg(long, value_name = "BYTES", value_parser = bytes_or_off)]
     pub(crate) audit_log_size: Option<u64>,
     /// After SIGTERM, keep serving for this long while /readyz returns 503, so that load balancers
-    /// can react
+    /// can react; a bare number is seconds
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
     pub(crate) stop_delay: Duration,
     /// If this node has already left its cluster, wait without serving instead of exiting with 2
@@ -220,6 +220,10 @@ pub(crate) struct Dev {
     /// Directory for the cluster's data; created if it does not exist
     #[arg(long, value_name = "DIR", default_value = "./quartet-dev")]
     pub(crate) data: PathBuf,
+    /// Host name or IP address to listen on; in a container, use 0.0.0.0 and publish the ports under
+    /// the same numbers [default: 127.0.0.1]
+    #[arg(long, value_name = "HOST", env = "QUARTET_LISTEN")]
+    pub(crate) listen: Option<String>,
     /// RESP port of the first node [default: 7001, or that of the existing cluster]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port: Option<u16>,
@@ -272,4 +276,13 @@ fn distance(text: &str) -> Result<(u64, u64), String> {
 /// A size, or 0 for `off`.
 fn bytes_or_off(text: &str) -> Result<u64, String> {
     if text == "off" { Ok(0) } else { bytes(text) }
+}
+
+/// A size, or the automatic memory limit for `auto`.
+fn bytes_or_auto(text: &str) -> Result<u64, String> {
+    if !text.trim().eq_ignore_ascii_case("auto") {
+        return bytes(text);
+    }
+    let unknown = || "this system does not report its memory; specify a size such as 2Gi".to_owned();
+    server::automatic_memory_limit_bytes().ok_or_else(unknown)
 }

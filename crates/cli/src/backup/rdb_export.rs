@@ -30,8 +30,11 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         Some(location) => {
             repository::find(location).map(|(mut files, _)| export().of_backup(&mut *files, show))
         }
-        None => super::snapshot(access)
-            .map(|mut source| export().of_cluster(&mut source, &std::env::temp_dir(), show)),
+        None => {
+            tempfile::tempfile().map_err(|error| Failure::temporary_file(&error))?;
+            super::snapshot(access)
+                .map(|mut source| export().of_cluster(&mut source, &std::env::temp_dir(), show))
+        }
     };
     let Exported { at, keys: count, libraries, unresolved } = done?.map_err(failure_of)?;
     progress.eprint(format_args!(

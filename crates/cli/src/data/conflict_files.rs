@@ -1,7 +1,7 @@
 //! `conflicts --all`: merges the conflict files of all nodes, and prints each record once.
 //!
 //! Each replica of a shard has its own copy of a record, and may lack those from a time when it was
-//! down. So the records are sorted by the time of their resolution. They wait in an unnamed
+//! down. So the records are sorted by the time of their resolution. A long list waits in an unnamed
 //! temporary file meanwhile, because the nodes' files can be larger than this machine's memory.
 //!
 //! If a node cannot be read, the others' records are still printed, and the command fails.
@@ -23,9 +23,12 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::HashSet;
 use std::fmt::Write as _;
-use std::fs::File;
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
+use tempfile::SpooledTempFile;
+
+/// A list of up to this size needs no temporary file.
+const MAX_LIST_IN_MEMORY_BYTES: usize = 16 * 1024 * 1024;
 
 /// A response of `/admin/conflicts`.
 #[derive(Deserialize)]
@@ -42,7 +45,7 @@ struct Page {
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let view = connect::status(&arguments.access)?;
     let connector = connect::connector(&arguments.access)?;
-    let file = tempfile::tempfile().map_err(|error| spool_failure(&error))?;
+    let file = SpooledTempFile::new(MAX_LIST_IN_MEMORY_BYTES);
     let mut merged = Merged { file, len_bytes: 0, ids: HashSet::new(), places: Vec::new() };
     let mut is_complete = true;
     let is_gone =
@@ -101,7 +104,7 @@ fn read_node(
 
 /// The distinct records so far, as they will be printed.
 struct Merged {
-    file: File,
+    file: SpooledTempFile,
     len_bytes: u64,
     ids: HashSet<String>,
     /// When each was resolved, and its offset and length in the file.
@@ -115,7 +118,7 @@ impl Merged {
         if self.ids.insert(record["id"].as_str().ok_or_else(invalid)?.to_owned()) {
             let text =
                 if as_json { record.to_string() } else { formatted(record).ok_or_else(invalid)? } + "\n";
-            self.file.write_all_at(text.as_bytes(), self.len_bytes).map_err(|error| spool_failure(&error))?;
+            self.file.write_all(text.as_bytes()).map_err(|error| Failure::temporary_file(&error))?;
             self.places.push((time(&record["decided"]).ok_or_else(invalid)?, self.len_bytes, text.len()));
             self.len_bytes += text.len() as u64;
         }
@@ -126,16 +129,12 @@ impl Merged {
         self.places.sort_unstable();
         self.places.iter().try_for_each(|&(_, offset, len_bytes)| {
             let mut lines = vec![0; len_bytes];
-            self.file.read_exact_at(&mut lines, offset).map_err(|error| spool_failure(&error))?;
+            let read = self.file.seek(SeekFrom::Start(offset)).and_then(|_| self.file.read_exact(&mut lines));
+            read.map_err(|error| Failure::temporary_file(&error))?;
             // Text has no control characters, so this prints it unchanged.
             output::print_json_lines(&lines)
         })
     }
-}
-
-fn spool_failure(error: &std::io::Error) -> Failure {
-    let dir = std::env::temp_dir();
-    Failure::bad_input(format!("cannot use a temporary file in {}: {error}; set TMPDIR", dir.display()))
 }
 
 fn time(value: &Value) -> Option<Timestamp> {

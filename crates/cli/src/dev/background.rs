@@ -71,6 +71,7 @@ fn spawn_background(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     let mut command = Command::new(&plan.program);
     command.args(["dev", "--json", "--background", "--data"]).arg(&plan.data);
     command.args(["--nodes", &plan.nodes.to_string(), "--port", &plan.port.to_string()]).args(&plan.flags);
+    command.args(["--listen", &plan.listen]);
     command.args(arguments.regions.iter().flat_map(|list| ["--regions", list]));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors);
     command.args(arguments.verbose.then_some("--verbose")).args(arguments.tls.then_some("--tls"));

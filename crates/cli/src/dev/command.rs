@@ -49,6 +49,12 @@ impl Description {
     /// Prints the dashboard's address and the standalone ports, and names those that could not be
     /// opened.
     pub(super) fn announce_addresses(&self, plan: &Plan) {
+        if plan.is_exposed() && plan.password.is_none() {
+            output::eprint(format_args!(
+                "warning: listening beyond loopback without a password: any client that reaches this machine can read and delete all data, and inject faults; set one with --requirepass-file or {}",
+                secret::REQUIREPASS
+            ));
+        }
         announce_dashboard(plan, self.first());
         let open: Vec<&str> = self.nodes.iter().filter_map(|node| node.standalone.as_deref()).collect();
         if !open.is_empty() {
@@ -153,6 +159,9 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
         .map_err(|error| Failure::bad_input(format!("{}: {error}", arguments.data.display())))?;
     let mut plan = Plan::new(program, data, resolved.nodes, resolved.port);
     plan.regions = resolved.regions;
+    if let Some(listen) = arguments.listen.as_ref().filter(|listen| !listen.is_empty()) {
+        plan.listen.clone_from(listen);
+    }
     plan.password =
         secret::from_file_or_environment(arguments.requirepass_file.as_deref(), secret::REQUIREPASS)?;
     for (flag, file) in [
@@ -252,7 +261,7 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
     let nodes = plan.node_plans();
     let last = nodes.len();
     let first = nodes.iter().find(|node| node.id == first).unwrap_or(&nodes[0]);
-    let (host, port) = first.resp.split_once(':').expect("HOST:PORT");
+    let (host, [port, ..]) = (&first.host, first.ports());
     let fault = if last > 1 { "isolate" } else { "pause" };
     let (password, mut flag) = match (password_file, &plan.password) {
         (Some(file), _) => {

@@ -3,11 +3,13 @@
 
 use super::regions::Regions;
 use crate::certs::{Authority, Subject};
+use metadata::Address;
 use quartet_client::{ClientTls, Connector};
 use std::ffi::OsString;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-/// The address of all nodes, unless they have hosts of their own.
+/// The default address of all nodes.
 const LOOPBACK: &str = "127.0.0.1";
 /// The distance from a node's RESP port to its HTTP port.
 const HTTP_OFFSET: u16 = 100;
@@ -47,7 +49,9 @@ pub struct Plan {
     pub port: u16,
     /// Whether each node opens a standalone and a sentinel port, provided that they are free.
     pub has_optional_ports: bool,
-    /// A host for each node. If there are none, all nodes are on this host's loopback.
+    /// The address that the nodes listen on, unless they have hosts of their own.
+    pub listen: String,
+    /// A host for each node. If there are none, all nodes are on this host.
     pub hosts: Vec<Host>,
     /// Further flags for each `quartet start`, such as `--shards 4`.
     pub flags: Vec<OsString>,
@@ -92,7 +96,7 @@ pub struct NodePlan {
     pub data: PathBuf,
     /// Its log file.
     pub log: PathBuf,
-    /// The address that it listens on.
+    /// The address at which it is reached.
     pub(super) host: String,
     launcher: Vec<OsString>,
     ports: [u16; 3],
@@ -108,6 +112,7 @@ impl Plan {
             regions: Regions::default(),
             port,
             has_optional_ports: false,
+            listen: LOOPBACK.to_owned(),
             hosts: Vec::new(),
             flags: Vec::new(),
             environment: Vec::new(),
@@ -125,6 +130,7 @@ impl Plan {
     pub fn enable_tls(&mut self) -> Result<(), String> {
         let dir = self.certificates();
         let mut hosts = vec![LOOPBACK.to_owned(), "localhost".to_owned()];
+        hosts.extend(Some(self.address().to_owned()).filter(|address| !hosts.contains(address)));
         hosts.extend(self.hosts.iter().map(|host| host.address.clone()));
         Authority::open(&dir)?.issue(&Subject::Nodes(&hosts), CERTIFICATE_DAYS)?;
         for (flag, file) in
@@ -164,12 +170,28 @@ impl Plan {
         (0..self.nodes).map(|index| self.node(index)).collect()
     }
 
+    /// Whether the nodes listen on every address of this host.
+    fn listens_everywhere(&self) -> bool {
+        self.listen.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    }
+
+    /// The address that the nodes advertise. Loopback also works through a container's published
+    /// ports.
+    fn address(&self) -> &str {
+        if self.listens_everywhere() { LOOPBACK } else { &self.listen }
+    }
+
+    /// Whether other machines may reach the nodes.
+    pub(super) fn is_exposed(&self) -> bool {
+        self.listen != "localhost" && !self.listen.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    }
+
     fn node(&self, index: usize) -> NodePlan {
         let resp = self.port + index as u16;
         let ports = [resp, resp + HTTP_OFFSET, resp + PEER_OFFSET];
         let host = self.hosts.get(index);
-        let address = host.map_or(LOOPBACK, |host| &host.address);
-        let at = |port: u16| format!("{address}:{port}");
+        let address = host.map_or(self.address(), |host| &host.address);
+        let at = |port: u16| Address::new(address, port).to_string();
         NodePlan {
             id: index as u64 + 1,
             host: address.to_owned(),
@@ -187,7 +209,11 @@ impl Plan {
 
     /// The arguments of `quartet` that start this node.
     pub(super) fn arguments(&self, node: &NodePlan) -> Vec<OsString> {
-        let mut arguments = start_arguments(&node.data, Some(&node.host), node.ports[0]);
+        let listen = if self.listens_everywhere() { &self.listen } else { &node.host };
+        let mut arguments = start_arguments(&node.data, Some(listen), node.ports[0]);
+        if *listen != node.host {
+            arguments.extend(["--advertise".into(), node.host.clone().into()]);
+        }
         for (name, _, port) in node.optional_ports().into_iter().filter(|(_, is_open, _)| *is_open) {
             arguments.extend([format!("--{name}-port").into(), port.to_string().into()]);
         }
@@ -270,6 +296,21 @@ mod tests {
             (2, "127.0.0.1:7002", "127.0.0.1:7102", "127.0.0.1:7202")
         );
         assert_eq!(node.data, Path::new("/d/node-2"));
+    }
+
+    #[test]
+    fn nodes_that_listen_everywhere_advertise_loopback() {
+        for (listen, resp, flags, is_exposed) in [
+            ("0.0.0.0", "127.0.0.1:7001", "--peer-port 7201 --advertise 127.0.0.1 --allow-faults", true),
+            ("box", "box:7001", "--peer-port 7201 --allow-faults", true),
+            ("::1", "[::1]:7001", "--peer-port 7201 --allow-faults", false),
+        ] {
+            let plan = Plan { listen: listen.to_owned(), ..Plan::new("quartet", "/d", 1, 7001) };
+            let node = &plan.node_plans()[0];
+            let line = plan.restart_line(node);
+            assert!(line.contains(&format!("--listen {listen} ")) && line.contains(flags), "{line}");
+            assert_eq!((&*node.resp, plan.is_exposed()), (resp, is_exposed));
+        }
     }
 
     #[test]

@@ -23,6 +23,7 @@ mod spreadsheet;
 
 pub(crate) use arguments::Run;
 
+use crate::admin::wait;
 use console::connect;
 use console::connect::pinned_session;
 use console::connect::reply::text_of;
@@ -36,10 +37,12 @@ use record::{Outcome, Record, SentRequest};
 use report::Report;
 use script::Script;
 use std::sync::mpsc::{self, SyncSender};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The capacity of the result queue. Clients block when it is full.
 const RESULTS: usize = 1_024;
+/// How long a recorded run waits for earlier writes to reach every replica.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     let access = &arguments.access;
@@ -53,6 +56,12 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     };
     let (mut history, started) = match &arguments.record {
         Some(file) => {
+            // An earlier write that takes effect during the run would look like a violation.
+            if wait::until_serving(&connect::addresses(access)?, &connector, SETTLE_TIMEOUT, true).is_err() {
+                output::eprint(format_args!(
+                    "warning: the cluster has not settled, so `quartet check` may take an earlier write for a violation"
+                ));
+            }
             let (history, started) = History::begin(file, &scripts, session(0, 0))?;
             (Some(history), started)
         }

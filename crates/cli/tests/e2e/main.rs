@@ -40,6 +40,7 @@ mod healing_store;
 mod held_upgrade;
 mod hostile;
 mod http;
+mod incidents;
 mod levels;
 mod lifecycle;
 mod limits;

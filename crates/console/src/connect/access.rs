@@ -16,7 +16,8 @@ const LOGIN: &str = "Login and TLS";
 #[derive(Clone, Debug, Args)]
 #[allow(rustdoc::broken_intra_doc_links, reason = "the comments are the text of --help")]
 pub struct Access {
-    /// RESP addresses of one or more nodes, separated by commas; rediss://[USER@]HOST:PORT uses TLS
+    /// RESP addresses of one or more nodes, separated by commas; the default port is 7001, and
+    /// rediss://[USER@]HOST:PORT uses TLS
     /// [default: $QUARTET_AT, or 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub at: Vec<String>,

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 /// The environment variable that `--at` defaults to.
 const AT_VARIABLE: &str = "QUARTET_AT";
 /// The first node of `dev`.
-const DEFAULT_ADDRESS: &str = "127.0.0.1:7001";
+const DEFAULT_HOST: &str = "127.0.0.1";
+const DEFAULT_PORT: u16 = 7001;
 
 /// The addresses in `--at`, or else in the environment, as `HOST:PORT`.
 pub fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
@@ -22,12 +23,12 @@ pub fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
     Ok(addresses)
 }
 
-/// The addresses as the user wrote them.
+/// The addresses as the user wrote them, with their ports.
 fn urls(access: &Access) -> Result<Vec<String>, Failure> {
     let named = match variable(AT_VARIABLE)? {
         _ if !access.at.is_empty() => access.at.clone(),
         Some(named) => named.split(',').map(|address| address.trim().to_owned()).collect(),
-        None => vec![DEFAULT_ADDRESS.to_owned()],
+        None => vec![DEFAULT_HOST.to_owned()],
     };
     if named.iter().any(|address| has_password(address)) {
         // A password may contain a comma, so the list is redacted as a whole.
@@ -37,7 +38,15 @@ fn urls(access: &Access) -> Result<Vec<String>, Failure> {
             secret::REQUIREPASS
         )));
     }
-    Ok(named)
+    Ok(named.into_iter().map(with_port).collect())
+}
+
+/// Adds the default port to a plain host. A number alone is more likely a port, and stays invalid.
+fn with_port(address: String) -> String {
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    let is_host = address.chars().all(is_name) && !address.chars().all(|c| c.is_ascii_digit());
+    let is_ipv6 = address.starts_with('[') && address.ends_with(']');
+    if is_host || is_ipv6 { format!("{address}:{DEFAULT_PORT}") } else { address }
 }
 
 /// Whether an address has any credentials besides the user of a URL.
@@ -89,5 +98,20 @@ fn variable(name: &str) -> Result<Option<String>, Failure> {
         Ok(value) => Ok(Some(value).filter(|value| !value.trim().is_empty())),
         Err(std::env::VarError::NotPresent) => Ok(None),
         Err(error) => Err(Failure::bad_input(format!("{name}: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_host_gets_the_default_port() {
+        for host in ["db-1.example", "10.0.0.7", "[::1]"] {
+            assert_eq!(with_port(host.to_owned()), format!("{host}:7001"));
+        }
+        for other in ["db:7002", "7002", "", "::1", "redis://db", "a b"] {
+            assert_eq!(with_port(other.to_owned()), other);
+        }
     }
 }

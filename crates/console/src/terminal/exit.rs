@@ -77,6 +77,12 @@ impl From<rdb::Damaged> for Failure {
 }
 
 impl Failure {
+    /// A temporary file could not be created or written.
+    pub fn temporary_file(error: &std::io::Error) -> Failure {
+        let dir = std::env::temp_dir();
+        Failure::bad_input(format!("cannot use a temporary file in {}: {error}; set TMPDIR", dir.display()))
+    }
+
     /// A failure whose message has not been printed.
     pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: Some(message.into()) }

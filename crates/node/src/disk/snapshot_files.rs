@@ -71,9 +71,13 @@ fn may_spend_space(env: &Env) -> bool {
 }
 
 fn log_pressure(env: &Env) -> LogPressure {
-    LogPressure::of(env.log.disk_bytes(), env.node_data_bytes(), |bytes| {
-        env.disk_health.has_room_for(bytes, &env.config)
-    })
+    let (log_bytes, reserve_bytes) = (env.log.disk_bytes(), env.config.disk_reserve_bytes);
+    let has_room = |bytes| env.disk_health.has_room_for(bytes, &env.config);
+    // A small volume reaches its reserve before the log reaches its usual limit.
+    if log_bytes > reserve_bytes / 2 && !has_room(2 * reserve_bytes) {
+        return LogPressure::High;
+    }
+    LogPressure::of(log_bytes, env.node_data_bytes(), has_room)
 }
 
 /// Handles a completed write of a piece of a local snapshot.

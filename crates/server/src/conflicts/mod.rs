@@ -7,12 +7,13 @@
 //! * `writer`: the thread that empties the queue.
 //! * `file`: the segments and their size limit. `segment`: the encoding of one.
 //! * `listing`: reads the file in pages. `commands`: a record as Redis commands.
-//! * `status`: the figures for `QUARTET STATUS`.
+//! * `status`, `recent_losses`: the figures for `QUARTET STATUS`.
 
 pub(crate) mod commands;
 mod file;
 pub(crate) mod listing;
 mod queue;
+mod recent_losses;
 mod segment;
 mod status;
 pub(crate) mod writer;

@@ -16,6 +16,8 @@ pub(crate) struct ConflictFileStatus {
     pub dropped: Counts,
     /// How long ago a record that is not routine was last dropped.
     pub dropped_s_ago: Option<u64>,
+    /// The writes that were lost in the last hour.
+    pub recent_losses: i64,
 }
 
 /// Records by series.
@@ -37,6 +39,7 @@ impl ConflictFileStatus {
             written: counts(metrics.written.each_ref().map(|counter| counter.get())),
             dropped: counts(metrics.dropped.each_ref().map(|counter| counter.get())),
             dropped_s_ago: dropped_s.map(|at_s| now_s().saturating_sub(at_s)),
+            recent_losses: metrics.recent_losses.get(),
         }
     }
 }

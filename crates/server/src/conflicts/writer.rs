@@ -8,17 +8,19 @@
 
 use super::file::ConflictFile;
 use super::queue::{ConflictQueue, Records};
+use super::recent_losses::RecentLosses;
 use super::segment::{Series, Stored};
 use super::status::count_dropped;
+use crate::disk::volume::Volume;
 use crate::disk::{DataDirDisk, free_bytes};
 use crate::limits::{MAX_CONFLICT_FILE_BYTES, MAX_CONFLICT_PAGE_BYTES};
+use crate::os::clock;
 use proto::conflict_record::ConflictRecord;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use storage::disk::Disk;
-use worker::limits::DISK_RESERVE_BYTES;
 
 /// The time between two rounds, unless a thread waits for the records.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,17 +47,20 @@ pub(super) struct Writer {
     queue: Arc<ConflictQueue>,
     file: Option<ConflictFile>,
     is_failing: bool,
+    reserve_bytes: u64,
+    losses: RecentLosses,
 }
 
 impl Writer {
     pub(super) fn new(queue: Arc<ConflictQueue>) -> Writer {
-        Writer { queue, file: None, is_failing: false }
+        let reserve_bytes = Volume::of(&queue.dir).reserve_bytes();
+        Writer { queue, file: None, is_failing: false, reserve_bytes, losses: RecentLosses::default() }
     }
 
-    fn open(&mut self, disk: &mut dyn Disk) -> Result<&mut ConflictFile, String> {
+    fn open(&mut self, disk: &mut dyn Disk) -> Result<(&mut ConflictFile, &mut RecentLosses), String> {
         let open = || ConflictFile::open(disk, MAX_CONFLICT_FILE_BYTES, self.queue.metrics.clone());
         let file = self.file.take().map_or_else(open, Ok).map_err(|error| error.to_string())?;
-        Ok(self.file.insert(file))
+        Ok((self.file.insert(file), &mut self.losses))
     }
 
     /// Writes what is queued after `delay`. Returns whether there is another round.
@@ -75,6 +80,8 @@ impl Writer {
             _ => {}
         }
         self.is_failing = result.is_err();
+        let recent_losses = self.losses.count(clock::wall_us() / 1_000);
+        self.queue.metrics.conflicts.recent_losses.set(recent_losses.cast_signed());
         let is_last = round.is_last;
         self.queue.end_round(round);
         !is_last
@@ -86,9 +93,9 @@ impl Writer {
         records: &mut Records,
         free_bytes: impl Fn() -> u64,
     ) -> Result<(), String> {
-        let metrics = self.queue.metrics.clone();
-        let file = self.open(disk)?;
-        let is_short = || free_bytes() < 2 * DISK_RESERVE_BYTES;
+        let (metrics, reserve_bytes) = (self.queue.metrics.clone(), self.reserve_bytes);
+        let (file, losses) = self.open(disk)?;
+        let is_short = || free_bytes() < 2 * reserve_bytes;
         while is_short() && file.remove_oldest(disk, Series::Routine).map_err(|error| error.to_string())? {}
         for (series, records) in Series::ALL.into_iter().zip(records) {
             while !records.is_empty() {
@@ -96,10 +103,13 @@ impl Writer {
                 match series {
                     _ if batch.is_empty() => {}
                     Series::Routine if is_short() => count_dropped(&metrics, series, batch.len()),
-                    Series::Lost if free_bytes() < DISK_RESERVE_BYTES / 2 => {
+                    Series::Lost if free_bytes() < reserve_bytes / 2 => {
                         return Err("the disk is almost full".to_owned());
                     }
                     _ => file.append(disk, series, &batch).map_err(|error| error.to_string())?,
+                }
+                if series == Series::Lost {
+                    losses.add(batch.len(), records[count - 1].at.wall_ms(), clock::wall_us() / 1_000);
                 }
                 records.drain(..count);
             }

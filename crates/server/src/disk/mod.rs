@@ -27,6 +27,7 @@ pub(crate) mod restore_target;
 #[cfg(target_os = "linux")]
 mod ring;
 pub(crate) mod threads;
+pub(crate) mod volume;
 
 use crate::disk::lock::LOCK_FILE;
 use bytes::Bytes;

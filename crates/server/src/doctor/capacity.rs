@@ -120,6 +120,19 @@ pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
     Some(Kind::WorkersUnused.finding(nodes, message, action))
 }
 
+/// A note on the nodes that the kernel would kill, instead of rejecting writes, when they are full.
+pub(super) fn unlimited_memory(survey: &Survey) -> Option<Finding> {
+    let unlimited = survey.statuses.values().filter(|status| status.memory_limit_bytes.is_none());
+    let (nodes, sizes): (Vec<u64>, Vec<u64>) =
+        unlimited.filter_map(|status| Some((status.node, status.process.container_memory_bytes?))).unzip();
+    let message = format!(
+        "there is no memory limit on {}, so the kernel kills a node that fills its container of {}",
+        node_list(&nodes),
+        size(sizes.into_iter().min()?)
+    );
+    Some(Kind::MemoryUnlimited.finding(nodes, message, "start each node with --memory-limit auto"))
+}
+
 fn full_learner(status: &Status, limit_bytes: u64) -> Finding {
     let (node, needed, limit) = (status.node, size(status.needed_bytes), size(limit_bytes));
     Kind::LearnerFull.finding(
@@ -149,7 +162,8 @@ fn unresolved_without_limit(status: &Status) -> Option<Finding> {
 }
 
 fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
-    let (node, reserve) = (status.node, size(DISK_RESERVE_BYTES));
+    let reserve_bytes = status.process.disk_reserve_bytes.unwrap_or(DISK_RESERVE_BYTES);
+    let (node, reserve) = (status.node, size(reserve_bytes));
     let enlarge = "free some space, or give it a larger disk";
     let (kind, state, action) = match (status.disk.as_str(), status.disk_free_bytes) {
         ("out", _) => (Kind::DiskFull, "is full, so the node stores no writes".to_owned(), enlarge),
@@ -161,7 +175,7 @@ fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
             "does not complete fsync in time".to_owned(),
             "check the machine's kernel log and I/O load",
         ),
-        (_, Some(free)) if incoming_bytes > 0 && free < incoming_bytes.saturating_add(DISK_RESERVE_BYTES) => {
+        (_, Some(free)) if incoming_bytes > 0 && free < incoming_bytes.saturating_add(reserve_bytes) => {
             let (free, incoming) = (size(free), size(incoming_bytes));
             let state = format!(
                 "has {free} free, too little for {incoming} of new replicas and a reserve of {reserve}"

@@ -139,6 +139,8 @@ kinds! {
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
     WorkersUnused "workers_unused" Info,
+    WritesLost "writes_lost" Info,
+    MemoryUnlimited "memory_unlimited" Info,
 }
 
 impl Kind {

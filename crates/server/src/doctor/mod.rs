@@ -45,10 +45,12 @@ impl Survey {
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
-        let notes = stable_reads::check(self)
+        let notes = weak_writes::lost_writes(self)
             .into_iter()
+            .chain(stable_reads::check(self))
             .chain(regions::spread_leaders(self))
             .chain(capacity::unused_workers(self))
+            .chain(capacity::unlimited_memory(self))
             .chain(migration::check(self))
             .chain(versions::hold(self))
             .collect();

@@ -6,6 +6,8 @@ use super::status::Member;
 use super::survey::Survey;
 use std::collections::BTreeSet;
 
+const DISCARDS: &str = "which discards the causal and eventual writes that only it holds";
+
 /// `found` must have the findings about groups already.
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     readiness(survey, found);
@@ -65,14 +67,16 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
                 [*id],
                 format!("node {id} {absence}, and node {new} now has its address {peer}"),
                 format!(
-                    "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`"
+                    "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`, {DISCARDS}"
                 ),
             ));
         } else {
             found.push(Kind::NodeDown.finding(
                 [*id],
                 format!("node {id} {absence}"),
-                format!("start it, or run `quartet remove {id} --force` if it is permanently lost"),
+                format!(
+                    "start it, or run `quartet remove {id} --force` if it is permanently lost, {DISCARDS}"
+                ),
             ));
         }
     }

@@ -105,6 +105,8 @@ pub(super) struct StableReads {
 pub(super) struct ConflictFile {
     pub is_failing: bool,
     pub dropped_s_ago: Option<u64>,
+    #[serde(default)]
+    pub recent_losses: u64,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -275,4 +277,6 @@ impl Shard {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct Process {
     pub migration_lag_ms: Option<u64>,
+    pub container_memory_bytes: Option<u64>,
+    pub disk_reserve_bytes: Option<u64>,
 }

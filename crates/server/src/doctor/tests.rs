@@ -563,3 +563,35 @@ fn the_documentation_lists_every_kind_with_its_severity() {
         assert_contains(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));
     }
 }
+
+fn notes(cluster: &Cluster) -> String {
+    cluster.survey().report().notes.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn lost_writes_are_a_note_that_counts_each_write_once() {
+    let losing = |count: u64| json!({ "is_failing": false, "recent_losses": count });
+    let cluster = Cluster::of(3).all(|status| status["conflict_file"] = losing(0));
+    assert_eq!(notes(&cluster), "");
+    let cluster =
+        cluster.at(2, |it| it["conflict_file"] = losing(7)).at(3, |it| it["conflict_file"] = losing(5));
+    cluster.finds(&[]);
+    assert_contains(&notes(&cluster), "at least 7 acknowledged causal or eventual writes were lost");
+}
+
+#[test]
+fn the_advice_to_remove_a_node_says_what_it_loses() {
+    let findings = Cluster::of(5).down(5).finds(&["node_down"]);
+    assert_contains(&findings, "--force` if it is permanently lost, which discards the causal");
+}
+
+#[test]
+fn a_container_without_a_memory_limit_is_a_note() {
+    let cluster = Cluster::of(3).at(2, |it| it["process"] = json!({ "container_memory_bytes": 512 * MIB }));
+    cluster.finds(&[]);
+    assert_contains(
+        &notes(&cluster),
+        "on node 2, so the kernel kills a node that fills its container of 512.0 MiB",
+    );
+    assert_eq!(notes(&cluster.at(2, |it| it["memory_limit_bytes"] = json!(256 * MIB))), "");
+}

@@ -29,7 +29,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         highest(|rates| rates.origins),
         NOTABLE_FOR_ORIGINS,
         "the causal and eventual writes of a node that is out of contact are superseded by mistake",
-        "reconnect or remove that node, and review `quartet conflicts --all` after it returns",
+        "reconnect that node and review `quartet conflicts --all`, or remove it, which discards the writes that only it holds",
     );
     // The filter for hints holds all recent request IDs, so its rate matters only if there are
     // hints.
@@ -48,6 +48,20 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         "use fewer client names, with increasing numbers",
     );
     check_files(survey, found);
+}
+
+/// A note on the writes that have lost a conflict. Each replica records the same write, so only the
+/// highest count of any node is certain.
+pub(super) fn lost_writes(survey: &Survey) -> Option<Finding> {
+    let counts = survey.statuses.values().map(|status| status.conflict_file.recent_losses);
+    let writes = match counts.max()? {
+        0 => return None,
+        1 => "1 acknowledged causal or eventual write was".to_owned(),
+        count => format!("{count} acknowledged causal or eventual writes were"),
+    };
+    let message = format!("at least {writes} lost to conflicts in the last hour");
+    let action = "run `quartet conflicts --all --skip-routine` to see each write and what it lost to";
+    Some(Kind::WritesLost.finding([], message, action))
 }
 
 fn share(rate: f64) -> String {

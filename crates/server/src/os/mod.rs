@@ -1,5 +1,6 @@
 //! Thin wrappers around the operating system: clocks, limits, polling, randomness and signals.
 
+pub(crate) mod cgroup;
 pub(crate) mod clock;
 pub(crate) mod descriptors;
 pub(crate) mod memory;

@@ -229,6 +229,8 @@ fn start_cores(
         .collect();
     settings.holds_upgrade = config.holds_upgrade;
     settings.memory_limit_bytes = config.memory_limit_bytes;
+    let volume = crate::disk::volume::Volume::of(&config.data);
+    (settings.segment_sizes, settings.disk_reserve_bytes) = (volume.segment_sizes(), volume.reserve_bytes());
     settings.region.clone_from(&config.region);
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));

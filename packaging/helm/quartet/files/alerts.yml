@@ -186,6 +186,17 @@ groups:
           description: "A causal or eventual write has not been committed for {{ $value | humanizeDuration }}."
           runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetwritesunresolved'
 
+      - alert: QuartetWritesLost
+        # Each replica records the same write.
+        expr: |
+          max by (job, cluster) (increase(quartet_conflict_records_written_total{job="quartet", kind="lost"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Acknowledged writes were lost to conflicts"
+          description: "Causal or eventual writes lost in the last 10 minutes. Run quartet conflicts --all."
+          runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetwriteslost'
+
       - alert: QuartetBackupOverdue
         # A restart resets the metric, so this compares the newest backup of two consecutive periods.
         expr: |
@@ -207,6 +218,7 @@ groups:
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
               kind!~"causal_unprotected|migrating|leaders_spread|upgrade_(not_)?held",
+              kind!~"workers_unused|writes_lost|memory_unlimited",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1
