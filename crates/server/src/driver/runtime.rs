@@ -16,7 +16,7 @@ use crate::host::ProcessHost;
 use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
 use crate::os::descriptors;
-use crate::os::poller;
+use crate::os::poller::Poller;
 use crate::os::signals::Signals;
 use crate::security::tls::handshakes::Handshakes;
 use metadata::Address;
@@ -50,6 +50,7 @@ pub(crate) const SCRATCH_BYTES: usize = 256 * 1024;
 pub(crate) struct Runtime {
     pub poll: Poll,
     pub events: Events,
+    poller: Poller,
     pub waker: Arc<Waker>,
     pub clock: Clock,
     pub signals: Signals,
@@ -165,6 +166,7 @@ impl Runtime {
                 host,
                 poll,
                 events: Events::with_capacity(EVENTS_PER_POLL),
+                poller: Poller::default(),
                 waker,
                 clock: Clock::start(),
                 signals,
@@ -194,7 +196,7 @@ impl Runtime {
 
     /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), ServerError> {
-        let waited = poller::wait(&mut self.poll, &mut self.events, at_most);
+        let waited = self.poller.wait(&mut self.poll, &mut self.events, at_most);
         self.signals.log_ignored(|| self.host.reload());
         waited.map_err(|error| ServerError::new(format!("cannot poll for network events: {error}")))
     }

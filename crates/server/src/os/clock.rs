@@ -1,5 +1,5 @@
 //! The monotonic and wall clocks: the only source of time for the core and the event loop.
-//! The disk threads and the HTTP thread also measure durations of their own.
+//! `poller`, the disk threads and the HTTP thread also measure durations of their own.
 //!
 //! Monotonic time counts from process start, so it fits a `u64` and starts at zero on every
 //! machine. It uses `CLOCK_BOOTTIME` instead of `CLOCK_MONOTONIC`, because it must advance during a

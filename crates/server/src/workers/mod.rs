@@ -21,7 +21,7 @@ pub(crate) use worker::Worker;
 
 use crate::driver::runtime::{EVENTS_PER_POLL, RESP, Runtime, SCRATCH_BYTES, WAKER};
 use crate::frontends::redis::{ClientSockets, Listener};
-use crate::os::poller;
+use crate::os::poller::Poller;
 use mailbox::{Mailbox, ThreadMessage};
 use mio::{Events, Poll, Token, Waker};
 use node::Core;
@@ -149,7 +149,7 @@ impl WorkerThreads {
 }
 
 fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan, metrics: &Metrics) -> Option<()> {
-    let mut events = Events::with_capacity(EVENTS_PER_POLL);
+    let (mut events, mut poller) = (Events::with_capacity(EVENTS_PER_POLL), Poller::default());
     let mut scratch = vec![0; SCRATCH_BYTES];
     worker.watched.attach();
     loop {
@@ -158,7 +158,7 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan, metrics: &Metrics) -> 
         } else {
             worker.next_deadline() - worker.clock.mono()
         };
-        poller::wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
+        poller.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
         worker.watched.begin_turn();
         metrics.worker_turns.inc();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
