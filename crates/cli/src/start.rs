@@ -115,7 +115,8 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.zone.clone_from(&arguments.zone);
     config.region.clone_from(&arguments.region);
     config.simulated_distances.clone_from(&arguments.simulate_distance);
-    config.memory_limit_bytes = arguments.memory_limit;
+    // As for `maxmemory`, zero means no limit.
+    config.memory_limit_bytes = arguments.memory_limit.filter(|bytes| *bytes > 0);
     config.max_clients = arguments.max_clients;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;

@@ -46,7 +46,7 @@ impl ConflictMetrics {
         self.dropped = by_kind("conflict_records_dropped", help);
         let help = "Unix time at which this process last dropped a conflict record of the kind lost; 0 if it never did";
         r.register("conflict_last_drop_timestamp_seconds", help, self.last_drop_s.clone());
-        let help = "Acknowledged writes that this process has recorded as lost in the last hour. Each replica records the same write";
+        let help = "Acknowledged writes that this node has recorded as lost in the last hour. Each replica records the same write";
         r.register("conflict_recent_losses", help, self.recent_losses.clone());
         r.register("conflict_file_bytes", "Size of this node's conflict file", self.file_bytes.clone());
         let help = "Memory of the records that wait to be written to the conflict file";

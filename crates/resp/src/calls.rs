@@ -4,7 +4,7 @@
 //! they all begin with `Rights::check`. Queued and scripted ones are recorded with the reply that
 //! contains them, so a transaction that does not commit leaves no trace of them.
 
-use crate::commands::flush_log;
+use crate::commands::change_log;
 use crate::commands::monitor::{self, Monitors, Origin};
 use crate::commands::transactions::QueuedLine;
 use crate::connection::Connection;
@@ -40,7 +40,7 @@ impl InnerCalls {
             let Some(row) = lookup(name.as_bytes()) else { continue };
             stats.count(row_number(row), *ending, *times);
             if *ending == Ending::Succeeded {
-                flush_log::record(connection, row, None);
+                change_log::flush(connection, row, None);
             }
         }
         for (code, times) in &report.errors {
@@ -53,7 +53,9 @@ impl InnerCalls {
         for (queued, reply) in self.queued.iter().filter_map(|it| Some((it, replies.get(it.position)?))) {
             if !queued.is_counted {
                 stats.count(row_number(queued.row), Ending::of(reply), 1);
-                flush_log::record(connection, queued.row, Some(queued.database));
+                if !reply.is_error() {
+                    change_log::flush(connection, queued.row, Some(queued.database));
+                }
             }
             if let Reply::Error(text) = reply {
                 stats.errors.count(text, 1);

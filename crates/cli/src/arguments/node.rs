@@ -281,7 +281,7 @@ fn bytes_or_off(text: &str) -> Result<u64, String> {
 /// A size, or the automatic memory limit for `auto`.
 fn bytes_or_auto(text: &str) -> Result<u64, String> {
     if !text.trim().eq_ignore_ascii_case("auto") {
-        return bytes(text);
+        return bytes(text).map_err(|why| format!("{why}, or auto"));
     }
     let unknown = || "this system does not report its memory; specify a size such as 2Gi".to_owned();
     server::automatic_memory_limit_bytes().ok_or_else(unknown)

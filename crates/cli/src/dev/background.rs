@@ -32,6 +32,8 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
         if arguments.json {
             return Err(DevError(format!("the cluster in {} is already running", plan.data.display())).into());
         }
+        let running = super::layout::resolve(&plan.data, None, None, None)?;
+        plan.listen = running.listen.unwrap_or_else(|| super::plan::LOOPBACK.to_owned());
         let addresses: Vec<String> = plan.node_plans().into_iter().map(|node| node.resp).collect();
         if plan.has_certificates() {
             plan.trust_certificates().map_err(DevError)?;

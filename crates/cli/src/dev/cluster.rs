@@ -6,7 +6,7 @@
 
 use super::availability;
 use super::layout;
-use super::plan::{NodePlan, Plan};
+use super::plan::{LOOPBACK, NodePlan, Plan};
 use console::connect::view::View;
 use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
@@ -103,7 +103,8 @@ impl Cluster {
         {
             return Err(why.clone());
         }
-        layout::save(&cluster.plan.data, &resolved)?;
+        let listen = Some(cluster.plan.listen.clone()).filter(|listen| listen != LOOPBACK);
+        layout::save(&cluster.plan.data, &layout::Layout { listen, ..resolved })?;
         for id in free {
             cluster.restart(id)?;
         }

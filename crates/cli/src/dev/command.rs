@@ -160,6 +160,13 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     let mut plan = Plan::new(program, data, resolved.nodes, resolved.port);
     plan.regions = resolved.regions;
     if let Some(listen) = arguments.listen.as_ref().filter(|listen| !listen.is_empty()) {
+        if listen.parse::<std::net::IpAddr>().is_err()
+            && !listen.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        {
+            return Err(Failure::bad_input(format!(
+                "--listen {listen:?}: expected a host name or an IP address, without a port; --port sets the first port"
+            )));
+        }
         plan.listen.clone_from(listen);
     }
     plan.password =

@@ -17,6 +17,9 @@ pub(super) struct Layout {
     pub(super) port: u16,
     #[serde(default, skip_serializing_if = "Regions::is_empty")]
     pub(super) regions: Regions,
+    /// The address that the last start listened on. A later start does not inherit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) listen: Option<String>,
 }
 
 fn path(dir: &Path) -> PathBuf {
@@ -44,7 +47,7 @@ pub(super) fn resolve(
             if nodes < regions.len() {
                 return Err(DevError(format!("{0} regions need at least --nodes {0}", regions.len())));
             }
-            return Ok(Layout { nodes, port: port.unwrap_or(DEFAULT_PORT), regions });
+            return Ok(Layout { nodes, port: port.unwrap_or(DEFAULT_PORT), regions, listen: None });
         }
         Err(error) => return Err(DevError(format!("cannot read {}: {error}", path.display()))),
     };
@@ -94,7 +97,7 @@ mod tests {
         let regions = |list| Regions::parse(list).ok();
         assert_eq!(
             resolve(path, None, None, None).unwrap(),
-            Layout { nodes: 3, port: 7001, regions: Regions::default() }
+            Layout { nodes: 3, port: 7001, regions: Regions::default(), listen: None }
         );
         assert!(resolve(path, Some(1), None, regions("a,b")).unwrap_err().to_string().contains("--nodes 2"));
         let layout = resolve(path, None, Some(8001), regions("a,b,c,d,e")).unwrap();

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 /// The default address of all nodes.
-const LOOPBACK: &str = "127.0.0.1";
+pub(super) const LOOPBACK: &str = "127.0.0.1";
 /// The distance from a node's RESP port to its HTTP port.
 const HTTP_OFFSET: u16 = 100;
 /// The distance from a node's RESP port to its peer port.

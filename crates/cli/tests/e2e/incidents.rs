@@ -34,6 +34,10 @@ fn doctor_leads_to_a_write_that_was_lost_in_a_partition() {
     let listed = run(conflicts.env("TMPDIR", "/no/such/directory"), b"");
     assert!(listed.status.success(), "{}", stderr(&listed));
     assert!(stdout(&listed).starts_with("SET price 5\n"), "{}", stdout(&listed));
+
+    cluster.kill_all(&[1, 2, 3, 4, 5]);
+    (1..=5).for_each(|node| cluster.restart(node).expect("it starts"));
+    until("the note is back", || stdout(&cluster.quartet(&["doctor"])).contains("at least 1 acknowledged"));
 }
 
 #[test]
@@ -44,8 +48,9 @@ fn the_log_names_flushes_and_changes_of_settings() {
     client.ok("FLUSHALL");
     wait_for_log(&cluster, 2, "(user `default`) has sent FLUSHALL");
     ["SELECT 3", "FLUSHDB", "SELECT 4", "MULTI"].into_iter().for_each(|line| client.ok(line));
-    client.call("FLUSHDB");
-    client.call("EXEC");
+    for line in ["FLUSHDB", "FLUSHALL bogus", "EXEC", "FLUSHALL@eventual"] {
+        client.call(line);
+    }
     client.call_words(&["EVAL", "return redis.call('flushdb')", "0"]);
     for text in ["FLUSHDB for database 3", "FLUSHDB for database 4", "a script that called FLUSHDB"] {
         wait_for_log(&cluster, 2, text);
@@ -53,6 +58,9 @@ fn the_log_names_flushes_and_changes_of_settings() {
 
     client.ok("CONFIG SET maxmemory-policy allkeys-lru slowlog-max-len 5");
     wait_for_log(&cluster, 2, "CONFIG SET has set `slowlog-max-len` to `5` on this node");
+    wait_for_log(&cluster, 2, "(user `default`) has sent CONFIG SET for maxmemory-policy");
+    let log = std::fs::read_to_string(&cluster.node(2).log).expect("a log");
+    assert_eq!(log.matches("FLUSHALL").count(), 1, "a rejected command is logged: {log}");
     for node in 1..=3 {
         wait_for_log(&cluster, node, "`maxmemory-policy` has changed from its default to `allkeys-lru`");
     }

@@ -4,7 +4,7 @@
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
 //! * Data: `transactions` with `deferred` and `rollback`, `with_multi`, `scripts`, `functions`,
-//!   `pubsub`, `dump_restore`, `flush_log`.
+//!   `pubsub`, `dump_restore`, `change_log`.
 //! * How far a command reaches: `cluster_wide`, `node_scope`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `members`, `recovery`.
@@ -12,6 +12,7 @@
 pub(super) mod acl;
 pub(super) mod admin;
 pub(super) mod backup;
+pub(super) mod change_log;
 pub(super) mod client_kill;
 pub(super) mod cluster;
 pub(super) mod cluster_settings;
@@ -20,7 +21,6 @@ pub(super) mod connection_commands;
 pub(super) mod debug;
 pub(super) mod deferred;
 pub(super) mod dump_restore;
-pub(super) mod flush_log;
 pub(super) mod functions;
 pub(super) mod info;
 pub(crate) mod members;

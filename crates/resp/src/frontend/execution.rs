@@ -437,6 +437,7 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         cluster_settings::prepare(argv, &mut self.shared, core).map_or_else(Dispatch::Reply, |settings| {
+            crate::commands::change_log::settings(connection, &settings);
             self.setting_changes.add(
                 Caller::waiting(connection, meta),
                 settings,

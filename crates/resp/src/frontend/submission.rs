@@ -4,7 +4,7 @@
 use crate::commands::migration::on_record;
 use crate::commands::scripts::ScriptStep;
 use crate::commands::transactions::Queued;
-use crate::commands::{flush_log, node_scope, scripts, with_multi};
+use crate::commands::{change_log, node_scope, scripts, with_multi};
 use crate::connection::dispatch::{CommandMeta, Dispatch, Planned};
 use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
@@ -73,13 +73,17 @@ impl RespFrontend {
         };
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];
-        flush_log::record(connection, row, Some(connection.session().database));
         let transform = match parsed.request.command {
             Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
             _ => connection.hiding_keys(row, node_scope::limit(&mut parsed.request, connection, core)),
         };
+        // The core rejects a flush at a weak level.
+        let is_strong = !parsed.request.ladder.strongest().is_weak();
         match self.submit(connection, parsed, meta, transform, core, now) {
             Ok(request) => {
+                if is_strong {
+                    change_log::flush(connection, row, Some(connection.session().database));
+                }
                 if let Some(awaited) = awaited {
                     connection.await_reply(request, awaited);
                 }

@@ -8,7 +8,9 @@
 //!
 //! Invariant: the segments together are within the limit, and each removed record is counted.
 
+use super::recent_losses::RecentLosses;
 use super::segment::{self, Name, Series, Stored};
+use crate::os::clock;
 use observe::metrics::Metrics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +30,7 @@ pub(super) struct ConflictFile {
     newest: [(u32, bool); 2],
     /// The IDs of durable records from before the start, sorted.
     replayed: Vec<u64>,
+    losses: RecentLosses,
     metrics: Arc<Metrics>,
 }
 
@@ -43,7 +46,8 @@ impl ConflictFile {
             segments.insert(name, disk.len_bytes(&name.to_string())?.unwrap_or(0));
             newest[name.series as usize].0 = name.number;
         }
-        let mut file = ConflictFile { limit_bytes, segments, newest, replayed: Vec::new(), metrics };
+        let (replayed, losses) = Default::default();
+        let mut file = ConflictFile { limit_bytes, segments, newest, replayed, losses, metrics };
         file.report_size();
         Series::ALL.into_iter().for_each(|series| file.load_ids(disk, series));
         file.replayed.sort_unstable();
@@ -61,6 +65,9 @@ impl ConflictFile {
             let mut first_error = None;
             for chunk in segment::chunks(disk, *name) {
                 self.replayed.extend(chunk.records.iter().filter(|_| is_durable).map(|record| record.id));
+                if series == Series::Lost && is_durable {
+                    self.losses.add_all(&chunk.records, clock::wall_us() / 1_000);
+                }
                 first_error = first_error.or(chunk.errors.into_iter().next());
             }
             if let Some(error) = first_error {
@@ -72,6 +79,11 @@ impl ConflictFile {
     /// Whether an earlier start has stored this record.
     pub(super) fn has(&self, record: &Stored) -> bool {
         self.replayed.binary_search(&record.id).is_ok()
+    }
+
+    /// Updates the metric of the writes that were lost in the last hour.
+    pub(super) fn report_losses(&mut self) {
+        self.metrics.conflicts.recent_losses.set(self.losses.count(clock::wall_us() / 1_000).cast_signed());
     }
 
     /// Frees the IDs of earlier starts.
@@ -96,6 +108,9 @@ impl ConflictFile {
                     Ok(())
                 }
             };
+        if series == Series::Lost && result.is_ok() {
+            self.losses.add_all(records, clock::wall_us() / 1_000);
+        }
         self.report_size();
         debug_assert!(self.segments.keys().all(|name| name.number <= self.newest[name.series as usize].0));
         result

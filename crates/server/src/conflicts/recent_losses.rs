@@ -5,6 +5,7 @@
 //!
 //! Invariant: there is at most one count for each minute of the last hour.
 
+use super::segment::Stored;
 use std::collections::BTreeMap;
 
 const MINUTE_MS: u64 = 60_000;
@@ -15,9 +16,14 @@ const REPORTED_MINUTES: u64 = 60;
 pub(super) struct RecentLosses(BTreeMap<u64, u64>);
 
 impl RecentLosses {
-    /// Counts writes that were lost at `at_ms`. A time after `now_ms` counts as now.
-    pub(super) fn add(&mut self, writes: usize, at_ms: u64, now_ms: u64) {
-        *self.0.entry(at_ms.min(now_ms) / MINUTE_MS).or_default() += writes as u64;
+    /// Counts these records of lost writes.
+    pub(super) fn add_all(&mut self, records: &[Stored], now_ms: u64) {
+        records.iter().filter_map(Stored::decode).for_each(|record| self.add(record.at.wall_ms(), now_ms));
+    }
+
+    /// A time after `now_ms` counts as now.
+    fn add(&mut self, at_ms: u64, now_ms: u64) {
+        *self.0.entry(at_ms.min(now_ms) / MINUTE_MS).or_default() += 1;
         self.forget(now_ms);
     }
 
@@ -39,9 +45,9 @@ mod tests {
     #[test]
     fn a_loss_counts_for_an_hour_after_its_resolution() {
         let (mut losses, at) = (RecentLosses::default(), |minute: u64| minute * MINUTE_MS);
-        losses.add(1, at(10), at(100));
-        losses.add(20, at(50), at(100));
-        losses.add(300, at(9_999), at(100));
-        assert_eq!([100, 109, 110, 159, 160].map(|now| losses.count(at(now))), [320, 320, 300, 300, 0]);
+        for minute in [10, 50, 50, 9_999] {
+            losses.add(at(minute), at(100));
+        }
+        assert_eq!([100, 109, 110, 159, 160].map(|now| losses.count(at(now))), [3, 3, 1, 1, 0]);
     }
 }

@@ -8,13 +8,11 @@
 
 use super::file::ConflictFile;
 use super::queue::{ConflictQueue, Records};
-use super::recent_losses::RecentLosses;
 use super::segment::{Series, Stored};
 use super::status::count_dropped;
 use crate::disk::volume::Volume;
 use crate::disk::{DataDirDisk, free_bytes};
 use crate::limits::{MAX_CONFLICT_FILE_BYTES, MAX_CONFLICT_PAGE_BYTES};
-use crate::os::clock;
 use proto::conflict_record::ConflictRecord;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -48,19 +46,18 @@ pub(super) struct Writer {
     file: Option<ConflictFile>,
     is_failing: bool,
     reserve_bytes: u64,
-    losses: RecentLosses,
 }
 
 impl Writer {
     pub(super) fn new(queue: Arc<ConflictQueue>) -> Writer {
         let reserve_bytes = Volume::of(&queue.dir).reserve_bytes();
-        Writer { queue, file: None, is_failing: false, reserve_bytes, losses: RecentLosses::default() }
+        Writer { queue, file: None, is_failing: false, reserve_bytes }
     }
 
-    fn open(&mut self, disk: &mut dyn Disk) -> Result<(&mut ConflictFile, &mut RecentLosses), String> {
+    fn open(&mut self, disk: &mut dyn Disk) -> Result<&mut ConflictFile, String> {
         let open = || ConflictFile::open(disk, MAX_CONFLICT_FILE_BYTES, self.queue.metrics.clone());
         let file = self.file.take().map_or_else(open, Ok).map_err(|error| error.to_string())?;
-        Ok((self.file.insert(file), &mut self.losses))
+        Ok(self.file.insert(file))
     }
 
     /// Writes what is queued after `delay`. Returns whether there is another round.
@@ -80,8 +77,7 @@ impl Writer {
             _ => {}
         }
         self.is_failing = result.is_err();
-        let recent_losses = self.losses.count(clock::wall_us() / 1_000);
-        self.queue.metrics.conflicts.recent_losses.set(recent_losses.cast_signed());
+        self.file.iter_mut().for_each(ConflictFile::report_losses);
         let is_last = round.is_last;
         self.queue.end_round(round);
         !is_last
@@ -94,7 +90,7 @@ impl Writer {
         free_bytes: impl Fn() -> u64,
     ) -> Result<(), String> {
         let (metrics, reserve_bytes) = (self.queue.metrics.clone(), self.reserve_bytes);
-        let (file, losses) = self.open(disk)?;
+        let file = self.open(disk)?;
         let is_short = || free_bytes() < 2 * reserve_bytes;
         while is_short() && file.remove_oldest(disk, Series::Routine).map_err(|error| error.to_string())? {}
         for (series, records) in Series::ALL.into_iter().zip(records) {
@@ -107,9 +103,6 @@ impl Writer {
                         return Err("the disk is almost full".to_owned());
                     }
                     _ => file.append(disk, series, &batch).map_err(|error| error.to_string())?,
-                }
-                if series == Series::Lost {
-                    losses.add(batch.len(), records[count - 1].at.wall_ms(), clock::wall_us() / 1_000);
                 }
                 records.drain(..count);
             }

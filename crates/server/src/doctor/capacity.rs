@@ -45,7 +45,7 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     // Leaders stop the growth by the sizes of their own replicas.
     let used = used.max(status.needed_bytes);
     // Neither deleting nor evicting keys frees unresolved writes.
-    let is_unresolved = unresolved >= limit / 100 * (100 - LOW_MEMORY_PERCENT);
+    let is_unresolved = unresolved > 0 && unresolved >= limit / 100 * (100 - LOW_MEMORY_PERCENT);
     if status.can_evict && (!is_unresolved || used < limit) {
         return None;
     }
@@ -122,15 +122,18 @@ pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
 
 /// A note on the nodes that the kernel would kill, instead of rejecting writes, when they are full.
 pub(super) fn unlimited_memory(survey: &Survey) -> Option<Finding> {
-    let unlimited = survey.statuses.values().filter(|status| status.memory_limit_bytes.is_none());
-    let (nodes, sizes): (Vec<u64>, Vec<u64>) =
-        unlimited.filter_map(|status| Some((status.node, status.process.container_memory_bytes?))).unzip();
+    let container_of = |status: &Status| {
+        let bytes = status.process.container_memory_bytes?;
+        status.memory_limit_bytes.is_none_or(|limit| limit >= bytes).then_some((status.node, bytes))
+    };
+    let (nodes, sizes): (Vec<u64>, Vec<u64>) = survey.statuses.values().filter_map(container_of).unzip();
     let message = format!(
-        "there is no memory limit on {}, so the kernel kills a node that fills its container of {}",
+        "no memory limit keeps {} within a container of {}, so the kernel kills a node that is full",
         node_list(&nodes),
         size(sizes.into_iter().min()?)
     );
-    Some(Kind::MemoryUnlimited.finding(nodes, message, "start each node with --memory-limit auto"))
+    let action = "start each node with --memory-limit auto, or set a lower maxmemory with CONFIG SET";
+    Some(Kind::MemoryUnlimited.finding(nodes, message, action))
 }
 
 fn full_learner(status: &Status, limit_bytes: u64) -> Finding {
@@ -167,9 +170,13 @@ fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     let enlarge = "free some space, or give it a larger disk";
     let (kind, state, action) = match (status.disk.as_str(), status.disk_free_bytes) {
         ("out", _) => (Kind::DiskFull, "is full, so the node stores no writes".to_owned(), enlarge),
-        ("low", _) => {
-            (Kind::DiskLow, format!("has too little space: the node keeps {reserve} in reserve"), enlarge)
-        }
+        ("low", _) => (
+            Kind::DiskLow,
+            format!(
+                "has too little space: the node keeps {reserve} in reserve, and takes no write that adds data until a quarter more is free"
+            ),
+            enlarge,
+        ),
         ("stalled", _) => (
             Kind::DiskStalled,
             "does not complete fsync in time".to_owned(),

@@ -589,9 +589,8 @@ fn the_advice_to_remove_a_node_says_what_it_loses() {
 fn a_container_without_a_memory_limit_is_a_note() {
     let cluster = Cluster::of(3).at(2, |it| it["process"] = json!({ "container_memory_bytes": 512 * MIB }));
     cluster.finds(&[]);
-    assert_contains(
-        &notes(&cluster),
-        "on node 2, so the kernel kills a node that fills its container of 512.0 MiB",
-    );
-    assert_eq!(notes(&cluster.at(2, |it| it["memory_limit_bytes"] = json!(256 * MIB))), "");
+    assert_contains(&notes(&cluster), "no memory limit keeps node 2 within a container of 512.0 MiB");
+    let limited = |mib: u64| notes(&cluster.clone().at(2, |it| it["memory_limit_bytes"] = json!(mib * MIB)));
+    assert_contains(&limited(2_048), "memory_unlimited");
+    assert_eq!(limited(256), "");
 }

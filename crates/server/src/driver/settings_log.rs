@@ -1,5 +1,6 @@
 //! Logs each change of the cluster's settings, when this node learns of it.
 
+use metadata::state::PROTOCOL_SETTING;
 use proto::printable::escape;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,8 @@ impl SettingsLog {
         };
         for name in self.0.keys().chain(settings.keys()).collect::<BTreeSet<_>>() {
             let (old, new) = (self.0.get(name), settings.get(name));
-            if old != new {
+            // Every new cluster sets its protocol version.
+            if old != new && !(name == PROTOCOL_SETTING && old.is_none()) {
                 let (name, old, new) = (escape(name), shown(old), shown(new));
                 tracing::info!("the cluster setting `{name}` has changed from {old} to {new}");
             }

@@ -36,7 +36,7 @@ const MAX_BATCH_BYTES: usize = 128 * 1024;
 const ALIGNMENT_BYTES: usize = 4096;
 /// After this long, every turn looks for the result, so that a lost signal cannot stop the WAL.
 const OVERDUE: Duration = Duration::from_millis(10);
-/// In older kernels, a submission blocks while the file system is frozen.
+/// In older kernels, a submission may block while the file system is frozen.
 const MIN_KERNEL: [u32; 2] = [6, 12];
 
 type Write = WriteAt<Slice<Vec<u8>>, Arc<Segment>>;
