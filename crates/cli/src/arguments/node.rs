@@ -220,8 +220,8 @@ pub(crate) struct Dev {
     /// Directory for the cluster's data; created if it does not exist
     #[arg(long, value_name = "DIR", default_value = "./quartet-dev")]
     pub(crate) data: PathBuf,
-    /// Host name or IP address to listen on; in a container, use 0.0.0.0 and publish the ports under
-    /// the same numbers [default: 127.0.0.1]
+    /// Host name or IP address to listen on; in a container, use 0.0.0.0 and publish the ports
+    /// under the same numbers [default: 127.0.0.1]
     #[arg(long, value_name = "HOST", env = "QUARTET_LISTEN")]
     pub(crate) listen: Option<String>,
     /// RESP port of the first node [default: 7001, or that of the existing cluster]

@@ -71,7 +71,7 @@ impl Renewals {
         let mut merged: Option<(Dot, Span)> = None;
         while let Some(write) = latest(up_to) {
             let known = self.span_of(key, write.dot);
-            // A write can arrive with this lifetime, while earlier ones are here in their first form.
+            // A write can arrive with this lifetime, after earlier ones have arrived without it.
             let is_moved = |span: &Span| {
                 (!span.lifetime.is_over_at(renewal.time.wall_ms()) || span.born_ms == found.born_ms)
                     && span.lifetime.renewed_by <= lifetime.renewed_by
