@@ -558,6 +558,7 @@ impl Group {
             && self.unpersisted.is_empty()
             && !self.leader_state.proposals_wait()
             && !self.leader_state.has_deferred()
+            && !self.has_removal_pending()
             && reads.is_empty()
             && !(reads.is_lease_in_use(now.mono)
                 && outbox.round_trips().farthest() >= RENEWAL_FROM_ROUND_TRIP)

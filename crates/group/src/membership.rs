@@ -134,6 +134,13 @@ impl Group {
         let is_known = self.applied() >= needed && self.replica_ref().is_commit_known_to_quorum(needed);
         is_known.then(|| self.applied())
     }
+
+    /// Whether a removed replica waits until a majority knows of a commit. The leader learns that
+    /// from the responses to its heartbeats, so it must not sleep meanwhile.
+    pub(crate) fn has_removal_pending(&self) -> bool {
+        let mut needed = self.leader_state.leaving.values();
+        needed.any(|needed| !self.replica_ref().is_commit_known_to_quorum(*needed))
+    }
 }
 
 /// The next step of a leader.

@@ -205,6 +205,7 @@ stories! {
         other_shards_leave_the_nodes_of_a_full_database
         a_replacement_that_cannot_take_over_is_not_ready
         all_nodes_are_replaced_in_turn
+        an_idle_group_lets_a_removed_replica_go
         the_cluster_survives_the_loss_of_each_zone
         the_number_of_replicas_changes_on_a_running_cluster
         a_late_origin_leaving_message_does_not_end_a_new_listing

@@ -31,7 +31,7 @@ impl Cluster {
         let mut params = Params::scripted(nodes, 1);
         (params.lease, params.moves.is_on, params.segment_bytes) = (false, false, SEGMENT_BYTES);
         let (mut settle, mut protocol) = (Duration::from_secs(3_600), Versions::OURS.newest);
-        let mut port = level_port(DEADLINE_MS);
+        let (mut port, mut idle_ticks) = (level_port(DEADLINE_MS), None);
         for word in settings {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
@@ -50,6 +50,7 @@ impl Cluster {
                 "lease" => params.lease = value == "on",
                 "moves" => params.moves.is_on = value == "on",
                 "settle" => settle = Duration::from_nanos(syntax::span_ns(value)?),
+                "idle" => idle_ticks = Some(number()?),
                 "memory" => params.memory_limit_bytes = Some(number()?),
                 "snapshot" => params.snapshot_log_bytes = number()?,
                 _ => return Err(format!("unknown cluster setting '{key}'")),
@@ -58,6 +59,7 @@ impl Cluster {
         params.nodes += params.members.newcomers;
         let mut world = World::scripted(params, move |config| {
             (config.settle, config.speaks) = (settle, protocol);
+            config.idle_ticks = idle_ticks.unwrap_or(config.idle_ticks);
             config.segment_sizes.largest_bytes = SEGMENT_BYTES;
             config.catch_up =
                 CatchUpBudgets::scaled(config.snapshot_min_log_bytes, config.bootstrap_set.shards);
