@@ -178,7 +178,7 @@ fn unreachable_nodes_quorum_loss_and_bad_usage_have_exit_codes() {
     assert!(stderr(&output).contains("Start one with `quartet dev`"), "{}", stderr(&output));
     expect_exit(&quartet(&["wait", "--at", &closed, "--deadline", "300ms"]), 5);
     expect_exit(&quartet(&["get"]), 2);
-    expect_exit(&quartet(&["get", "k", "--at", "nonsense"]), 2);
+    expect_exit(&quartet(&["get", "k", "--at", "localhost:port"]), 2);
     expect_exit(&quartet(&["incr", "k", "much"]), 2);
     let output = quartet(&["--help"]);
     expect_exit(&output, 0);
