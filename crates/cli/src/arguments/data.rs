@@ -40,13 +40,15 @@ pub(crate) struct WriteOptions {
 
 #[derive(Debug, Args)]
 pub(crate) struct Get {
-    /// Keys to read. One key prints its raw value; several print one line each: key, tab, value
+    /// Keys to read. One key prints its raw value, or a line for each element of its collection;
+    /// several print one line each: key, tab, value
     #[arg(required = true, value_name = "KEY")]
     pub(crate) keys: Vec<OsString>,
     /// Treat each KEY as a prefix
     #[arg(long)]
     pub(crate) prefix: bool,
-    /// With several keys, end each key and value with a NUL instead of a tab and newline
+    /// With several keys or a collection, end each key and value with a NUL instead of a tab and
+    /// newline
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     #[command(flatten)]

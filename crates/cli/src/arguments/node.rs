@@ -237,6 +237,9 @@ pub(crate) struct Dev {
     /// "linearizable;300ms, eventual" [default: linearizable]
     #[arg(long, value_name = "LADDER")]
     pub(crate) http_level: Option<Ladder>,
+    /// Memory limit of each node, such as 256m [default: no limit]
+    #[arg(long, value_name = "BYTES", value_parser = bytes)]
+    pub(crate) memory_limit: Option<u64>,
     /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
     #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
     pub(crate) script_budget: Option<u64>,

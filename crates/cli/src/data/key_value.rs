@@ -3,6 +3,7 @@
 //! Keys and values are bytes, as the shell passes them.
 
 use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
+use crate::data::collections;
 use crate::data::executor::Executor;
 use crate::data::keys::{self, Format};
 use console::connect::scan;
@@ -16,13 +17,20 @@ use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
     let executor = Executor::of(&arguments.options)?;
+    let format = Format::of_stdout(arguments.null);
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
-        return match executor.get(key.as_bytes())? {
-            Some(value) => keys::print_value(&value).map(|()| Exit::Done),
-            None => not_found(key),
+        let is_wrong_type = |failure: &Failure| failure.message.iter().any(|text| text.contains("WRONGTYPE"));
+        return match executor.get(key.as_bytes()) {
+            Ok(Some(value)) => keys::print_value(&value).map(|()| Exit::Done),
+            Ok(None) => not_found(key),
+            Err(failure)
+                if is_wrong_type(&failure) && collections::print(&executor, key.as_bytes(), format)? =>
+            {
+                Ok(Exit::Done)
+            }
+            Err(failure) => Err(failure),
         };
     }
-    let format = Format::of_stdout(arguments.null);
     let mut summary = Summary::default();
     for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
         let mut out = Vec::new();

@@ -9,6 +9,7 @@ use console::connect::scan::{each_page, prefix_pattern};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use proto::printable::{escape, is_control};
+use quartet_client::Bytes;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 
@@ -62,6 +63,16 @@ impl Format {
         self.add(key, out);
         out.push(if matches!(self, Format::Null) { 0 } else { b'\t' });
         self.add_key(value, out);
+    }
+
+    /// Adds cells that are separated like a key and its value.
+    pub(crate) fn add_row(self, cells: &[Bytes], out: &mut Vec<u8>) {
+        let Some((last, others)) = cells.split_last() else { return };
+        for cell in others {
+            self.add(cell, out);
+            out.push(if matches!(self, Format::Null) { 0 } else { b'\t' });
+        }
+        self.add_key(last, out);
     }
 
     fn add(self, bytes: &[u8], out: &mut Vec<u8>) {

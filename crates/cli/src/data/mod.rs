@@ -5,6 +5,7 @@
 //! * `conflicts` and `watch`: the commands of these names. `conflict_files`: `conflicts --all`.
 //! * `executor` runs their operations with the requested consistency options.
 
+mod collections;
 mod conflict_files;
 pub(crate) mod conflicts;
 mod executor;

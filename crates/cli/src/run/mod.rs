@@ -2,7 +2,7 @@
 //! own session.
 //!
 //! * `script` has the clients and their lines, `line` parses a line, and `spreadsheet` normalizes
-//!   lines that a spreadsheet saved.
+//!   lines that a spreadsheet saved. `input` reads standard input line by line.
 //! * `record` has the outcome of a line, `report` the statistics by level, and `history` the file
 //!   for `quartet check`.
 //!
@@ -15,6 +15,7 @@
 
 mod arguments;
 mod history;
+mod input;
 mod line;
 mod record;
 mod report;
@@ -94,8 +95,8 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
 }
 
 /// Runs one client from its first line to its last.
-fn run_client(script: Script, mut session: PinnedSession, started: Instant, sender: &SyncSender<Record>) {
-    for (number, line) in script.lines {
+fn run_client(mut script: Script, mut session: PinnedSession, started: Instant, sender: &SyncSender<Record>) {
+    for (number, line) in script.take_lines() {
         let (sent_request, end) = match line {
             Err(why) => (None, Outcome::Malformed(why)),
             Ok(Line::Sleep(time)) => {

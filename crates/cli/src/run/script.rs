@@ -2,25 +2,32 @@
 //! individual requests together are one more.
 
 use super::arguments::Run;
+use super::input::Input;
 use super::line::{self, Line};
 use super::spreadsheet;
 use console::terminal::exit::Failure;
 use console::terminal::text;
 use proto::printable::redact_url;
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stdin};
 use std::path::Path;
 
 /// The client of the single requests.
 const COMMAND_LINE: &str = "command line";
 
-/// A client and its lines. A malformed line has its error.
+/// A line with its number. A malformed line has its error.
+pub(super) type NumberedLine = (usize, Result<Line, String>);
+
+/// A client and its lines.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Script {
     /// The file as it was named.
     pub(crate) client: String,
     /// The client's own name, which no other client has.
     pub(crate) name: String,
-    pub(crate) lines: Vec<(usize, Result<Line, String>)>,
+    pub(crate) lines: Vec<NumberedLine>,
+    /// Whether the lines of standard input precede those, which are then numbered from 1.
+    reads_input: bool,
 }
 
 /// All clients, in the order in which they were named. With `--each` alone there is one at each
@@ -34,6 +41,14 @@ pub(crate) fn read(arguments: &Run, nodes: usize) -> Result<Vec<Script>, Failure
             if !scripts.iter().any(|script| script.client == COMMAND_LINE) {
                 scripts.push(Script::new(COMMAND_LINE.to_owned(), Vec::new()));
             }
+            continue;
+        }
+        // A recorded run must know all its keys beforehand.
+        if word == "-"
+            && arguments.record.is_none()
+            && arguments.what.iter().filter(|it| *it == "-").count() == 1
+        {
+            scripts.push(Script { reads_input: true, ..Script::new(word.clone(), Vec::new()) });
             continue;
         }
         let bytes = text::read_bytes(Path::new(word))
@@ -59,8 +74,18 @@ pub(crate) fn read(arguments: &Run, nodes: usize) -> Result<Vec<Script>, Failure
 }
 
 impl Script {
-    fn new(client: String, lines: Vec<(usize, Result<Line, String>)>) -> Script {
-        Script { name: client.clone(), client, lines }
+    fn new(client: String, lines: Vec<NumberedLine>) -> Script {
+        Script { name: client.clone(), client, lines, reads_input: false }
+    }
+
+    /// Takes its lines. Those of standard input are read as they are needed.
+    pub(super) fn take_lines(&mut self) -> impl Iterator<Item = NumberedLine> + use<> {
+        let mut input = self.reads_input.then(|| Input::new(stdin().lock(), stdin().is_terminal()));
+        let (mut lines, mut last) = (std::mem::take(&mut self.lines).into_iter(), 0);
+        std::iter::from_fn(move || match input.as_mut().and_then(Input::next) {
+            Some(line) => Some(line).inspect(|(number, _)| last = *number),
+            None => lines.next().map(|(number, line)| (last + number, line)),
+        })
     }
 }
 
@@ -84,8 +109,12 @@ fn is_request(word: &str) -> bool {
     line::is_line(word) && !Path::new(word).exists()
 }
 
-/// Parses the lines of a file in any supported encoding.
 fn of_file(name: String, bytes: &[u8]) -> Script {
+    Script::new(name, parse_file(bytes))
+}
+
+/// Parses the lines of a file in any supported encoding.
+pub(super) fn parse_file(bytes: &[u8]) -> Vec<NumberedLine> {
     let bytes = text::utf8(bytes);
     let lines: Vec<(usize, Option<&str>)> =
         text::lines(&bytes).map(|(number, line)| (number, std::str::from_utf8(line).ok())).collect();
@@ -100,7 +129,7 @@ fn of_file(name: String, bytes: &[u8]) -> Script {
         };
         Some((*number, request))
     });
-    Script::new(name, parsed.collect())
+    parsed.collect()
 }
 
 /// Parses the requests on the command line. An argument may have several lines, as in `quartet run

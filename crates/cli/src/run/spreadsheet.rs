@@ -38,6 +38,14 @@ pub(super) fn normalize(lines: &[&str]) -> Vec<String> {
     normalized.collect()
 }
 
+/// Whether a line has the same meaning whatever the other lines are: it has no padding, and no
+/// quotes that a spreadsheet may have added.
+pub(super) fn stands_alone(line: &str) -> bool {
+    let (line, separator) = (line.trim_end_matches(['\r', '\n']), separator(line));
+    let is_unquoted = |cells: Vec<Cow<'_, str>>| cells.into_iter().eq(line.split(separator));
+    cells(line, separator).is_none_or(|cells| is_unquoted(cells) && !line.ends_with(separator))
+}
+
 /// The separator after the first cell.
 fn separator(line: &str) -> char {
     let line = line.trim_start();

@@ -325,3 +325,43 @@ fn every_data_command_takes_a_database() {
     run("del --prefix k --db 3");
     assert_eq!(run("keys --db 3"), "");
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn get_prints_each_kind_of_collection() {
+    let cluster = TestCluster::with_flags(1, &["--shards", "1"]);
+    let mut client = cluster.socket(1);
+    for (write, printed) in [
+        ("HSET k name Ann city Oslo", "name\tAnn\ncity\tOslo\n"),
+        ("RPUSH k b a", "b\na\n"),
+        ("SADD k 1 2", "1\n2\n"),
+        ("ZADD k 1.5 b 1 a", "a\t1\nb\t1.5\n"),
+        ("XADD k 1-1 f v g w", "1-1\tf\tv\tg\tw\n"),
+    ] {
+        client.call("DEL k");
+        assert!(!client.call(write).is_error());
+        let output = cluster.quartet(&["get", "k"]);
+        expect_exit(&output, 0);
+        assert_eq!(stdout(&output), printed);
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn run_replies_to_each_line_of_its_input_before_the_next() {
+    use std::io::{BufRead, BufReader, Write};
+    use std::process::{Command, Stdio};
+    let cluster = TestCluster::with_flags(1, &["--shards", "1"]);
+    let mut command = Command::new(QUARTET);
+    command.args(["run", "-", "--at", &cluster.node(1).resp]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut run = command.spawn().expect("it starts");
+    let (mut input, mut lines) =
+        (run.stdin.take().unwrap(), BufReader::new(run.stdout.take().unwrap()).lines());
+    for (line, expected) in [("causal, set, color ::: red", "-:1"), ("causal, get, color", "red")] {
+        writeln!(input, "{line}").expect("it reads");
+        let result = lines.next().expect("a result").expect("text");
+        assert!(result.contains(expected), "{result}");
+    }
+    drop(input);
+    assert!(lines.count() > 0 && run.wait().expect("it ends").success());
+}
